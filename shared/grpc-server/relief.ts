@@ -1,4 +1,5 @@
 /** What a server does when callers leave too much of its memory in use. */
+import { Backlog } from './backlog.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
 import type { Held, RequestHub } from './requests.ts';
@@ -7,6 +8,7 @@ import type { Held, RequestHub } from './requests.ts';
 export class Room implements Held, Iterable<Connection> {
   unfinishedBytes = 0;
   answerBytes = 0;
+  readonly backlog = new Backlog();
   /** Bytes of answers by HTTP/1 that wait to be taken, and how often there was no room for another one. */
   http1Bytes = 0;
   http1Refusals = 0;

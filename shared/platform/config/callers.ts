@@ -25,7 +25,7 @@ export const callerSettings = {
   'headers.size.max': bytes('headerBytesMax', 'the maximum size of the header fields of a call'),
   'requests.size.max': bytes(
     'unfinishedBytesMax',
-    'the maximum size of all requests that have arrived in part, and of all answers that wait to be taken',
+    'the maximum size of all requests that have arrived in part, of all unread answers, and of all unread messages of streams',
   ),
   'answers.size.max': bytes(
     'queueBytesMax',

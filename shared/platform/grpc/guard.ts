@@ -198,6 +198,8 @@ export class Guard {
       return;
     }
     const { caller, place } = admitted;
+    // Members bound their own queues, and clients must not be able to have their streams ended.
+    if (place === undefined && 'isTrusted' in stream) stream.isTrusted = true;
     const context = new StreamContext(stream, Number(stream.getDeadline()), caller, (error) => {
       this.#endWith(stream, error);
     });

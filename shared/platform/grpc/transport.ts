@@ -1,6 +1,7 @@
 /** What carries the calls of a server: our own HTTP/2, or that of grpc-js. */
 import type { TlsOptions } from 'node:tls';
 import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
+import { Backlog } from '../../grpc-server/backlog.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Route } from '../../grpc-server/call.ts';
@@ -69,7 +70,6 @@ export function ownTransport(
   { ageMsMax, streamWindowBytes, connectionWindowBytes, limits, log, secured, hasPlace, room, http1 }: TransportOptions,
   around: (path: string, route: Route) => Route = (_path, route) => route,
 ): Transport {
-  const services = new Services();
   const routes = new Map<string, Route>();
   const saidAt = new Map<Refusal, number>();
   const { requestMsMax, stallMsMax, unfinishedBytesMax: answerBytesMax } = { ...SERVER_LIMITS, ...limitsOf(limits) };
@@ -94,6 +94,13 @@ export function ownTransport(
       if (now - (saidAt.get(refusal) ?? -Infinity) < LINE_MS) return;
       saidAt.set(refusal, now);
       log.warn({ peer, why, sinceStart: server.refusals.get(refusal) }, 'a connection was refused or ended');
+    },
+  });
+  const services = new Services({
+    backlog: room?.backlog ?? new Backlog(),
+    bytesMax: answerBytesMax,
+    onShed: () => {
+      server.countRefusal('requests.size.max');
     },
   });
   return {

@@ -1,0 +1,71 @@
+/**
+ * Messages of streams that their callers have not taken. A handler that waits for its caller still holds one message, of any size, and there
+ * are thousands of streams: so all of them together have a limit.
+ */
+
+/** How long a caller may leave a message waiting when there is no room for those of others. Milliseconds. */
+const PATIENCE_MS = 10_000;
+/** What a waiting message counts beyond its bytes: the objects that hold it. */
+const MESSAGE_BYTES = 1_024;
+
+export interface WaitingStream {
+  /** Ends the stream, and drops its messages. */
+  shed(why: string): void;
+}
+
+export class Backlog {
+  /** `since`: when it began to wait, or last took a message. The earliest comes first. */
+  readonly #streams = new Map<WaitingStream, { bytes: number; readonly since: number }>();
+  #bytes = 0;
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** A message of so many bytes waits. */
+  add(stream: WaitingStream, length: number, now: number): void {
+    const waiting = this.#streams.get(stream) ?? { bytes: 0, since: now };
+    this.#streams.set(stream, waiting);
+    waiting.bytes += MESSAGE_BYTES + length;
+    this.#bytes += MESSAGE_BYTES + length;
+  }
+
+  /** The caller has taken it. */
+  taken(stream: WaitingStream, length: number, now: number): void {
+    const bytes = (this.#streams.get(stream)?.bytes ?? 0) - MESSAGE_BYTES - length;
+    this.delete(stream);
+    if (bytes <= 0) return;
+    this.#streams.set(stream, { bytes, since: now });
+    this.#bytes += bytes;
+  }
+
+  delete(stream: WaitingStream): void {
+    this.#bytes -= this.#streams.get(stream)?.bytes ?? 0;
+    this.#streams.delete(stream);
+  }
+
+  /**
+   * Call before `writer` sends a message: ends streams until the rest is within the limit. A stream that waits alone may exceed it by one
+   * message, or that message could never be sent.
+   */
+  relieve(writer: WaitingStream, bytesMax: number, now: number): void {
+    while (this.#bytes > bytesMax) {
+      const stream = this.#worst(now);
+      if (stream === undefined || (this.#streams.size === 1 && stream !== writer)) return;
+      const why = `${this.#bytes} bytes of messages wait here to be taken, and requests.size.max is ${bytesMax}: open the stream again, and read faster`;
+      this.delete(stream);
+      stream.shed(why);
+    }
+  }
+
+  /** One that is stuck, or else the one that holds most. Of equal ones it is the latest, so that the others get through. */
+  #worst(now: number): WaitingStream | undefined {
+    let worst: WaitingStream | undefined;
+    let most = 0;
+    for (const [stream, { bytes, since }] of this.#streams) {
+      if (now - since > PATIENCE_MS) return stream;
+      if (bytes >= most) [worst, most] = [stream, bytes];
+    }
+    return worst;
+  }
+}

@@ -1,0 +1,95 @@
+/** Goal: callers that do not read their streams hold a bounded part of the memory, and those that read go on. */
+import { expect, test } from '@jest/globals';
+import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { Backlog } from '../../../shared/grpc-server/backlog.ts';
+import { FRAME } from '../../../shared/grpc-server/frames.ts';
+import { Services } from '../../../shared/grpc-server/grpc-js.ts';
+import { Guard } from '../../../shared/platform/grpc/guard.ts';
+import { statusOf } from '../../../shared/wire/status.ts';
+import { silentLog } from '../../support/silent-log.ts';
+import { FakeCaller, makeHub } from './fake-caller.ts';
+import { call, frame, uint32 } from './raw-client.ts';
+
+type Stream = ServerDuplexStream<Buffer, Buffer>;
+
+const TAKES_NOTHING = frame(FRAME.settings, 0, 0, Buffer.from([0, 4, 0, 0, 0, 0]));
+const same = (bytes: Buffer): Buffer => bytes;
+const METHOD = {
+  path: '/t/Talk',
+  requestStream: true,
+  responseStream: true,
+  requestSerialize: same,
+  requestDeserialize: same,
+  responseSerialize: same,
+  responseDeserialize: same,
+};
+
+/** So many streams, whose caller takes nothing until it says so. */
+function open(
+  count: number,
+  { bytesMax = 30_000, isMember = false } = {},
+): { backlog: Backlog; caller: FakeCaller; streams: Stream[] } {
+  const backlog = new Backlog();
+  const services = new Services({ backlog, bytesMax });
+  const streams: Stream[] = [];
+  const guard = new Guard({
+    toStatus: statusOf,
+    callsMax: 100,
+    streamsMax: 100,
+    deadlineMs: 1,
+    streamAgeMsMax: undefined,
+    log: silentLog,
+    onInvariant: () => undefined,
+    isMember: () => isMember,
+  });
+  services.addService({ talk: METHOD }, { talk: guard.bidi((stream: Stream) => void streams.push(stream)) });
+  const caller = FakeCaller.greeted(makeHub(services.routes));
+  caller.send(TAKES_NOTHING, ...Array.from({ length: count }, (_, at) => call(2 * at + 1, METHOD.path)));
+  return { backlog, caller, streams };
+}
+
+test.each([
+  ['streams with one unread message each end once there is no room', {}, [0, 1, 5]],
+  ['control: they stay without a limit', { bytesMax: Infinity }, [0, 1, 2, 3, 4, 5]],
+  ['those of members stay', { isMember: true }, [0, 1, 2, 3, 4, 5]],
+])('%s', (_, options, left) => {
+  const { streams } = open(6, options);
+  for (const stream of streams) stream.write(Buffer.alloc(10_000));
+  expect(streams.flatMap(({ destroyed }, at) => (destroyed ? [] : [at]))).toEqual(left);
+});
+
+test('empty messages take room, too', () => {
+  const { streams, backlog } = open(1);
+  for (let i = 0; i < 100; i++) streams[0]!.write(Buffer.alloc(0));
+  expect([streams[0]!.destroyed, backlog.bytes]).toEqual([true, 0]);
+});
+
+test('a message that is larger than the limit is sent while other streams go on', () => {
+  const { streams, backlog, caller } = open(2);
+  caller.send(frame(FRAME.window, 0, 3, uint32(100)));
+  streams[0]!.write(Buffer.alloc(40_000));
+  streams[1]!.write(Buffer.alloc(1));
+  caller.send(frame(FRAME.window, 0, 1, uint32(50_000)));
+  expect([streams.some(({ destroyed }) => destroyed), backlog.bytes]).toEqual([false, 0]);
+});
+
+test('a caller that leaves gives its room back', () => {
+  const { streams, backlog, caller } = open(1);
+  streams[0]!.write(Buffer.alloc(1));
+  expect(backlog.bytes).toBeGreaterThan(0);
+  caller.send(frame(FRAME.reset, 0, 1, uint32(8)));
+  expect(backlog.bytes).toBe(0);
+});
+
+test.each([
+  ['a stream that is stuck ends before one that holds more', 11_000, 'small'],
+  ['control: the one that holds most ends while none is stuck', 9_000, 'large'],
+])('%s', (_, now, expected) => {
+  const backlog = new Backlog();
+  const ended: string[] = [];
+  const large = { shed: () => ended.push('large') };
+  backlog.add({ shed: () => ended.push('small') }, 10_000, 0);
+  backlog.add(large, 20_000, now);
+  backlog.relieve(large, 30_000, now);
+  expect(ended).toEqual([expected]);
+});
