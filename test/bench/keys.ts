@@ -17,7 +17,7 @@ export interface KeysResult {
   readonly loadSeconds: number;
   /** Of learner 1, with all keys and nothing to do. */
   readonly anonymousBytes: number;
-  /** From the kill until a linearizable read is answered. */
+  /** From the kill until a linearizable read of the last key is answered. */
   readonly restartSeconds: number;
   /** From a start with an empty disk until learner 2 is ready, and has all keys. */
   readonly copySeconds: number;
@@ -40,7 +40,8 @@ export async function measureKeys(cluster: Cluster, keys: number, say: (line: st
     cluster.kill('learner', 1);
     await cluster.ended('learner', 1);
     await cluster.restart('learner', 1);
-    await count(cluster, 1);
+    // One key only: to count millions takes seconds of its own.
+    await count(cluster, 1, keys - 1);
   });
   say('Starting a learner with an empty disk …');
   cluster.kill('learner', 2);
@@ -80,10 +81,10 @@ async function load(cluster: Cluster, keys: number, say: (line: string) => void)
   }
 }
 
-/** How many keys a linearizable read finds; asked until it is answered. */
-async function count(cluster: Cluster, learner: number): Promise<number> {
+/** How many keys a linearizable read finds, from the `first` on; asked until it is answered. */
+async function count(cluster: Cluster, learner: number, first = 0): Promise<number> {
   const store = open(cluster, learner);
-  const request = RangeRequest.fromPartial({ key: keyOf(0), rangeEnd: Uint8Array.of(255), countOnly: true });
+  const request = RangeRequest.fromPartial({ key: keyOf(first), rangeEnd: Uint8Array.of(255), countOnly: true });
   try {
     for (;;)
       try {
