@@ -743,3 +743,16 @@ describe('HTTP/1 at the same port', () => {
     for (const half of halves) half.destroy();
   });
 });
+
+test('a snapshot needs one of a few places, and gives it back', async () => {
+  const { snapshots } = store.served;
+  const { path, requestSerialize, responseDeserialize } = MaintenanceService.snapshot;
+  const caller = new Client(store.address, credentials.createInsecure());
+  const save = (): Promise<unknown[]> =>
+    caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, {}).toArray();
+  for (const other of ['a', 'b']) snapshots.take(other, snapshots.max / 2);
+  await expect(save()).rejects.toThrow('too many requests');
+  snapshots.giveBack('a');
+  for (let i = 0; i < 2; i++) expect(await save()).not.toEqual([]);
+  caller.close();
+});

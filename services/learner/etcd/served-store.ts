@@ -43,6 +43,7 @@ const LEASE_BYTES = 64;
 const KEY_BYTES = 200;
 /** Of a store at one learner (R14). */
 const WATCHES_MAX = 200_000;
+const SNAPSHOTS_MAX = 8;
 const NOBODY: Asker = { user: '', revision: 0 };
 
 type Change = NonNullable<Request['request']>;
@@ -54,6 +55,8 @@ export class ServedStore {
   readonly led: LedStreams;
   /** Each change is compared with each watch. */
   readonly watches = new Shares(WATCHES_MAX);
+  /** Each holds all leases, users and roles in memory until its caller has taken them. */
+  readonly snapshots = new Shares(SNAPSHOTS_MAX);
 
   #alarm: Promise<unknown> | undefined;
 

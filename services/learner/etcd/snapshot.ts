@@ -29,6 +29,22 @@ export async function sendSnapshot(
   stream: ServerWritableStream<unknown, SnapshotResponse>,
   call: CallContext,
 ): Promise<void> {
+  // Nobody else may take a place.
+  await store.requireRoot(call);
+  const { source } = call;
+  if (!store.snapshots.take(source)) throw new Refusal('too many requests');
+  try {
+    await sendParts(store, stream, call);
+  } finally {
+    store.snapshots.giveBack(source);
+  }
+}
+
+async function sendParts(
+  store: ServedStore,
+  stream: ServerWritableStream<unknown, SnapshotResponse>,
+  call: CallContext,
+): Promise<void> {
   const sum = createHash('sha256');
   let size = 0;
   let header: SnapshotResponse['header'];

@@ -227,8 +227,19 @@ export class Watches {
     watch.isFull = wanted.length > 0 && !watcher.hasRoom();
     if (watch.isFull) return compared;
     watch.next = Math.max(next, upTo + 1);
+    if (wanted.length === 0) return compared;
+    // A small event may have replaced a large value, which the watcher reads.
+    let read = 0;
+    const metered: ReadableRows = {
+      range: (from, below) => rows.range(from, below),
+      get: (key) => {
+        const value = rows.get(key);
+        read += value?.length ?? 0;
+        return value;
+      },
+    };
     try {
-      if (wanted.length > 0) watcher.take(wanted, upTo, rows);
+      watcher.take(wanted, upTo, metered);
     } catch (error) {
       // This runs while the log is applied, which must go on.
       this.delete(watcher);
@@ -236,7 +247,10 @@ export class Watches {
         watcher.stopped(error);
       });
     }
-    return wanted.reduce((sum, { value }) => sum + 1 + Math.floor(value.length / EVENT_BYTES), compared);
+    return wanted.reduce(
+      (sum, { value }) => sum + 1 + Math.floor(value.length / EVENT_BYTES),
+      compared + Math.floor(read / EVENT_BYTES),
+    );
   }
 }
 

@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { Watches } from '../../../shared/node/store/watches.ts';
 import type { Watcher } from '../../../shared/node/store/watches.ts';
-import { boundsOf } from '../../../shared/store/reading.ts';
+import { boundsOf, eventAt } from '../../../shared/store/reading.ts';
 import { TestStore, text, utf8 } from '../../support/store.ts';
 
 class World {
@@ -64,6 +64,18 @@ test('a large event goes to a few watches in a turn, and to all of them in the e
   expect(served()).toBe(9);
   world.settle();
   expect(served()).toBe(20);
+});
+
+test('so does a small event to watches that read the large value before it', () => {
+  const world = new World();
+  world.put('x'.repeat(1_000_000));
+  const before: unknown[] = [];
+  for (let i = 0; i < 20; i++)
+    world.watch(0, { take: ([event], _, rows) => before.push(eventAt(rows, event!.before)?.size) });
+  world.put('');
+  expect(before).toHaveLength(9);
+  world.settle();
+  expect(before).toEqual(Array(20).fill(1_000_000));
 });
 
 test('a deletion of many keys is not compared with each watch, key by key', () => {
