@@ -6,6 +6,7 @@ import { connectMember } from '../../shared/client/client.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { machinesByLog } from '../../shared/machine/machines.ts';
 import { withStores } from '../../shared/store/log.ts';
+import { store as storeMachine, STORE_MACHINE } from '../../shared/store/machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { LearnerTrace } from '../../shared/node/trace/learner-trace.ts';
@@ -136,7 +137,8 @@ class LearnerProcess implements RunningLearner {
     });
     this.#acceptors = this.#makeAcceptors();
     this.#node = this.#makeNode();
-    this.#peers = new Peers(directoryOf(learners, 'learner', config, host.log), host, this.#node, machines);
+    const versioned = new Map(machines).set(STORE_MACHINE, storeMachine);
+    this.#peers = new Peers(directoryOf(learners, 'learner', config, host.log), host, this.#node, versioned);
     this.#machines = new Machines(machines, this.#node, this.#client, (name) => this.#peers.versionOf(name), host.log);
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({

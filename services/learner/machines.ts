@@ -11,10 +11,10 @@ import { retention } from '../../shared/machine/retention.ts';
 import type { RetentionCommand, RetentionList } from '../../shared/machine/retention.ts';
 import { bytesOfMachine } from '../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
-import { stores } from '../../shared/machine/stores.ts';
+import { isStoreLog, stores } from '../../shared/machine/stores.ts';
 import type { StoresCommand, StoresList } from '../../shared/machine/stores.ts';
 import { readHead } from '../../shared/store/head.ts';
-import { isStoreLog, storeLog } from '../../shared/store/log.ts';
+import { storeLog } from '../../shared/store/log.ts';
 import { stoppedError } from '../../shared/replica/damage.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type {

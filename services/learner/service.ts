@@ -4,7 +4,7 @@ import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { service } from '../../shared/platform/grpc/methods.ts';
 import { oncePerTurn } from '../../shared/platform/shared-work.ts';
 import { requireOperator } from '../../shared/platform/tls/membership.ts';
-import { isStoreLog } from '../../shared/store/log.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
 import type { ServedService } from '../../shared/platform/grpc/methods.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected } from '../../shared/wire/codec/header.ts';

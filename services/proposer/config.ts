@@ -15,7 +15,7 @@ export const proposerSettings = z
     ...discoverySettings,
     'proposals.in-flight.max': integer({
       describe:
-        'the maximum number of proposals held by this proposer; more are refused, and more than half of them from one caller',
+        'the maximum number of proposals held by this proposer; one caller gets half, and stores may use a quarter more',
       default: String(PROPOSER_DEFAULTS.inFlightMax),
       min: 1,
       max: 1_000_000,

@@ -95,6 +95,8 @@ class OpenStream {
   /** Proposals that were taken and have no answer yet, those included that wait for the session. */
   #unanswered = 0;
   #unansweredBytes = 0;
+  /** From the hello on. Room is given back after the stream is closed, too. */
+  #log = '';
   #ended = false;
 
   constructor(ports: StreamPorts, stream: ProposeWire, context: StreamContext, onDirty: () => void) {
@@ -142,6 +144,7 @@ class OpenStream {
       throw new SynodError('INVALID_ARGUMENT', 'the first message of a stream of proposals needs a hello');
     const hello = readProposeStreamHello(message.hello);
     checkProposing(hello.header, this.#ports.expected, this.#context);
+    this.#log = hello.log;
     const client = hello.client ?? newId();
     if (hello.session !== undefined) {
       this.#welcome(hello.log, client, hello.session);
@@ -209,13 +212,13 @@ class OpenStream {
         'RESOURCE_EXHAUSTED',
         `${String(this.#unanswered)} proposals of this stream wait for their answers, and its limits are ${String(UNANSWERED_MAX)} proposals and 16 MiB; wait for answers`,
       );
-    this.#ports.room.take(this.#context.source, count, bytes, retry);
+    this.#ports.roomFor(this.#log).take(this.#context.source, count, bytes, retry);
   }
 
   #giveBack(count: number, bytes: number): void {
     this.#unanswered -= count;
     this.#unansweredBytes -= bytes;
-    this.#ports.room.giveBack(this.#context.source, count, bytes);
+    this.#ports.roomFor(this.#log).giveBack(this.#context.source, count, bytes);
   }
 
   /** Proposes what was taken. */

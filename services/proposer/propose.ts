@@ -34,7 +34,7 @@ export interface ClientPorts {
   /** This proposer's number. */
   readonly self: number;
   readonly intake: Intake;
-  readonly room: ProposalRoom;
+  readonly roomFor: (log: string) => ProposalRoom;
   /** host:port of a proposer. */
   readonly addressOf: (proposer: number) => string | undefined;
   readonly leaderOf: (log: string) => number | undefined;
@@ -107,10 +107,11 @@ export class Propose {
     onProgress?: OnProgress,
   ): Promise<ProposeResponse> {
     const demand = readProposeRequest(request);
-    const { expected, room } = this.#ports;
+    const { expected, roomFor } = this.#ports;
     checkProposing(demand.header, expected, call);
     const { source } = call;
     const bytes = demand.payload.length;
+    const room = roomFor(demand.log);
     room.take(source, 1, bytes, demand.retry);
     try {
       if (demand.decree) return await this.#decree(demand, timeoutMs, onProgress);

@@ -1,5 +1,6 @@
 /** A proposer as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
-import { ProposalRoom, RefusedError } from '../../shared/node/proposer/intake.ts';
+import { isStoreLog } from '../../shared/machine/stores.ts';
+import { proposalRooms, RefusedError } from '../../shared/node/proposer/intake.ts';
 import { ProposerNode } from '../../shared/node/proposer/node.ts';
 import type { ProposerNodeOptions } from '../../shared/node/proposer/node.ts';
 import { ProposerTrace } from '../../shared/node/trace/proposer-trace.ts';
@@ -73,7 +74,7 @@ class ProposerProcess implements RunningProposer {
       expected: header,
       self: id,
       intake: this.node.intake,
-      room: new ProposalRoom(config['proposals.in-flight.max']),
+      roomFor: proposalRooms(config['proposals.in-flight.max']),
       addressOf: (proposer: number) => this.links.addressOf(proposer),
       leaderOf: (log: string) => this.node.machine.leaderOf(log),
       acceptorAt: (position: number) => acceptorIds[position] ?? 0,
@@ -302,6 +303,7 @@ function machineOptions(config: ProposerConfig): ProposerNodeOptions['machine'] 
     fastWaitMsMin: config['fast.wait.min'],
     fastWaitMsMax: config['fast.wait.max'],
     pipeline: config.pipeline,
+    hasReserve: isStoreLog,
     inFlightMax: config['proposals.in-flight.max'],
     probeMs: config['probe.interval'],
   };

@@ -16,6 +16,10 @@ import type { ReadableRows, StateMachine, WritableRows } from './state-machine.t
 /** No state machine of a user has a dot in its name. */
 export const STORE_LOG_PREFIX = `${RESERVED_LOG_PREFIX}machine.store.`;
 
+export function isStoreLog(log: string): boolean {
+  return log.startsWith(STORE_LOG_PREFIX);
+}
+
 /** The store that every cluster has. It cannot be deleted, and the settings of the learners are its limits. */
 export const DEFAULT_STORE: StoreEntry = { name: 'default', number: 1, port: 0, from: 1 };
 

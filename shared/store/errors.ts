@@ -38,6 +38,9 @@ export const REFUSALS = {
   'invalid auth token': 'UNAUTHENTICATED',
   'invalid auth management': 'INVALID_ARGUMENT',
   'revision of auth store is old': 'INVALID_ARGUMENT',
+  // Limits that etcd does not have.
+  'too many leases': 'RESOURCE_EXHAUSTED',
+  'too many users, roles and permissions': 'RESOURCE_EXHAUSTED',
 } as const satisfies Readonly<Record<string, Code>>;
 
 export type Reason = keyof typeof REFUSALS;

@@ -16,6 +16,7 @@ import type { Lease } from './rows.ts';
 import { eachRow } from './reading.ts';
 import type { AnswerRows } from './reading.ts';
 import type { Steps } from './steps.ts';
+import { count, usageOf } from './usage.ts';
 import { Writing } from './writing.ts';
 
 /** Seconds. Longer ones are refused, as in etcd. */
@@ -25,6 +26,11 @@ const ENDED_MAX = 1_000;
 const ENDED_KEYS_MAX = 20_000;
 /** An advance may count this part of what the next lease has left, if that is more than `STEP_MS`. */
 const STEP_PART = 4;
+/**
+ * Seconds. A lease that is renewed or revoked leaves its `due` row where it is, which saves writes. Those of longer leases would pile up, so
+ * they move and go with the lease.
+ */
+const SHORT_TTL_MAX = 600;
 
 export interface Advance {
   /** What the clock showed. */
@@ -97,6 +103,7 @@ export function nextDue(rows: ReadableRows): number | undefined {
 export function grant(rows: WritableRows, clock: Clock, id: bigint, ttl: bigint): void {
   if (ttl > TTL_MAX) throw new Refusal('too large lease TTL');
   if (storedLease(rows, id) !== undefined) throw new Refusal('lease already exists');
+  count(rows, 'leases', 1);
   const lease = { ttl: Math.max(1, Number(ttl)), deadline: clock.deadlineIn(Number(ttl)) };
   rows.set(rowKeys.lease(id), writeLease(lease));
   rows.set(rowKeys.due(lease.deadline, id), PRESENT);
@@ -106,16 +113,26 @@ export function grant(rows: WritableRows, clock: Clock, id: bigint, ttl: bigint)
 export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
   const lease = leaseOf(rows, id);
   if (lease === undefined) return 0;
-  // Its `due` row stays, and moves to the new deadline when its time comes.
   const deadline = Math.max(lease.deadline, clock.deadlineIn(lease.ttl));
   rows.set(rowKeys.lease(id), writeLease({ ttl: lease.ttl, deadline }));
+  if (isDueExact(rows, lease)) {
+    rows.delete(rowKeys.due(lease.deadline, id));
+    rows.set(rowKeys.due(deadline, id), PRESENT);
+  }
   return lease.ttl;
 }
 
 /** Ends a lease, and deletes its keys at one revision; if there are very many, the rest follows. */
 export function* revoke(rows: WritableRows, head: Head, id: bigint): Steps<void> {
-  if (leaseOf(rows, id) === undefined) throw new Refusal('requested lease not found');
+  const lease = leaseOf(rows, id);
+  if (lease === undefined) throw new Refusal('requested lease not found');
+  if (isDueExact(rows, lease)) rows.delete(rowKeys.due(lease.deadline, id));
   yield* remove(rows, head, id, ENDED_KEYS_MAX);
+}
+
+/** Whether its `due` row follows its deadline. Before version 2, none did. */
+function isDueExact(rows: ReadableRows, { ttl }: Lease): boolean {
+  return ttl > SHORT_TTL_MAX && usageOf(rows) !== undefined;
 }
 
 /** The ids of all leases; those that end first come first. */
@@ -158,8 +175,10 @@ function* remove(rows: WritableRows, head: Head, id: bigint, most: number): Step
   for (const { key } of rows.range(...rowKeys.attachedTo(id))) if (keys.push(keyIn(key)) === most) break;
   yield* writing.delete(keys);
   writing.end();
-  if (keys.length < most) rows.delete(rowKeys.lease(id));
-  else {
+  if (keys.length < most) {
+    count(rows, 'leases', -1);
+    rows.delete(rowKeys.lease(id));
+  } else {
     rows.set(rowKeys.lease(id), writeLease({ ttl: ENDED_TTL, deadline: head.clock }));
     // Not in this command any more.
     rows.set(rowKeys.due(head.clock + 1, id), PRESENT);

@@ -1,6 +1,6 @@
 /** The logs that are stores. Their commands come from learners alone. */
 import type { MachineOf } from '../machine/state-machine.ts';
-import { STORE_LOG_PREFIX } from '../machine/stores.ts';
+import { isStoreLog, STORE_LOG_PREFIX } from '../machine/stores.ts';
 import { store } from './machine.ts';
 
 /** The log of the store with this number, from 1. */
@@ -11,10 +11,6 @@ export function storeLog(number: number): string {
 /** The number of the store with this log; undefined for any other log. */
 export function storeNumber(log: string): number | undefined {
   return isStoreLog(log) ? Number(log.slice(STORE_LOG_PREFIX.length)) : undefined;
-}
-
-export function isStoreLog(log: string): boolean {
-  return log.startsWith(STORE_LOG_PREFIX);
 }
 
 /** The state machines of stores, and those of all other logs. */

@@ -26,6 +26,7 @@ import { idIn, KIND, PRESENT, rowKeys } from './rows.ts';
 import { atOnce } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { deleteRange, put, txn } from './txn.ts';
+import { beginCounting } from './usage.ts';
 import {
   addRole,
   addUser,
@@ -41,8 +42,10 @@ import {
 } from './users.ts';
 import { Writing } from './writing.ts';
 
-/** The newest commands that this version understands. */
-export const STORE_VERSION = 1;
+/** The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`). */
+export const STORE_VERSION = 2;
+/** The name under which learners tell one another that version. No module can give it to a machine. */
+export const STORE_MACHINE = 'store.*';
 
 /** Requests between two pauses. */
 const PAUSE = 200;
@@ -58,6 +61,7 @@ export const store: StateMachine = {
 
   *apply(bytes, rows) {
     const command = readCommand(bytes);
+    if (command.version >= 2) yield* beginCounting(rows);
     const head = readHead(rows);
     head.round = Math.max(head.round, Number(command.round));
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
@@ -115,6 +119,8 @@ function* perform(state: State, { request, user, authRevision }: Request): Steps
   const { rows, head, clock } = state;
   const asker = { user, revision: Number(authRevision) };
   const permits = state.permits?.isOf(asker) === true ? state.permits : new Permits(rows, asker);
+  // To find out what another user may do can take long.
+  if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
   state.permits = permits;
   switch (request?.$case) {
     case 'put':

@@ -13,6 +13,7 @@
  *   role      name             → permissions
  *   member    id               → a learner that serves the store, and where
  *   gone      key              → the newest event of the key deleted it
+ *   usage                      → how many leases there are, and the size of users and roles (since version 2)
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
@@ -32,6 +33,7 @@ export const KIND = {
   role: 9,
   member: 10,
   gone: 11,
+  usage: 12,
 } as const;
 
 /** Bytes of a client's key: the longest row that has one has nine more. */
@@ -76,6 +78,7 @@ const NOTHING = new Uint8Array(0);
 export const rowKeys = {
   head: Uint8Array.of(KIND.head),
   rights: Uint8Array.of(KIND.rights),
+  usage: Uint8Array.of(KIND.usage),
   event: ({ revision, sub }: Place): Uint8Array => {
     const bytes = new Uint8Array(13);
     bytes[0] = KIND.event;

@@ -18,6 +18,7 @@ import { Refusal } from './errors.ts';
 import { isOpen } from './reading.ts';
 import { readRights, ROOT, roleOf, userOf, writeRights } from './rights.ts';
 import { KIND, rowKeys, STORE_KEY_BYTES_MAX } from './rows.ts';
+import { count, sizeOfRights } from './usage.ts';
 
 /** Permissions of a role, and roles of a user. Each change writes all of them. */
 const GRANTS_MAX = 1_000;
@@ -49,7 +50,7 @@ export function addUser(rows: WritableRows, { name, options, hashedPassword }: A
 export function deleteUser(rows: WritableRows, { name }: AuthUserDeleteRequest): void {
   if (name === ROOT && readRights(rows).isOn) throw new Refusal('invalid auth management');
   requireUser(rows, name);
-  rows.delete(rowKeys.user(name));
+  replace(rows, rowKeys.user(name), undefined);
   changed(rows);
 }
 
@@ -84,7 +85,7 @@ export function addRole(rows: WritableRows, { name }: AuthRoleAddRequest): void 
 export function deleteRole(rows: WritableRows, { role }: AuthRoleDeleteRequest): void {
   if (role === ROOT && readRights(rows).isOn) throw new Refusal('invalid auth management');
   requireRole(rows, role);
-  rows.delete(rowKeys.role(role));
+  replace(rows, rowKeys.role(role), undefined);
   for (const user of usersOf(rows))
     if (user.roles.includes(role)) writeUser(rows, { ...user, roles: user.roles.filter((each) => each !== role) });
   changed(rows);
@@ -149,12 +150,19 @@ function putUser(rows: WritableRows, user: User): void {
 }
 
 function writeUser(rows: WritableRows, user: User): void {
-  rows.set(rowKeys.user(decodeText(user.name)), User.encode(user).finish());
+  replace(rows, rowKeys.user(decodeText(user.name)), User.encode(user).finish());
 }
 
 function putRole(rows: WritableRows, role: Role): void {
-  rows.set(rowKeys.role(decodeText(role.name)), Role.encode(role).finish());
+  replace(rows, rowKeys.role(decodeText(role.name)), Role.encode(role).finish());
   changed(rows);
+}
+
+/** Writes or deletes the row of a user or role. Throws a Refusal if there is no room for it. */
+function replace(rows: WritableRows, key: Uint8Array, row: Uint8Array | undefined): void {
+  count(rows, 'rights', sizeOfRights(key, row) - sizeOfRights(key, rows.get(key)));
+  if (row === undefined) rows.delete(key);
+  else rows.set(key, row);
 }
 
 function changed(rows: WritableRows): void {

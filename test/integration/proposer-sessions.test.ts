@@ -11,7 +11,7 @@ import type { StreamContext } from '../../shared/platform/grpc/context.ts';
 import { Outcome } from '../../shared/wire/gen/synod/v1/common.ts';
 import type { ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { RESERVED_CLIENT_PREFIX } from '../../shared/base/limits.ts';
-import { Intake, ProposalRoom } from '../../shared/node/proposer/intake.ts';
+import { Intake, ProposalRoom, proposalRooms } from '../../shared/node/proposer/intake.ts';
 import { OwnSessions } from '../../shared/node/proposer/own-sessions.ts';
 import type { OwnAnswer } from '../../shared/node/proposer/own-sessions.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
@@ -187,13 +187,29 @@ describe('the room for what clients propose', () => {
     expect([isFree('a', 5, 500), isFree('a', 6, 6), isFree('a', 1, 501)]).toEqual([true, false, false]);
   });
 
+  test('is another for stores, so two clients that fill it keep no learner out', () => {
+    const roomFor = proposalRooms(2);
+    for (const caller of ['a', 'b']) roomFor('orders').take(caller, 1, 1, false);
+    const learner = (log: string) => () => {
+      roomFor(log).take('learner', 1, 1, false);
+    };
+    expect(learner('other')).toThrow('proposals.in-flight.max');
+    expect(learner('synod.machine.store.1')).not.toThrow();
+  });
+
   test('is taken by what waits for the session of a stream, until the stream ends', async () => {
     const refused: ProposeStreamResponse['refused'] = [];
     const wire = Object.assign(new EventEmitter(), {
       destroyed: false,
       write: (message: ProposeStreamResponse) => refused.push(...message.refused),
     });
-    const ports = { room, expected: {}, open: () => new Promise(() => undefined), queueBytesMax: 1_000, timeoutMs: 1 };
+    const ports = {
+      roomFor: () => room,
+      expected: {},
+      open: () => new Promise(() => undefined),
+      queueBytesMax: 1_000,
+      timeoutMs: 1,
+    };
     const context = { source: 'a', fail: () => undefined, caller: undefined };
     const streams = new ProposeStreams(ports as unknown as StreamPorts);
     streams.open(wire as unknown as ProposeWire, context as unknown as StreamContext);

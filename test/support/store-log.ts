@@ -2,6 +2,7 @@
  * A log of a store that several learners apply, in memory. Whatever is proposed is chosen: there is no consensus, but there are delays. Each
  * learner has the store and the waiting readers of a real one.
  */
+import { STORE_VERSION } from '../../shared/store/machine.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { Results } from '../../shared/node/learner/results.ts';
@@ -77,6 +78,7 @@ export class StoreLearner {
     this.stopped = new StoppedLogs(silentLog, this.waiting);
     this.results.expect(session.client);
     this.node = new StoreNode(LOG, id, {
+      version: () => STORE_VERSION,
       clock: log.clock,
       soon: (callback) => {
         setImmediate(callback);

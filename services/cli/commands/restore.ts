@@ -1,7 +1,8 @@
 /** `synodctl cluster restore DIR`: a new cluster from what one learner holds, when the acceptors are lost beyond repair. */
 import { resolve, sep } from 'node:path';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { isStoreLog, storeNumber } from '../../../shared/store/log.ts';
+import { isStoreLog } from '../../../shared/machine/stores.ts';
+import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { EXIT, UsageError } from '../exit.ts';

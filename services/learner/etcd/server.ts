@@ -11,6 +11,7 @@ import type { HostPort } from '../../../shared/platform/config/values.ts';
 import type { RunningServer } from '../../../shared/platform/grpc/server.ts';
 import type { Host } from '../../../shared/platform/host.ts';
 import { storeLog } from '../../../shared/store/log.ts';
+import { STORE_MACHINE } from '../../../shared/store/machine.ts';
 import { membersOf } from '../../../shared/store/machine.ts';
 import { STORE_RIGHTS } from '../../../shared/wire/store-rights.ts';
 import type { LearnerConfig } from '../config.ts';
@@ -27,6 +28,8 @@ export interface StorePorts {
   readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
   /** Bytes of the learner's store on disk. */
   readonly storeBytes: () => number;
+  /** The version of commands that a state machine understands at all learners. */
+  readonly versionOf: (machine: string) => number;
   /** Other learners that answer. */
   readonly others: () => readonly number[];
 }
@@ -58,6 +61,7 @@ export class StoreServer {
         setImmediate(callback);
       },
       propose,
+      version: () => ports.versionOf(STORE_MACHINE),
     });
     this.#store = new ServedStore(
       storeNode,

@@ -15,18 +15,13 @@ import type { Gauges } from '../metrics.ts';
 import { StoreServer } from './server.ts';
 import type { StorePorts } from './server.ts';
 
-export interface StoresPorts extends StorePorts {
-  /** The version of commands that a state machine understands at all learners. */
-  readonly versionOf: (machine: string) => number;
-}
-
 const LOOK_MS = 1_000;
 const END_MS = 5_000;
 const PORT_MAX = 65_535;
 
 export class Stores {
   readonly #config: LearnerConfig;
-  readonly #ports: StoresPorts;
+  readonly #ports: StorePorts;
   readonly #default: StoreServer;
   /** By log. */
   readonly #servers = new Map<string, StoreServer>();
@@ -38,7 +33,7 @@ export class Stores {
   #isStopped = false;
   #unlisten = (): void => undefined;
 
-  constructor(config: LearnerConfig, ports: StoresPorts) {
+  constructor(config: LearnerConfig, ports: StorePorts) {
     this.#config = config;
     this.#ports = ports;
     this.#default = new StoreServer(config, ports, DEFAULT_STORE);

@@ -1,6 +1,7 @@
 /** Proposals on their way into the machine, and the callers that wait for their answers. */
 import { SynodError } from '../../base/errors.ts';
 import { Shares } from '../../base/shares.ts';
+import { isStoreLog } from '../../machine/stores.ts';
 import type { Answer, Progress, Refused } from '../../paxos/peers.ts';
 import type { ProposerEvent } from '../../paxos/proposer/proposer.ts';
 import { PROPOSER_DEFAULTS } from '../../paxos/proposer/types.ts';
@@ -51,6 +52,12 @@ export class ProposalRoom {
     this.#proposals.giveBack(caller, proposals);
     this.#bytes.giveBack(caller, bytes);
   }
+}
+
+/** Finds the room for a log. Stores have their own, so that clients of other logs cannot hold up writes to them. */
+export function proposalRooms(proposalsMax: number): (log: string) => ProposalRoom {
+  const [stores, others] = [new ProposalRoom(proposalsMax), new ProposalRoom(proposalsMax)];
+  return (log) => (isStoreLog(log) ? stores : others);
 }
 
 function noRoom(what: string, shares: Shares, caller: string, retry: boolean): SynodError {

@@ -33,6 +33,8 @@ export interface StoreNodePorts {
   readonly clock: Clock;
   /** Runs the callback once, after what is being handled. */
   readonly soon: (callback: () => void) => void;
+  /** The version of commands that all learners understand. */
+  readonly version: () => number;
   /** Resolves once the command is chosen. */
   readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
 }
@@ -86,6 +88,7 @@ export class StoreNode {
       clock,
       soon,
       time: this.#time,
+      version: ports.version,
       execute: (command) => this.#execute(command),
       round: () => this.#latestRound(),
     });

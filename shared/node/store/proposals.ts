@@ -10,7 +10,6 @@ import { Shares } from '../../base/shares.ts';
 import { ByteWriter, varintSize } from '../../machine/bytes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
-import { STORE_VERSION } from '../../store/machine.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Result } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Timekeeper } from './timekeeper.ts';
@@ -22,6 +21,8 @@ export interface ProposalPorts {
   /** Proposes a command. Resolves once it is applied here, with its outcome; undefined if that is known only elsewhere. */
   readonly execute: (command: Uint8Array) => Promise<Uint8Array | undefined>;
   readonly time: Timekeeper;
+  /** The version of commands that all learners understand. */
+  readonly version: () => number;
   /** The greatest round of a ballot that is known of the log. */
   readonly round: () => number;
 }
@@ -133,11 +134,11 @@ export class Proposals {
   }
 
   async #execute(batch: readonly Waiting[]): Promise<readonly Result[]> {
-    const { clock, execute, time, round } = this.#ports;
+    const { clock, execute, time, round, version } = this.#ports;
     const proposed = clock.now();
     const { clock: from, elapsedMs, until } = time.advance(proposed);
     const head = Command.encode({
-      version: STORE_VERSION,
+      version: version(),
       clock: BigInt(from),
       elapsedMs: BigInt(elapsedMs),
       round: BigInt(round()),

@@ -151,7 +151,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       return refuse(this.#ctx, proposal, 'FAILED_PRECONDITION', message);
     }
     if (isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', `${SHUTTING_DOWN}; use another one`);
-    const full = this.#fullWith;
+    const full = this.#fullWith(event.log);
     if (full !== undefined) {
       const message = `this proposer holds ${full} and takes no more until some are answered`;
       return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', message);
@@ -163,10 +163,12 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /** What is pending, where that is more than may be: proposals, or their bytes. */
-  get #fullWith(): string | undefined {
+  #fullWith(log: string): string | undefined {
     const { pending, pendingBytes, options } = this.#ctx;
-    if (pending.size > options.inFlightMax) return `${String(options.inFlightMax)} proposals (proposals.in-flight.max)`;
-    return pendingBytes > options.inFlightBytesMax
+    const factor = options.hasReserve(log) ? 1.25 : 1;
+    if (pending.size > factor * options.inFlightMax)
+      return `${String(options.inFlightMax)} proposals (proposals.in-flight.max)`;
+    return pendingBytes > factor * options.inFlightBytesMax
       ? `proposals of ${String(options.inFlightBytesMax)} bytes (the limit)`
       : undefined;
   }
@@ -175,7 +177,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const { log, id, incarnation } = message;
     const proposal = admit(this.#ctx, this.#internalToken--, message, { peer: from, id, incarnation });
     if (this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
-    const full = this.#fullWith;
+    const full = this.#fullWith(log);
     if (full !== undefined) return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', `the leader holds ${full}`);
     // A proposer that forwards a proposal does not lead the log.
     this.#leaders.find(log)?.candidacy.unfollow(from);

@@ -34,6 +34,8 @@ export interface ProposerOptions {
   readonly inFlightMax: number;
   /** Their bytes. */
   readonly inFlightBytesMax: number;
+  /** Logs whose proposals may exceed both limits by a quarter, so that those of other logs cannot keep them out. */
+  readonly hasReserve: (log: string) => boolean;
   /** Memory for the session tables of the logs that it leads. What is above it is loaded again when a proposal comes. */
   readonly tableBytesMax: number;
   /** Random, growing wait between tries of a round. Milliseconds. */
@@ -56,6 +58,7 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
   pipeline: 4,
   batchValuesMax: 1_000,
   batchBytesMax: 1024 * 1024,
+  hasReserve: () => false,
   inFlightMax: 10_000,
   inFlightBytesMax: 256 * 1024 * 1024,
   tableBytesMax: 256 * 1024 * 1024,

@@ -1,4 +1,5 @@
 /** The shipped store node at a simulated learner, and what the services of a learner make of it. */
+import { STORE_VERSION } from '../../../shared/store/machine.ts';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { everyMs } from '../../../shared/node/every.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
@@ -56,6 +57,8 @@ export class SimStore {
         clock.after(0, callback);
       },
       propose,
+      // As during an update: one learner has not heard that all know the newest version.
+      version: () => (id === 1 ? 1 : STORE_VERSION),
     });
     this.#node = node;
     learner.onCommand = (log) => {

@@ -343,6 +343,13 @@ describe('limits', () => {
     expect(rig.machine.pending).toBe(2);
   });
 
+  test('a proposer that is full still takes a quarter more for logs with a reserve', () => {
+    const rig = new ProposerRig(owner(1), [], { inFlightMax: 4, hasReserve: (log) => log === 'store' });
+    for (const value of 'abcd') rig.propose(value);
+    const answers = [LOG, 'store', 'store'].map((log) => rig.answerTo(rig.propose('e', { log }))?.kind);
+    expect(answers).toEqual(['refused', undefined, 'refused']);
+  });
+
   test('proposals with too many bytes are refused like too many proposals, also those that a peer forwards', () => {
     const rig = new ProposerRig(owner(1), [2], { inFlightBytesMax: 10 });
     const first = rig.propose('123456');
