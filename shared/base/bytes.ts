@@ -7,6 +7,8 @@ const BLOCK_BYTES = 32 * 1024;
 /** Longer ones are worth a buffer of their own. */
 const SHARED_BYTES_MAX = 2_048;
 
+export const INLINE_BYTES_MAX = 64;
+
 let block = new Uint8Array(0);
 let used = 0;
 
@@ -26,6 +28,25 @@ export function briefCopy(bytes: Uint8Array): Uint8Array {
   const copy = briefBytes(bytes.length);
   copy.set(bytes);
   return copy;
+}
+
+/** Bytes [from, to): a view, or a copy where that is cheaper. Neither may be changed. */
+export function partOf(bytes: Uint8Array, from: number, to = bytes.length): Uint8Array {
+  if (bytes.length > INLINE_BYTES_MAX) return bytes.subarray(from, to);
+  const part = new Uint8Array(Math.max(0, to - from));
+  for (let at = from; at < to; at++) part[at - from] = bytes[at] as number;
+  return part;
+}
+
+/** All pieces, one after the other. */
+export function joined(pieces: readonly Uint8Array[]): Uint8Array {
+  const out = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const piece of pieces) {
+    out.set(piece, at);
+    at += piece.length;
+  }
+  return out;
 }
 
 /** The first byte string after this one. */

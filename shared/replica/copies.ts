@@ -2,6 +2,7 @@
  * Copies of whole logs between stores: the rows of a log as they are on disk at one moment. The taking store keeps them under a number of
  * their own, where nobody reads them, until all are there and their digest is right. Then they become the log at once.
  */
+import { joined, partOf } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Row } from '../machine/state-machine.ts';
 import { Contents } from './contents.ts';
@@ -55,7 +56,7 @@ export function openCopyOut(header: CopyHeader, log: number, snapshot: RowSnapsh
 function* rowsOf(log: number, snapshot: RowSnapshot): Iterable<CopiedRow> {
   for (const kind of [KINDS.state, ...CONTENT_KINDS])
     for (const { key, value } of snapshot.range(...keys.ofLog(kind, log)))
-      yield { kind, key: key.subarray(PREFIX_BYTES), value, more: false };
+      yield { kind, key: partOf(key, PREFIX_BYTES), value, more: false };
 }
 
 /** Values of any length, in rows that fit into a message. */
@@ -176,14 +177,4 @@ export class CopyIn {
     const code = this.#isMended ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
     return new SynodError(code, `the copy of log "${this.#header.log}" ${what}`);
   }
-}
-
-function joined(pieces: readonly Uint8Array[]): Uint8Array {
-  const out = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
-  let at = 0;
-  for (const piece of pieces) {
-    out.set(piece, at);
-    at += piece.length;
-  }
-  return out;
 }

@@ -1,4 +1,5 @@
 /** Reads a log as it is on disk, to find what changed there before somebody needs it (R16). */
+import { partOf } from '../base/bytes.ts';
 import { Contents } from './contents.ts';
 import { Damage } from './damage.ts';
 import { readState } from './head.ts';
@@ -14,7 +15,7 @@ export function* checkLog(rows: RowSnapshot, log: string, number: number, block:
   const contents = new Contents();
   for (const kind of CONTENT_KINDS)
     for (const { key, value } of rows.range(...keys.ofLog(kind, number))) {
-      const rest = key.subarray(PREFIX_BYTES);
+      const rest = partOf(key, PREFIX_BYTES);
       if (value.length === 0) throw new Damage(log, `has a damaged row: ${nameOfKind(kind)} ${describeKey(rest)}`);
       const missing = contents.add(kind, { key: rest, value });
       if (missing !== undefined) throw new Damage(log, missing);

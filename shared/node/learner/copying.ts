@@ -5,6 +5,7 @@
  */
 import { bytesEqual } from '../../base/batch.ts';
 import type { Batch } from '../../base/batch.ts';
+import { joined } from '../../base/bytes.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -273,10 +274,10 @@ class Parts {
 }
 
 function addRows(sum: Hash, rows: readonly CopiedRow[]): void {
-  for (const { key, value } of rows) {
-    sum.update(key);
-    sum.update(value);
-  }
+  // At once: for a short row, the call costs more than the hashing.
+  const pieces: Uint8Array[] = [];
+  for (const { key, value } of rows) pieces.push(key, value);
+  sum.update(joined(pieces));
 }
 
 // ── the answering side ───────────────────────────────────────────────────────────────────────────────────────────────
@@ -302,6 +303,10 @@ export class CopySource {
     this.#stopped = stopped;
     this.#newHash = newHash;
     this.#limits = limits;
+  }
+
+  get isServing(): boolean {
+    return this.#served > 0;
   }
 
   /**

@@ -278,7 +278,8 @@ export class LearnerNode {
     if (this.#stopCheck !== undefined) return;
     const check = this.store.check();
     const stopTicks = everyMs(this.#ports.clock, CHECK_STEP_MS, () => {
-      if (check.next().done !== true) return;
+      // A learner that waits for a copy comes first: this would take as much time as the copy does.
+      if (this.copies.isServing || check.next().done !== true) return;
       this.#stopCheck?.();
       this.#ports.onChecked?.();
     });

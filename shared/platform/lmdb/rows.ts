@@ -10,6 +10,7 @@ import { join } from 'node:path';
 import { crc32 } from 'node:zlib';
 import { open } from 'lmdb';
 import type { RangeOptions, RootDatabase } from 'lmdb';
+import { briefCopy, INLINE_BYTES_MAX, partOf, uint32At } from '../../base/bytes.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
@@ -220,11 +221,13 @@ export class LmdbRows implements Rows {
     this.#hasWritten = true;
     try {
       await this.#db.batch(() => {
+        let handled: Promise<unknown> | undefined;
         for (const { key, value } of changes) {
           // One promise answers for the whole batch; those of its parts end with it.
           const part =
             value === undefined ? this.#db.remove(key) : this.#db.put(key, this.#hasSums ? withSum(value) : value);
-          part.catch(() => undefined);
+          if (part !== handled) part.catch(() => undefined);
+          handled = part;
         }
       });
     } catch (error) {
@@ -250,8 +253,10 @@ function withSum(value: Uint8Array): Uint8Array {
 function withoutSum(bytes: Uint8Array): Uint8Array | undefined {
   const end = bytes.length - SUM_BYTES;
   if (end < 0) return undefined;
-  const value = bytes.subarray(0, end);
-  return new DataView(bytes.buffer, bytes.byteOffset).getUint32(end) === crc32(value) ? value : undefined;
+  const value = partOf(bytes, 0, end);
+  // zlib would give a short value a buffer of its own.
+  const sum = crc32(bytes.length > INLINE_BYTES_MAX ? value : briefCopy(value));
+  return uint32At(bytes, end) === sum ? value : undefined;
 }
 
 /** LMDB keeps the reason of a failed commit behind its error, as a promise that is rejected. */
