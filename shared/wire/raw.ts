@@ -7,7 +7,25 @@
  * Requests of the other methods are decoded as generated, but without exceptions: gRPC would turn one into INTERNAL without a reason, but
  * the caller needs INVALID_ARGUMENT and the cause (R15).
  */
+import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { messageOf, SynodError } from '../base/errors.ts';
+import { isForMembers } from './rights.ts';
+
+/**
+ * Tags, lengths and short numbers in one request; most fields have two. An empty field of two bytes may become an object of hundreds, so the
+ * size of a request says little about the memory and the time that it takes.
+ */
+const PARTS_MAX = 50_000;
+/** The memory that one of them may come to, and how many are not worth a note. */
+const PART_BYTES = 200;
+const FEW_PARTS = 32;
+
+const decodedBytes = new WeakMap<object, number>();
+
+/** About how much memory the fields of a request take, beyond its bytes. */
+export function decodedBytesOf(request: unknown): number {
+  return decodedBytes.get(request as object) ?? 0;
+}
 
 /** The parts of a generated method definition that are used here. */
 interface Method {
@@ -59,11 +77,13 @@ export function served<S extends object, K extends keyof S = never>(
 export type Served<S, K extends keyof S> = { readonly [N in keyof S]: N extends K ? RawMethod : S[N] };
 
 function tolerant(method: Method): Method {
+  // Learners tell one another of all their logs.
+  const isLimited = !isForMembers(method.path) || !method.requestStream;
   return {
     ...method,
     requestDeserialize: (bytes) => {
       try {
-        return method.requestDeserialize(bytes);
+        return isLimited ? decodeLimited(method, bytes) : method.requestDeserialize(bytes);
       } catch (error) {
         return new SynodError(
           'INVALID_ARGUMENT',
@@ -74,6 +94,20 @@ function tolerant(method: Method): Method {
       }
     },
   };
+}
+
+function decodeLimited(method: Method, bytes: Buffer): unknown {
+  const reader = new BinaryReader(bytes);
+  const read = reader.uint32.bind(reader);
+  let parts = 0;
+  reader.uint32 = () => {
+    if (++parts > PARTS_MAX) throw new Error(`it has too many fields; the limit is about ${String(PARTS_MAX / 2)}`);
+    return read();
+  };
+  // Generated code takes a reader in the place of bytes.
+  const request = method.requestDeserialize(reader as unknown as Buffer);
+  if (parts > FEW_PARTS) decodedBytes.set(request as object, parts * PART_BYTES);
+  return request;
 }
 
 /** Translates the messages of the generated decoder: usually the cause is a negative slot, not a large one. */
