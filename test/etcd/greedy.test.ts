@@ -16,3 +16,9 @@ test('a request with very many fields is not decoded to its end, and the fields 
   expect(decode(30_000) instanceof Error).toBe(true);
   expect([1, 1_000].map(decode).map(decodedBytesOf)).toEqual([0, 400_000]);
 });
+
+test('JSON with very many fields is not read', async () => {
+  const body = `{"compare":[${'{},'.repeat(20_000)}{}]}`;
+  const response = await fetch(`http://${store.address}/v3/kv/txn`, { method: 'POST', body });
+  expect(await response.text()).toContain('too many fields');
+});

@@ -5,6 +5,8 @@
 import type { IncomingMessage } from 'node:http';
 import { Metadata } from '@grpc/grpc-js';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { Shares } from '../../../shared/base/shares.ts';
+import { Slices } from '../../../shared/platform/shared-work.ts';
 import { peerOf } from '../../../shared/grpc-server/connection.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { CallHead } from '../../../shared/platform/grpc/guard.ts';
@@ -35,6 +37,11 @@ const BODIES_BYTES_MAX = 64 * 1024 * 1024;
 const bodies = new Map<IncomingMessage, number>();
 /** Of one body. */
 const MESSAGES_MAX = 1_000;
+/** Texts, commas and brackets of one body: each takes far longer to read than its few bytes take to send. */
+const MARKS_MAX = 30_000;
+/** Whole bodies are read in turns with everything else. */
+const slices = new Slices();
+const waiting = new Shares(BODIES_BYTES_MAX);
 
 /** `admit` throws SynodError if the caller may not call a method: that is asked before its body is read. */
 export function gateway(
@@ -85,25 +92,53 @@ export function gateway(
       return;
     }
     if (!isAdmitted(method.path)) return;
-    const messages = readMessages(method, await bodyOf(request));
-    const isStream = route.kind !== 'single';
-    const call = new HttpCall(request, response, { method, identity, isStream, unread });
-    if (route.kind === 'single') {
-      route.handle(messages[0] ?? Buffer.alloc(0), call);
-      return;
-    }
-    call.deliver(route.open(call), messages);
+    const messages = await readInTurn(method, await bodyOf(request), peer);
+    startCall(route, method, messages, [request, response, identity, unread]);
   }
+}
+
+/** Hands the messages of a body to their handler; undefined: there was no room for them. */
+function startCall(
+  route: Route,
+  method: JsonMethod,
+  messages: readonly Buffer[] | undefined,
+  [request, response, identity, unread]: Parameters<Http1Listener>,
+): void {
+  if (messages === undefined) {
+    refuse(response, 429, 8, new Refusal('too many requests').message);
+    return;
+  }
+  // The caller has left meanwhile, and the call would never hear of it.
+  if (response.destroyed) return;
+  const isStream = route.kind !== 'single';
+  const call = new HttpCall(request, response, { method, identity, isStream, unread });
+  if (route.kind === 'single') {
+    route.handle(messages[0] ?? Buffer.alloc(0), call);
+    return;
+  }
+  call.deliver(route.open(call), messages);
 }
 
 /** Finds numbers that lose digits unless they are read as text. A string may lack its end, so that the search never starts again within it. */
 const STRING_OR_LARGE = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\b\d{16,}(?![\d.eE])/g;
 /** Finds where a value begins and ends, with no bracket that is in a string. */
-const STRING_OR_BRACKET = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}]/g;
+const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[,]/g;
+
+/** Undefined if too many bodies wait for their turns. */
+async function readInTurn(method: JsonMethod, body: string, peer: string): Promise<Buffer[] | undefined> {
+  if (!waiting.take(peer, body.length)) return undefined;
+  try {
+    return await slices.get(peer, () => readMessages(method, body));
+  } finally {
+    waiting.giveBack(peer, body.length);
+  }
+}
 
 /** The messages of a body: one JSON value, or several for a stream, each behind the other. */
 function readMessages(method: JsonMethod, body: string): Buffer[] {
-  const texts = valuesIn(body.replaceAll(STRING_OR_LARGE, (found) => (found.startsWith('"') ? found : `"${found}"`)));
+  const texts = valuesIn(body).map((text) =>
+    text.replaceAll(STRING_OR_LARGE, (found) => (found.startsWith('"') ? found : `"${found}"`)),
+  );
   return texts.map((text) => Buffer.from(method.read(JSON.parse(text, withProtoNames))));
 }
 
@@ -111,7 +146,9 @@ function valuesIn(body: string): string[] {
   const values: string[] = [];
   let begin = 0;
   let depth = 0;
-  for (const { 0: found, index } of body.matchAll(STRING_OR_BRACKET)) {
+  let marks = 0;
+  for (const { 0: found, index } of body.matchAll(STRING_OR_MARK)) {
+    if (++marks > MARKS_MAX) throw new Error('the body has too many fields');
     if (found === '{') depth++;
     else if (found === '}') depth--;
     if (found !== '}' || depth !== 0) continue;
