@@ -28,7 +28,7 @@ export interface TracingOptions {
   readonly clock?: Clock;
 }
 
-type Stream = ServerWritableStream<TraceServiceFollowRequest, TraceServiceFollowResponse>;
+type Stream = ServerWritableStream<unknown, TraceServiceFollowResponse>;
 
 /** How long events are collected before they are sent. Milliseconds. */
 const GATHER_MS = 20;

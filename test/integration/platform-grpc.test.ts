@@ -574,3 +574,38 @@ describe('a persistent stream', () => {
     await until(() => talking === 2 && seen.got.length === 2);
   });
 });
+
+test('the requests of calls in progress share a limited memory, and small ones always find room', async () => {
+  const server = await start({ count: noop }, { requestBytesMax: 200_000 });
+  const connection = to(server);
+  const large = { say: 'x'.repeat(99_980) };
+  const client = new Client(server.address, credentials.createInsecure());
+  const hold = (): ReturnType<Client['makeServerStreamRequest']> =>
+    client
+      .makeServerStreamRequest(Echo.count.path, json.requestSerialize, json.responseDeserialize, large)
+      .on('error', noop);
+  const say = (request: Say): Promise<number> =>
+    new Promise((resolve) => {
+      client.makeUnaryRequest(Echo.say.path, json.requestSerialize, json.responseDeserialize, request, (error) => {
+        resolve(error?.code ?? status.OK);
+      });
+    });
+  cleanups.push(() => {
+    client.close();
+  });
+  const held = hold();
+  await until(() => server.streams === 1);
+  expect([await say(large), await say({ say: 'small' })]).toEqual([status.RESOURCE_EXHAUSTED, status.OK]);
+  expect(await connection.unary(Echo.say, large, call)).toEqual(large);
+  held.cancel();
+  await until(() => server.streams === 0);
+  expect([await say(large), await say(large)]).toEqual([status.OK, status.OK]);
+});
+
+test('the request of a call that is refused is not decoded', async () => {
+  let decoded = 0;
+  const definition = { say: { ...Echo.say, requestDeserialize: () => decoded++ } };
+  const server = await start({}, { callsMax: 0, services: [{ definition, handlers: echo }] });
+  await expect(to(server).unary(Echo.say, { say: '' }, call)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+  expect(decoded).toBe(0);
+});

@@ -14,15 +14,17 @@ import type {
 } from '@grpc/grpc-js';
 import { InvariantError } from '../../base/assert.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { Shares } from '../../base/shares.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller } from '../../wire/codec/header.ts';
+import { decodedBytesOf } from '../../wire/raw.ts';
 import { isForMembers } from '../../wire/rights.ts';
 import type { Status } from '../../wire/status.ts';
 import { realRandom } from '../clock.ts';
 import { Slices } from '../shared-work.ts';
 import { CallContext, sourceOf, StreamContext } from './context.ts';
 import type { BidiHandler, ServerStreamHandler, UnaryHandler } from './methods.ts';
-import { Places } from './places.ts';
+import { Places, RequestMemory } from './places.ts';
 
 /** A gRPC status as grpc-js takes it. */
 interface SentStatus {
@@ -47,6 +49,8 @@ export interface GuardOptions {
   readonly callsMax: number;
   /** Open streams of clients, over all connections (`streams.max`). Default 1,000. */
   readonly streamsMax: number;
+  /** Memory that the requests of clients hold while their calls are in progress. Default 128 MiB. */
+  readonly requestBytesMax: number;
   /** Deadline of a unary call whose caller gave none, in milliseconds. Default 5,000. */
   readonly deadlineMs: number;
   /** Milliseconds after which a stream ends, give or take a tenth, so that not all callers come back at once. Undefined: never. */
@@ -66,7 +70,10 @@ interface Admitted {
   readonly caller: Caller | undefined;
   /** Undefined: it needs none. */
   readonly place: string | undefined;
+  readonly memory: RequestMemory;
 }
+
+type Decode<Req> = (bytes: Buffer) => Req;
 
 type AnyStream = ServerDuplexStream<unknown, unknown> | ServerWritableStream<unknown, unknown>;
 /** grpc-js's types allow a bare status in an `error` event's place; this is the shape it reads. */
@@ -81,10 +88,12 @@ export class Guard {
   readonly #calls = new Map<CallContext, (error: unknown) => void>();
   /** What callers without a place of their own ask for: members need not wait for it. */
   readonly #slices = new Slices();
+  readonly #memory: Shares;
   #draining = false;
 
   constructor(options: GuardOptions) {
     this.#options = options;
+    this.#memory = new Shares(options.requestBytesMax);
     this.#places = {
       calls: new Places('calls', options.callsMax),
       streams: new Places('streams', options.streamsMax),
@@ -100,20 +109,22 @@ export class Guard {
     return this.#streams.size;
   }
 
-  unary<Req, Res>(handler: UnaryHandler<Req, Res>): handleUnaryCall<Req, Res> {
+  /** A request stays bytes until its caller is admitted and has its turn: to decode it may take long. */
+  unary<Req, Res>(handler: UnaryHandler<Req, Res>, decode: Decode<Req>): handleUnaryCall<Buffer, Res> {
     return (call, callback) => {
-      const admitted = this.#admit(call, 'calls');
+      const admitted = this.#admit(call, 'calls', call.request.length);
       if (admitted instanceof SynodError) {
         callback(this.#statusOf(admitted, call.getPath()));
         return;
       }
-      const { caller, place } = admitted;
+      const { caller, place, memory } = admitted;
       const answer = this.#answerOnce(call, callback);
       const context = new CallContext(call, answer.deadline, caller);
       this.#calls.set(context, answer);
       const finish = (error: unknown, value?: Res): void => {
         // The place is given back when the work ends, not when the caller goes: a flood of cancelled calls is held too.
         this.#calls.delete(context);
+        memory.giveBack();
         if (place !== undefined) this.#places.calls.giveBack(place);
         answer(error, value);
       };
@@ -122,22 +133,29 @@ export class Guard {
           finish(
             new SynodError('DEADLINE_EXCEEDED', 'nobody waits any more for the answer, and the call was not begun'),
           );
-        else handle(() => handler(readable(call.request), context), finish);
+        else handle(() => handler(readable(decode(call.request), memory), context), finish);
       };
       if (place === undefined) run();
       else this.#slices.do(place, run);
     };
   }
 
-  serverStream<Req, Res>(handler: ServerStreamHandler<Req, Res>): handleServerStreamingCall<Req, Res> {
+  serverStream<Req, Res>(
+    handler: ServerStreamHandler<Req, Res>,
+    decode: Decode<Req>,
+  ): handleServerStreamingCall<Buffer, Res> {
     return (stream) => {
-      this.#open(stream, (context) => handler(readable(stream.request), stream, context));
+      this.#open(stream, stream.request.length, (context, { place, memory }) => {
+        const run = (): void | Promise<void> =>
+          this.#streams.has(context) ? handler(readable(decode(stream.request), memory), stream, context) : undefined;
+        return place === undefined ? run() : this.#slices.get(place, run).then((done) => done);
+      });
     };
   }
 
   bidi<Req, Res>(handler: BidiHandler<Req, Res>): handleBidiStreamingCall<Req, Res> {
     return (stream) => {
-      this.#open(stream, (context) => handler(stream, context));
+      this.#open(stream, 0, (context) => handler(stream, context));
     };
   }
 
@@ -190,14 +208,18 @@ export class Guard {
     return Object.assign(send, { deadline: Number.isFinite(given) ? given : Date.now() + this.#options.deadlineMs });
   }
 
-  #open(stream: AnyStream, run: (context: StreamContext) => void | Promise<void>): void {
+  #open(
+    stream: AnyStream,
+    bytes: number,
+    run: (context: StreamContext, admitted: Admitted) => void | Promise<void>,
+  ): void {
     const path = stream.getPath();
-    const admitted = this.#admit(stream, 'streams');
+    const admitted = this.#admit(stream, 'streams', bytes);
     if (admitted instanceof SynodError) {
       this.#endWith(stream, admitted);
       return;
     }
-    const { caller, place } = admitted;
+    const { caller, place, memory } = admitted;
     // Members bound their own queues, and clients must not be able to have their streams ended.
     if (place === undefined && 'isTrusted' in stream) stream.isTrusted = true;
     const context = new StreamContext(stream, Number(stream.getDeadline()), caller, (error) => {
@@ -205,7 +227,10 @@ export class Guard {
     });
     this.#streams.add(context);
     const stopAging = this.#age(context);
+    // The stream holds the request, and so does its handler, which may outlast it.
+    let isAtWork = true;
     const forget = (): void => {
+      if (!isAtWork) memory.giveBack();
       stopAging();
       if (this.#streams.delete(context) && place !== undefined) this.#places.streams.giveBack(place);
     };
@@ -218,12 +243,14 @@ export class Guard {
     });
     // Headers at once, so that the caller knows that it is connected before there is anything to say.
     stream.sendMetadata(new Metadata());
-    try {
-      const result = run(context);
-      if (isPromise(result)) result.catch(context.fail);
-    } catch (error) {
-      context.fail(error);
-    }
+    handle(
+      () => run(context, admitted),
+      (error) => {
+        isAtWork = false;
+        if (!this.#streams.has(context)) memory.giveBack();
+        if (error !== undefined) context.fail(error);
+      },
+    );
   }
 
   /** Ends a stream that is old with a status, which a connection that is cut off for its age does not give. */
@@ -255,16 +282,19 @@ export class Guard {
   }
 
   /** The caller and whose place it took, or why the call is refused. */
-  #admit(call: CallHead, what: 'calls' | 'streams'): Admitted | SynodError {
+  #admit(call: CallHead, what: 'calls' | 'streams', bytes: number): Admitted | SynodError {
     if (this.#draining) return new SynodError('UNAVAILABLE', 'this server is stopping');
+    let memory: RequestMemory | undefined;
     try {
       const caller = this.#options.admit?.(call);
       const isMember = isForMembers(call.getPath()) || this.#options.isMember?.(call, caller) === true;
-      if (isMember) return { caller, place: undefined };
-      const place = sourceOf(call, caller);
-      this.#places[what].take(place);
-      return { caller, place };
+      const place = isMember ? undefined : sourceOf(call, caller);
+      memory = new RequestMemory(this.#memory, place);
+      memory.take(bytes);
+      if (place !== undefined) this.#places[what].take(place);
+      return { caller, place, memory };
     } catch (error) {
+      memory?.giveBack();
       if (error instanceof SynodError) return error;
       throw error;
     }
@@ -322,7 +352,8 @@ function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
 }
 
 /** A request that could not be decoded comes as the error that says why, in the request's place (`served` in `wire`). */
-function readable<Req>(request: Req): Req {
+function readable<Req>(request: Req, memory: RequestMemory): Req {
   if (request instanceof SynodError) throw request;
+  memory.take(decodedBytesOf(request));
   return request;
 }

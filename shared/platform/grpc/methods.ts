@@ -16,7 +16,7 @@ export interface Method<Req, Res> {
 export type UnaryHandler<Req, Res> = (request: Req, call: CallContext) => Res | Promise<Res>;
 export type ServerStreamHandler<Req, Res> = (
   request: Req,
-  stream: ServerWritableStream<Req, Res>,
+  stream: ServerWritableStream<unknown, Res>,
   call: StreamContext,
 ) => void | Promise<void>;
 export type BidiHandler<Req, Res> = (stream: ServerDuplexStream<Req, Res>, call: StreamContext) => void | Promise<void>;

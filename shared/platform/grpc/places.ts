@@ -30,3 +30,36 @@ export class Places {
     this.#shares.giveBack(caller);
   }
 }
+
+/** What each request may hold whatever others do, so that nobody can have ordinary ones refused. Their number has a limit. */
+const FREE_BYTES = 8 * 1024;
+
+/** The memory that one request holds, out of what all of them share. */
+export class RequestMemory {
+  readonly #all: Shares;
+  readonly #caller: string | undefined;
+  #bytes = 0;
+
+  /** `caller`: undefined for a member, whose requests are not counted. */
+  constructor(all: Shares, caller: string | undefined) {
+    this.#all = all;
+    this.#caller = caller;
+  }
+
+  /** Throws RESOURCE_EXHAUSTED if there is no room for so many more. */
+  take(bytes: number, outcome: SynodError['outcome'] = 'none'): void {
+    if (this.#caller === undefined || bytes <= FREE_BYTES) return;
+    if (!this.#all.take(this.#caller, bytes))
+      throw new SynodError(
+        'RESOURCE_EXHAUSTED',
+        `requests in progress hold ${String(this.#all.taken)} bytes here and the limit is ${String(this.#all.max)}, of which one caller gets half; try again later or elsewhere`,
+        outcome,
+      );
+    this.#bytes += bytes;
+  }
+
+  giveBack(): void {
+    if (this.#caller !== undefined && this.#bytes > 0) this.#all.giveBack(this.#caller, this.#bytes);
+    this.#bytes = 0;
+  }
+}

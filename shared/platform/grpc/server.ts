@@ -1,6 +1,6 @@
 /** A gRPC server as every role runs one: guarded handlers, limits, health, reflection on request, and an end in order. */
 import { readFileSync } from 'node:fs';
-import type { UntypedServiceImplementation } from '@grpc/grpc-js';
+import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
 import { ReflectionService } from '@grpc/reflection';
 import type { InvariantError } from '../../base/assert.ts';
@@ -75,6 +75,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
     toStatus: statusOf,
     callsMax: 10_000,
     streamsMax: 1_000,
+    requestBytesMax: 128 * 1024 * 1024,
     deadlineMs: 5_000,
     onInvariant: throwLater,
     ...options,
@@ -88,7 +89,7 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   const windows = options.facing === 'clients' ? CLIENT_WINDOWS : MEMBER_WINDOWS;
   const carried = { ...windows, ageMsMax, limits, log, secured, hasPlace, room, http1 };
   const server = options.transport === 'grpc-js' ? grpcJsTransport(carried) : ownTransport(carried, around);
-  for (const served of options.services) server.addService(served.definition, guarded(guard, served));
+  for (const served of options.services) server.addService(undecoded(served.definition), guarded(guard, served));
   const health = new Health();
   health.addTo(server);
   if (options.reflectionFile !== undefined) addReflection(server, options.reflectionFile);
@@ -131,13 +132,26 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
   };
 }
 
+/** The guard decodes the request of a call that has only one. */
+function undecoded(definition: ServiceDefinition): ServiceDefinition {
+  const requestDeserialize = (bytes: Buffer): Buffer => bytes;
+  return Object.fromEntries(
+    Object.entries(definition).map(([name, method]) => [
+      name,
+      method.requestStream ? method : { ...method, requestDeserialize },
+    ]),
+  );
+}
+
 function guarded(guard: Guard, served: ServedService): UntypedServiceImplementation {
   const out: UntypedServiceImplementation = {};
   for (const [name, method] of Object.entries(served.definition)) {
     const handler = served.handlers[name];
     if (typeof handler !== 'function') throw new Error(`the method ${method.path} has no handler`);
-    if (!method.responseStream) out[name] = guard.unary(handler as UnaryHandler<unknown, unknown>);
-    else if (!method.requestStream) out[name] = guard.serverStream(handler as ServerStreamHandler<unknown, unknown>);
+    if (!method.responseStream)
+      out[name] = guard.unary(handler as UnaryHandler<unknown, unknown>, method.requestDeserialize);
+    else if (!method.requestStream)
+      out[name] = guard.serverStream(handler as ServerStreamHandler<unknown, unknown>, method.requestDeserialize);
     else out[name] = guard.bidi(handler as BidiHandler<unknown, unknown>);
   }
   return out;

@@ -36,6 +36,7 @@ function open(
     toStatus: statusOf,
     callsMax: 100,
     streamsMax: 100,
+    requestBytesMax: Infinity,
     deadlineMs: 1,
     streamAgeMsMax: undefined,
     log: silentLog,
