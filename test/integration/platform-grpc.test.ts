@@ -609,3 +609,24 @@ test('the request of a call that is refused is not decoded', async () => {
   await expect(to(server).unary(Echo.say, { say: '' }, call)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   expect(decoded).toBe(0);
 });
+
+test('the messages of one packet have their turns with everything else, in their order and before the end', async () => {
+  const seen: string[] = [];
+  const talk: Handlers<typeof Echo>['talk'] = (stream) => {
+    stream.on('data', ({ say }: Say) => {
+      seen.push(keepBusy(say));
+      setImmediate(() => seen.push('others'));
+    });
+    stream.on('end', () => seen.push('end'));
+  };
+  const session = connectHttp(`http://${(await start({ talk }, { transport: 'synod' })).address}`).on('error', noop);
+  cleanups.push(() => {
+    session.destroy();
+  });
+  const messages = ['1', '2', '3', '4'].map((say) => `\0\0\0\0\x0b${JSON.stringify({ say })}`);
+  const headers = { ':method': 'POST', ':path': Echo.talk.path, 'content-type': 'application/grpc' };
+  session.request(headers).on('error', noop).end(messages.join(''));
+  await until(() => seen.length === 9);
+  expect(seen.filter((each) => each !== 'others')).toEqual(['1', '2', '3', '4', 'end']);
+  expect(seen.indexOf('others')).toBeLessThan(seen.indexOf('4'));
+});

@@ -15,6 +15,7 @@ import type {
 import { InvariantError } from '../../base/assert.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { Shares } from '../../base/shares.ts';
+import type { PacedStream } from '../../grpc-server/grpc-js.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller } from '../../wire/codec/header.ts';
 import { decodedBytesOf } from '../../wire/raw.ts';
@@ -155,7 +156,28 @@ export class Guard {
 
   bidi<Req, Res>(handler: BidiHandler<Req, Res>): handleBidiStreamingCall<Req, Res> {
     return (stream) => {
-      this.#open(stream, 0, (context) => handler(stream, context));
+      this.#open(stream, 0, (context, { place }) => {
+        if (place !== undefined) this.#pace(stream as PacedStream, place, context);
+        return handler(stream, context);
+      });
+    };
+  }
+
+  /** One packet may hold thousands of messages, so they have their turns as calls do. */
+  #pace(stream: PacedStream, place: string, context: StreamContext): void {
+    const memory = new RequestMemory(this.#memory, place);
+    stream.pace = (bytes, take) => {
+      try {
+        // Earlier messages of the stream may have had their effects.
+        memory.take(bytes, 'unknown');
+      } catch (error) {
+        context.fail(error);
+        return;
+      }
+      this.#slices.do(place, () => {
+        memory.giveBack();
+        take();
+      });
     };
   }
 
