@@ -8,6 +8,7 @@
  * Later ones count no more of that time than the lease still allows for (`Timekeeper`).
  */
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
+import type { Answers } from './answers.ts';
 import { STEP_MS } from './head.ts';
 import type { Head } from './head.ts';
 import { Refusal } from './errors.ts';
@@ -15,6 +16,7 @@ import { PRESENT, deadlineIn, idIn, KIND, readLease, rowKeys, writeLease } from 
 import type { Lease } from './rows.ts';
 import { eachRow } from './reading.ts';
 import type { AnswerRows } from './reading.ts';
+import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 import { count, usageOf } from './usage.ts';
 import { Writing } from './writing.ts';
@@ -122,10 +124,13 @@ export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
   return lease.ttl;
 }
 
-/** Ends a lease, and deletes its keys at one revision; if there are very many, the rest follows. */
-export function* revoke(rows: WritableRows, head: Head, id: bigint): Steps<void> {
+/** Ends a lease, and deletes its keys at one revision; if there are very many, the rest follows. They count as deletions of the command. */
+export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers): Steps<void> {
   const lease = leaseOf(rows, id);
   if (lease === undefined) throw new Refusal('requested lease not found');
+  const deleted = firstKeys(answers.counted(rows), id, ENDED_KEYS_MAX).length;
+  if (deleted > PAGE) yield;
+  answers.take({ bytes: 0, deleted });
   if (isDueExact(rows, lease)) rows.delete(rowKeys.due(lease.deadline, id));
   yield* remove(rows, head, id, ENDED_KEYS_MAX);
 }
@@ -168,11 +173,16 @@ function keyIn(key: Uint8Array): Uint8Array {
   return key.subarray(9);
 }
 
+function firstKeys(rows: ReadableRows, id: bigint, most: number): Uint8Array[] {
+  const keys: Uint8Array[] = [];
+  for (const { key } of rows.range(...rowKeys.attachedTo(id))) if (keys.push(keyIn(key)) === most) break;
+  return keys;
+}
+
 /** Returns how many keys were deleted, `most` at most. */
 function* remove(rows: WritableRows, head: Head, id: bigint, most: number): Steps<number> {
   const writing = new Writing(rows, head);
-  const keys: Uint8Array[] = [];
-  for (const { key } of rows.range(...rowKeys.attachedTo(id))) if (keys.push(keyIn(key)) === most) break;
+  const keys = firstKeys(rows, id, most);
   yield* writing.delete(keys);
   writing.end();
   if (keys.length < most) {

@@ -137,7 +137,7 @@ function* perform(state: State, { request, user, authRevision }: Request): Steps
     case 'leaseRevoke':
       permits.identify();
       permits.useLease(request.value.ID);
-      yield* revoke(rows, head, request.value.ID);
+      yield* revoke(rows, head, request.value.ID, state.answers);
       return undefined;
     case 'leaseKeepAlive': {
       const { ID } = request.value;

@@ -503,6 +503,19 @@ describe('a transaction that would harm others', () => {
     expect([store.all(), store.rows.count(KIND.lease)]).toEqual([[], 0]);
   });
 
+  test('deletes no more keys with its leases than without them', () => {
+    const store = new TestStore();
+    const revokes = [19_000, 1_001, 1].map((keys, at) => {
+      const lease = BigInt(at + 1);
+      store.grant(at + 1, 100);
+      const puts = Array.from({ length: keys }, (_, i) => PutRequest.fromPartial({ key: utf8(`${at}/${i}`), lease }));
+      store.apply({ requests: puts.map((value) => Request.fromPartial({ request: { $case: 'put', value } })) });
+      return Request.fromPartial({ request: { $case: 'leaseRevoke', value: { ID: lease } } });
+    });
+    expect(store.apply({ requests: revokes }).map(({ error }) => error)).toEqual(['', 'too many requests', '']);
+    expect(store.all()).toHaveLength(1_001);
+  });
+
   test('leaves time for others when many delete the same range', () => {
     const store = new TestStore();
     for (let i = 0; i < 1_000; i++) store.put(`k${i}`, '');
