@@ -1,5 +1,6 @@
 /** Goal: no request takes much more memory or time than its size lets expect. Method: a store on a log in memory, called over real sockets. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { KVService, TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
 import { LocalStore } from './local-store.ts';
@@ -21,4 +22,18 @@ test('JSON with very many fields is not read', async () => {
   const body = `{"compare":[${'{},'.repeat(20_000)}{}]}`;
   const response = await fetch(`http://${store.address}/v3/kv/txn`, { method: 'POST', body });
   expect(await response.text()).toContain('too many fields');
+});
+
+const callOf = (source: string): CallContext => ({ source, timeoutMs: 60_000, isCancelled: false }) as CallContext;
+
+test('reads that waited for a quorum together have their turns with everything else', async () => {
+  const seen: string[] = [];
+  const read = (source: string): Promise<void> =>
+    store.served.read(callOf(source), false, function* () {
+      for (const end = performance.now() + 11; performance.now() < end;);
+      seen.push(source);
+      yield;
+    });
+  await Promise.all(['greedy', 'greedy', 'greedy', 'greedy', 'other'].map(read));
+  expect(seen.indexOf('other')).toBe(2);
 });

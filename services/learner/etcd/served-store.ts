@@ -3,8 +3,9 @@ import { createHash, randomBytes } from 'node:crypto';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
-import type { StoreNode } from '../../../shared/node/store/node.ts';
+import type { Sharing, StoreNode } from '../../../shared/node/store/node.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import { Slices } from '../../../shared/platform/shared-work.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import type { Head } from '../../../shared/store/head.ts';
@@ -58,6 +59,8 @@ export class ServedStore {
   /** Each holds all leases, users and roles in memory until its caller has taken them. */
   readonly snapshots = new Shares(SNAPSHOTS_MAX);
 
+  readonly #slices = new Slices();
+  readonly #sharing: Sharing = { inTurn: (caller, work) => this.#slices.get(caller, work) };
   #alarm: Promise<unknown> | undefined;
 
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings) {
@@ -87,7 +90,7 @@ export class ServedStore {
   ): Promise<T> {
     const steps = (rows: ReadableRows, head: Head): Steps<T> =>
       whileWanted(call, work(rows, head, this.permitsOf(rows, call)));
-    return this.node.read(serializable, timeoutOf(call), steps, call.source);
+    return this.node.read(serializable, timeoutOf(call), steps, call.source, this.#sharing);
   }
 
   /** The same for what takes no time. */
@@ -96,7 +99,13 @@ export class ServedStore {
     serializable: boolean,
     read: (rows: ReadableRows, head: Head, permits: Permits) => T,
   ): Promise<T> {
-    return this.node.look(serializable, timeoutOf(call), (rows, head) => read(rows, head, this.permitsOf(rows, call)));
+    return this.node.look(
+      serializable,
+      timeoutOf(call),
+      (rows, head) => read(rows, head, this.permitsOf(rows, call)),
+      call.source,
+      this.#sharing,
+    );
   }
 
   /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. */

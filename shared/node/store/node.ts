@@ -39,6 +39,14 @@ export interface StoreNodePorts {
   readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
 }
 
+/** How reads share a learner. */
+export interface Sharing {
+  /** Does a piece of work now or later: all who waited for the same answer of a quorum would otherwise go on in one turn. */
+  readonly inTurn: <T>(caller: string, work: () => T) => T | Promise<T>;
+}
+
+const ALONE: Sharing = { inTurn: (_caller, work) => work() };
+
 /** How long a command may take, as in etcd: five seconds, and two for a new leader. */
 const COMMAND_MS = 7_000;
 const TICK_MS = 100;
@@ -179,18 +187,23 @@ export class StoreNode {
     timeoutMs: number,
     work: (rows: ReadableRows, head: Head) => Steps<T>,
     caller = '',
+    sharing = ALONE,
   ): Promise<T> {
     const { learner } = this.#ports;
     await this.#arrive(serializable, timeoutMs);
     // Even the beginnings of long reads keep others waiting, if there are thousands. Short ones have no need to wait for each of them.
     if (this.#snapshots.hasWaiting(caller)) await this.#pause(caller, this.#beginnings);
-    const done = learner.store.view(this.log, (rows) => {
+    const begin = (rows: ReadableRows): { readonly value: T } | undefined => {
       const run = work(rows, readHead(rows));
       for (let pauses = 0; pauses <= PAUSES_AT_ONCE; pauses++) {
         const step = run.next();
         if (step.done === true) return { value: step.value };
       }
       return undefined;
+    };
+    const done = await sharing.inTurn(caller, () => {
+      learner.stopped.require(this.log);
+      return this.view(begin);
     });
     if (done !== undefined) return done.value;
     return this.#snapshots.run(caller, () => this.#readSnapshot(work, caller));
@@ -217,9 +230,18 @@ export class StoreNode {
   }
 
   /** The same for what takes no time. */
-  async look<T>(serializable: boolean, timeoutMs: number, read: (rows: ReadableRows, head: Head) => T): Promise<T> {
+  async look<T>(
+    serializable: boolean,
+    timeoutMs: number,
+    read: (rows: ReadableRows, head: Head) => T,
+    caller = '',
+    sharing = ALONE,
+  ): Promise<T> {
     await this.#arrive(serializable, timeoutMs);
-    return this.view((rows) => read(rows, readHead(rows)));
+    return sharing.inTurn(caller, () => {
+      this.#ports.learner.stopped.require(this.log);
+      return this.view((rows) => read(rows, readHead(rows)));
+    });
   }
 
   /** Everything that a reader must see is applied here. */
@@ -230,7 +252,6 @@ export class StoreNode {
       await learner.barrier.linearizable(this.log, Infinity, timeoutMs);
       this.#isCurrent = true;
     }
-    learner.stopped.require(this.log);
   }
 
   /** Resolves once this learner shows nothing that is older than what it showed before its start. Rejects if that takes long. */
