@@ -156,7 +156,7 @@ export function* leasesOf(rows: AnswerRows): Steps<bigint[]> {
 export function* keysOf(rows: AnswerRows, id: bigint): Steps<Uint8Array[]> {
   const keys: Uint8Array[] = [];
   yield* eachRow(rows, rowKeys.attachedTo(id), ({ key }) => {
-    rows.hold?.();
+    rows.hold?.(key.length);
     keys.push(keyIn(key));
   });
   return keys;

@@ -45,7 +45,7 @@ export function* range(
   const visit = (each: Found): void => {
     count++;
     if (countOnly || (isCutEarly && found.length > limit) || !passes(request, each)) return;
-    answered.hold?.();
+    answered.hold?.(each.key.length);
     found.push(each);
   };
   const isEnough = (): boolean => counting !== undefined && (countOnly || (isCutEarly && found.length > limit));

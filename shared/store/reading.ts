@@ -30,7 +30,7 @@ export interface Found {
 /** Rows from which an answer is made. */
 export interface AnswerRows extends ReadableRows {
   /** Throws a Refusal if there is no room for one more key, or lease, in memory. */
-  readonly hold?: () => void;
+  readonly hold?: (keyBytes?: number) => void;
 }
 
 /** The range that a client means: an empty end stands for one key, and one zero byte for all from `key` on. */

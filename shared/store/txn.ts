@@ -27,6 +27,7 @@ import type { Readable } from './range.ts';
 import { boundsOf, eachKey, find, keyValue, PAUSE_BYTES, stateOf, withValue } from './reading.ts';
 import type { AnswerRows, Found } from './reading.ts';
 import { STORE_KEY_BYTES_MAX } from './rows.ts';
+import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 import type { Writing } from './writing.ts';
 
@@ -125,6 +126,7 @@ function* run(
   writing: Writing | undefined,
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
+  let read = 0;
   for (const [at, { request }] of ops.entries()) {
     if (at % PAUSE_OPS === PAUSE_OPS - 1) yield;
     const within = inner.get(at);
@@ -134,6 +136,11 @@ function* run(
     } else if (request?.$case === 'requestRange') {
       const value = yield* range(rows, writing?.now ?? now, request.value);
       responses.push({ response: { $case: 'responseRange', value } });
+      // Each range may be too short for a pause of its own.
+      read += value.kvs.reduce((sum, kv) => sum + kv.value.length / PAUSE_BYTES, Number(value.count) / PAGE);
+      if (read < 1) continue;
+      read = 0;
+      yield;
     } else if (request?.$case === 'requestPut' && writing !== undefined)
       responses.push({ response: { $case: 'responsePut', value: putNow(writing, request.value) } });
     else if (request?.$case === 'requestDeleteRange' && writing !== undefined)
@@ -150,7 +157,7 @@ function* holds(rows: AnswerRows, now: Readable, compare: Compare): Steps<boolea
   const { target } = compare;
   const found: Found[] = [];
   yield* eachKey(rows, boundsOf(compare.key, compare.rangeEnd), now.revision, (each) => {
-    rows.hold?.();
+    rows.hold?.(each.key.length);
     found.push(each);
   });
   if (found.length === 0) return target !== Target.VALUE && isAsWanted(compare, ABSENT);

@@ -37,3 +37,22 @@ test('reads that waited for a quorum together have their turns with everything e
   await Promise.all(['greedy', 'greedy', 'greedy', 'greedy', 'other'].map(read));
   expect(seen.indexOf('other')).toBe(2);
 });
+
+test('long reads together hold no more than twice what one may, and all end', async () => {
+  let [held, most] = [0, 0];
+  const read = (source: string): Promise<void> =>
+    store.served.read(callOf(source), true, function* (rows) {
+      const answered = store.served.answerable(rows);
+      // What comes before the snapshot is done twice.
+      yield;
+      yield;
+      for (let megabytes = 0; megabytes < 30; megabytes++) {
+        for (let key = 0; key < 5_000; key++) answered.hold?.();
+        most = Math.max(most, ++held);
+        yield;
+      }
+      held -= 30;
+    });
+  await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(read));
+  expect(most).toBeLessThan(64);
+});

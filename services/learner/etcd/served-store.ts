@@ -3,6 +3,7 @@ import { createHash, randomBytes } from 'node:crypto';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import { LONG_READS_MAX } from '../../../shared/node/store/node.ts';
 import type { Sharing, StoreNode } from '../../../shared/node/store/node.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { Slices } from '../../../shared/platform/shared-work.ts';
@@ -60,7 +61,12 @@ export class ServedStore {
   readonly snapshots = new Shares(SNAPSHOTS_MAX);
 
   readonly #slices = new Slices();
-  readonly #sharing: Sharing = { inTurn: (caller, work) => this.#slices.get(caller, work) };
+  /** The rows of reads that hold more than their part of what one answer may. */
+  readonly #large = new WeakSet<ReadableRows>();
+  readonly #sharing: Sharing = {
+    inTurn: (caller, work) => this.#slices.get(caller, work),
+    isLarge: (rows) => this.#large.has(rows),
+  };
   #alarm: Promise<unknown> | undefined;
 
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings) {
@@ -110,14 +116,16 @@ export class ServedStore {
 
   /** The same rows, until an answer would need more memory than one may; then they throw a Refusal. */
   answerable(rows: ReadableRows): AnswerRows {
-    let left = this.settings.answerBytesMax;
+    const { answerBytesMax } = this.settings;
+    let held = 0;
     const take = (bytes: number): void => {
-      left -= bytes;
-      if (left < 0) throw new Refusal('request is too large');
+      held += bytes;
+      if (held > answerBytesMax / LONG_READS_MAX) this.#large.add(rows);
+      if (held > answerBytesMax) throw new Refusal('request is too large');
     };
     return {
-      hold: () => {
-        take(KEY_BYTES);
+      hold: (bytes = 0) => {
+        take(Math.max(KEY_BYTES, bytes));
       },
       range: (from, below) => rows.range(from, below),
       ...(rows.pass === undefined ? {} : { pass: rows.pass.bind(rows) }),

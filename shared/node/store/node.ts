@@ -43,9 +43,11 @@ export interface StoreNodePorts {
 export interface Sharing {
   /** Does a piece of work now or later: all who waited for the same answer of a quorum would otherwise go on in one turn. */
   readonly inTurn: <T>(caller: string, work: () => T) => T | Promise<T>;
+  /** Whether the read of these rows holds so much memory that only one such may go on at a time. */
+  readonly isLarge: (rows: ReadableRows) => boolean;
 }
 
-const ALONE: Sharing = { inTurn: (_caller, work) => work() };
+const ALONE: Sharing = { inTurn: (_caller, work) => work(), isLarge: () => false };
 
 /** How long a command may take, as in etcd: five seconds, and two for a new leader. */
 const COMMAND_MS = 7_000;
@@ -56,7 +58,7 @@ const SWEPT_EVENTS = 1_000;
 /** Pauses of a read before it goes on with a snapshot, others having their turn. */
 const PAUSES_AT_ONCE = 1;
 /** Reads that have a snapshot; the store of a learner can hold only some. */
-const SNAPSHOTS_MAX = 32;
+export const LONG_READS_MAX = 32;
 /** Reads that begin at a time while long ones of their callers wait: each may turn out to be long, too. */
 const BEGINNINGS_MAX = 16;
 const ROUND_MS = 500;
@@ -82,7 +84,8 @@ export class StoreNode {
   #swept = { place: '', at: 0 };
   /** Callers with long reads have their turns one after the other: many reads delay everything else no more than one does. */
   readonly #steps = new Turns(1);
-  readonly #snapshots = new Turns(SNAPSHOTS_MAX);
+  readonly #snapshots = new Turns(LONG_READS_MAX);
+  readonly #large = new Turns(1);
   readonly #beginnings = new Turns(BEGINNINGS_MAX);
   #stops: (() => void)[] = [];
 
@@ -206,19 +209,27 @@ export class StoreNode {
       return this.view(begin);
     });
     if (done !== undefined) return done.value;
-    return this.#snapshots.run(caller, () => this.#readSnapshot(work, caller));
+    return this.#snapshots.run(caller, () => this.#readSnapshot(work, caller, sharing));
   }
 
-  async #readSnapshot<T>(work: (rows: ReadableRows, head: Head) => Steps<T>, caller: string): Promise<T> {
+  async #readSnapshot<T>(
+    work: (rows: ReadableRows, head: Head) => Steps<T>,
+    caller: string,
+    sharing: Sharing,
+  ): Promise<T> {
     const { learner } = this.#ports;
     const { rows, close } = learner.store.snapshotOf(this.log);
     try {
       const run = work(rows, readHead(rows));
-      for (;;) {
-        const step = run.next();
-        if (step.done === true) return step.value;
-        await this.#pause(caller);
-      }
+      const goOn = async (mayBeLarge: boolean): Promise<T> => {
+        for (;;) {
+          const step = run.next();
+          if (step.done === true) return step.value;
+          await this.#pause(caller);
+          if (!mayBeLarge && sharing.isLarge(rows)) return this.#large.run(caller, () => goOn(true));
+        }
+      };
+      return await goOn(false);
     } finally {
       close();
     }
