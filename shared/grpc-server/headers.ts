@@ -103,6 +103,10 @@ export class RequestHeaders {
     this.#limits = limits;
   }
 
+  get bytes(): number {
+    return this.#bytes;
+  }
+
   get isEmpty(): boolean {
     return this.#fields === 0;
   }

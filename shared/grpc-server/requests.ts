@@ -50,6 +50,12 @@ export interface RequestPorts {
   readonly onGone: () => void;
 }
 
+/** What a call counts until a handler has it, beside its headers; and how many calls with short headers a connection has for nothing. */
+const CALL_BYTES = 8 * 1024;
+const FREE = { calls: 8, headerBytes: 1024 };
+/** Headers are texts and objects on the heap, which has far less room than there is for buffers. */
+const HEADER_FACTOR = 4;
+
 const GRPC = /^application\/grpc($|[+;])/;
 /** Of a call that is refused at once. */
 const NO_ROUTE: Route = { kind: 'single', handle: () => undefined };
@@ -142,8 +148,10 @@ export class Requests {
     if (call.route.kind === 'stream') {
       call.isHandled = true;
       call.listener = call.route.open(call);
-    }
+    } else if (this.calls.size > FREE.calls || headers.bytes > FREE.headerBytes)
+      this.#hold(call, CALL_BYTES + HEADER_FACTOR * headers.bytes);
     if (hasEnded) this.#onEnd(call);
+    this.#relieve(call);
   }
 
   onData(flags: number, stream: number, bytes: Buffer, from: number, to: number): void {
@@ -194,6 +202,10 @@ export class Requests {
     }
     // What is whole is handed on, however much others left unfinished.
     this.#deliver(call);
+    this.#relieve(call);
+  }
+
+  #relieve(call: Call): void {
     if (call.heldBytes > 0 && this.#hub.room.unfinishedBytes > this.#hub.limits.unfinishedBytesMax) this.#hub.relieve();
   }
 

@@ -330,3 +330,12 @@ test('a stream that its caller does not read holds up no other call', async () =
   await turn();
   expect(caller.received(FRAME.data).at(-1)?.stream).toBe(3);
 });
+
+test('calls that have sent only their headers count as unfinished requests', () => {
+  const hub = hubWith({ unfinishedBytesMax: 1_000_000 });
+  const [greedy, other] = [FakeCaller.greeted(hub), FakeCaller.greeted(hub)];
+  for (let i = 0; i < 1_000; i++) greedy.send(call(2 * i + 1, '/t/Echo'));
+  expect(greedy.connection.calls.size).toBeLessThan(150);
+  other.send(call(1, '/t/Echo'), request(1, hello));
+  expect(other.received(FRAME.data)).toHaveLength(1);
+});
