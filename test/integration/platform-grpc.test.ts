@@ -630,3 +630,20 @@ test('the messages of one packet have their turns with everything else, in their
   expect(seen.filter((each) => each !== 'others')).toEqual(['1', '2', '3', '4', 'end']);
   expect(seen.indexOf('others')).toBeLessThan(seen.indexOf('4'));
 });
+
+test('only so many watch the health of a server', async () => {
+  const client = new Client((await start()).address, credentials.createInsecure());
+  cleanups.push(() => {
+    client.close();
+  });
+  const same = (bytes: Buffer): Buffer => bytes;
+  const watch = (): Promise<unknown> =>
+    new Promise((resolve) => {
+      client
+        .makeServerStreamRequest('/grpc.health.v1.Health/Watch', same, same, Buffer.alloc(0))
+        .on('data', resolve)
+        .on('error', resolve);
+    });
+  await Promise.all(Array.from({ length: 1_000 }, watch));
+  expect(await watch()).toMatchObject({ code: status.RESOURCE_EXHAUSTED });
+});

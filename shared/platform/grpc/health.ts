@@ -15,6 +15,9 @@ interface Said {
   readonly status: 'SERVING' | 'NOT_SERVING' | 'SERVICE_UNKNOWN';
 }
 
+/** Each keeps its call, with the headers (R14). */
+const WATCHES_MAX = 1_000;
+
 export class Health {
   #said: Said = { status: 'NOT_SERVING' };
   readonly #watches = new Set<ServerWritableStream<Asked, Said>>();
@@ -43,6 +46,11 @@ export class Health {
         if (watch.request.service !== '') {
           watch.write({ status: 'SERVICE_UNKNOWN' });
           watch.end();
+          return;
+        }
+        if (this.#watches.size >= WATCHES_MAX) {
+          const details = `${String(WATCHES_MAX)} callers watch the health of this server (the limit): use Check`;
+          watch.emit('error', { code: STATUS.RESOURCE_EXHAUSTED, details });
           return;
         }
         this.#watches.add(watch);
