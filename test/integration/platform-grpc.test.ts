@@ -647,3 +647,9 @@ test('only so many watch the health of a server', async () => {
   await Promise.all(Array.from({ length: 1_000 }, watch));
   expect(await watch()).toMatchObject({ code: status.RESOURCE_EXHAUSTED });
 });
+
+test('a long request for health is not decoded', async () => {
+  const check = raw({ path: '/grpc.health.v1.Health/Check', requestStream: false, responseStream: false });
+  const emptyNames = Buffer.alloc(1_000, Uint8Array.of(10, 0));
+  await expect(to(await start()).unary(check, emptyNames, call)).rejects.toMatchObject({ code: 'NOT_FOUND' });
+});

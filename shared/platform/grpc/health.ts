@@ -3,7 +3,7 @@
  * kept: a watch for any other name hears that there is no such service, and ends.
  */
 import { status as STATUS } from '@grpc/grpc-js';
-import type { sendUnaryData, ServerUnaryCall, ServerWritableStream } from '@grpc/grpc-js';
+import type { sendUnaryData, ServerUnaryCall, ServerWritableStream, ServiceDefinition } from '@grpc/grpc-js';
 import { service } from 'grpc-health-check';
 import type { Transport } from './transport.ts';
 
@@ -18,6 +18,16 @@ interface Said {
 /** Each keeps its call, with the headers (R14). */
 const WATCHES_MAX = 1_000;
 
+/** A longer request is not decoded, which could take long: it can only name a service that is not known. */
+const REQUEST_BYTES_MAX = 256;
+const METHODS: ServiceDefinition = Object.fromEntries(
+  Object.entries(service).map(([name, method]) => {
+    const requestDeserialize = (bytes: Buffer): object =>
+      bytes.length > REQUEST_BYTES_MAX ? { service: 'unknown' } : method.requestDeserialize(bytes);
+    return [name, { ...method, requestDeserialize }];
+  }),
+);
+
 export class Health {
   #said: Said = { status: 'NOT_SERVING' };
   readonly #watches = new Set<ServerWritableStream<Asked, Said>>();
@@ -30,7 +40,7 @@ export class Health {
   }
 
   addTo(server: Transport): void {
-    server.addService(service, {
+    server.addService(METHODS, {
       check: ({ request }: ServerUnaryCall<Asked, Said>, callback: sendUnaryData<Said>) => {
         if (request.service === '') callback(null, this.#said);
         else
