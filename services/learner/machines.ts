@@ -3,6 +3,7 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
+import { Slices } from '../../shared/platform/shared-work.ts';
 import { requireOperator } from '../../shared/platform/tls/membership.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
@@ -33,6 +34,8 @@ export class Machines {
   readonly #versionOf: (machine: string) => number;
   /** Logs that reached an end that a quorum named after this start: what is read here never goes back behind an earlier answer. */
   readonly #current = new Set<string>();
+  /** Those who waited for the same answer of a quorum go on in the same turn. */
+  readonly #slices = new Slices();
 
   /** `versionOf`: the version of commands that a state machine understands at all learners. */
   constructor(
@@ -96,15 +99,17 @@ export class Machines {
     return { slot, result };
   }
 
-  async ask(request: AskRequest, timeoutMs: number): Promise<AskResponse> {
+  async ask(request: AskRequest, timeoutMs: number, caller = ''): Promise<AskResponse> {
     const { store, barrier, stopped } = this.#node;
     this.#machine(request.machine);
     const log = machineLog(request.machine);
     if (request.linearizable || !this.#current.has(log)) await barrier.linearizable(log, Infinity, timeoutMs);
     this.#current.add(log);
-    stopped.require(log);
-    const answer = ofMachine(request.machine, () => store.ask(log, request.question));
-    return { answer, applied: store.progress(log)?.next ?? 0 };
+    return this.#slices.get(caller, () => {
+      stopped.require(log);
+      const answer = ofMachine(request.machine, () => store.ask(log, request.question));
+      return { answer, applied: store.progress(log)?.next ?? 0 };
+    });
   }
 
   #machine(name: string): StateMachine {

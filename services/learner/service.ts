@@ -59,7 +59,7 @@ export function learnerService(parts: ServiceParts): ServedService {
       return subscriptions.serve(client(request, call), stream, call.source);
     },
     execute: (request, call) => machines.execute(client(request, call), call),
-    ask: (request, call) => machines.ask(client(request, call), call.timeoutMs),
+    ask: (request, call) => machines.ask(client(request, call), call.timeoutMs, call.source),
     logs: (request, call) => status.logs(client(request, call)),
     status: (request, call) => {
       client(request, call);

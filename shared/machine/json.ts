@@ -4,8 +4,13 @@ import { compareBytes } from '../base/batch.ts';
 import { decodeSoundText, decodeText, isSoundText } from '../base/text.ts';
 import type { ReadableRows, Row } from './state-machine.ts';
 
-/** Throws INVALID_ARGUMENT for anything but a JSON object. */
+/** Texts, commas and opening brackets. Commands and questions have a few; a million would take a second, and a hundred megabytes. */
+const MARKS_MAX = 1_000;
+const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[,[{]/g;
+
+/** Throws INVALID_ARGUMENT for anything but a JSON object of few fields. */
 export function parseObject(bytes: Uint8Array): Record<string, unknown> {
+  if (bytes.length > MARKS_MAX) requireFew(bytes);
   let value: unknown;
   try {
     value = JSON.parse(decodeSoundText(bytes));
@@ -14,6 +19,12 @@ export function parseObject(bytes: Uint8Array): Record<string, unknown> {
   }
   if (typeof value !== 'object' || value === null) throw refusal(bytes, 'a JSON object is expected');
   return value as Record<string, unknown>;
+}
+
+function requireFew(bytes: Uint8Array): void {
+  const marks = decodeText(bytes).matchAll(STRING_OR_MARK);
+  for (let count = 0; marks.next().done !== true; count++)
+    if (count === MARKS_MAX) throw refusal(bytes, 'the JSON has too many fields');
 }
 
 /** `what` is wrong with the bytes that a client sent. */

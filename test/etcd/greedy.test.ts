@@ -1,5 +1,6 @@
 /** Goal: no request takes much more memory or time than its size lets expect. Method: a store on a log in memory, called over real sockets. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { KVService, TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
@@ -55,4 +56,10 @@ test('long reads together hold no more than twice what one may, and all end', as
     });
   await Promise.all(['a', 'b', 'c', 'd', 'e', 'f'].map(read));
   expect(most).toBeLessThan(64);
+});
+
+test('a question to a state machine with very many fields is refused, and a long text is one field', () => {
+  expect(() => parseObject(encodeJson({ get: new Array(2_000).fill({}) }))).toThrow('too many fields');
+  const command = { clear: '{",'.repeat(2_000) };
+  expect(parseObject(encodeJson(command))).toEqual(command);
 });
