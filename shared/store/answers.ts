@@ -41,6 +41,8 @@ export interface Size {
   readonly bytes: number;
   /** Keys that it deletes. */
   readonly deleted: number;
+  /** Rows that its ranges look at because it puts them itself: they are not there yet when the others are counted. */
+  readonly ownRows?: number;
 }
 
 export class Answers {
@@ -49,10 +51,12 @@ export class Answers {
   #rows = 0;
 
   /** Throws a Refusal if there is no room. */
-  take({ bytes, deleted }: Size): void {
-    if (bytes > BYTES_MAX || deleted > DELETED_MAX) throw new Refusal('request is too large');
+  take({ bytes, deleted, ownRows = 0 }: Size): void {
+    if (bytes > BYTES_MAX || deleted > DELETED_MAX || ownRows > ROWS_MAX) throw new Refusal('request is too large');
+    if (ownRows > 0 && this.#rows + ownRows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
     const areTooMany = deleted > 1 && this.#deleted + deleted > DELETED_MAX;
     if (areTooMany || this.#bytes + bytes > COMMAND_BYTES_MAX) throw new Refusal('too many requests');
+    this.#rows += ownRows;
     this.#bytes += bytes;
     this.#deleted += deleted;
   }
@@ -117,6 +121,7 @@ export class Answers {
 export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly RequestOp[]): Steps<Size> {
   let bytes = 0;
   let deleted = 0;
+  let ownRows = 0;
   const written: Written[] = [];
   for (const { request } of ops) {
     if (request?.$case !== 'requestPut') continue;
@@ -125,11 +130,13 @@ export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly Requ
     if (!ignoreValue) written.push({ key, size: sizeOfKey(key, value.length) });
   }
   const writtenIn = sizesWithin(written);
+  const keysIn = sizesWithin(written.map(({ key }) => ({ key, size: 1 })));
   for (const { request } of ops)
     if (request?.$case === 'requestRange') {
       const { countOnly, key, rangeEnd } = request.value;
       bytes += yield* sizeOfRange(rows, revision, request.value);
       // It may have what is put beside it.
+      ownRows += Math.max(0, keysIn(boundsOf(key, rangeEnd)) - FREE);
       if (!countOnly) bytes += writtenIn(boundsOf(key, rangeEnd));
     } else if (request?.$case === 'requestDeleteRange') {
       const { key, rangeEnd, prevKv } = request.value;
@@ -138,7 +145,7 @@ export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly Requ
         if (prevKv) bytes += sizeOfKey(found.key, found.state.size);
       });
     }
-  return { bytes, deleted };
+  return { bytes, deleted, ownRows };
 }
 
 interface Written {

@@ -516,6 +516,13 @@ describe('a transaction that would harm others', () => {
     expect(store.all()).toHaveLength(1_001);
   });
 
+  test('counts the keys that a transaction puts among those that its ranges look at', () => {
+    const puts = Array.from({ length: 500 }, (_, i) => putOp(`k${i}`, ''));
+    const value = { key: utf8('k'), rangeEnd: utf8('l'), countOnly: true };
+    const counts = puts.map(() => RequestOp.fromPartial({ request: { $case: 'requestRange', value } }));
+    expect(() => new TestStore().txn({ success: [...puts, ...counts] })).toThrow('request is too large');
+  });
+
   test('leaves time for others when many delete the same range', () => {
     const store = new TestStore();
     for (let i = 0; i < 1_000; i++) store.put(`k${i}`, '');
