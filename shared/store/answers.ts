@@ -49,9 +49,16 @@ export class Answers {
   #deleted = 0;
   #bytes = 0;
   #rows = 0;
+  /** Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had. */
+  readonly countsAll: boolean;
+
+  constructor(version: number) {
+    this.countsAll = version >= 2;
+  }
 
   /** Throws a Refusal if there is no room. */
-  take({ bytes, deleted, ownRows = 0 }: Size): void {
+  take({ bytes, deleted, ownRows: own = 0 }: Size): void {
+    const ownRows = this.countsAll ? own : 0;
     if (bytes > BYTES_MAX || deleted > DELETED_MAX || ownRows > ROWS_MAX) throw new Refusal('request is too large');
     if (ownRows > 0 && this.#rows + ownRows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
     const areTooMany = deleted > 1 && this.#deleted + deleted > DELETED_MAX;

@@ -128,9 +128,11 @@ export function renew(rows: WritableRows, clock: Clock, id: bigint): number {
 export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Answers): Steps<void> {
   const lease = leaseOf(rows, id);
   if (lease === undefined) throw new Refusal('requested lease not found');
-  const deleted = firstKeys(answers.counted(rows), id, ENDED_KEYS_MAX).length;
-  if (deleted > PAGE) yield;
-  answers.take({ bytes: 0, deleted });
+  if (answers.countsAll) {
+    const deleted = firstKeys(answers.counted(rows), id, ENDED_KEYS_MAX).length;
+    if (deleted > PAGE) yield;
+    answers.take({ bytes: 0, deleted });
+  }
   if (isDueExact(rows, lease)) rows.delete(rowKeys.due(lease.deadline, id));
   yield* remove(rows, head, id, ENDED_KEYS_MAX);
 }

@@ -65,7 +65,7 @@ export const store: StateMachine = {
     const head = readHead(rows);
     head.round = Math.max(head.round, Number(command.round));
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
-    const state: State = { rows, head, clock, answers: new Answers(), permits: undefined };
+    const state: State = { rows, head, clock, answers: new Answers(command.version), permits: undefined };
     const results: Result[] = [];
     for (const request of command.requests) {
       results.push(yield* one(state, request));

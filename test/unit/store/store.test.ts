@@ -514,6 +514,9 @@ describe('a transaction that would harm others', () => {
     });
     expect(store.apply({ requests: revokes }).map(({ error }) => error)).toEqual(['', 'too many requests', '']);
     expect(store.all()).toHaveLength(1_001);
+    const earlier = new TestStore();
+    for (const command of store.log) earlier.apply({ ...Command.decode(command), version: 1 });
+    expect(earlier.all()).toHaveLength(0);
   });
 
   test('counts the keys that a transaction puts among those that its ranges look at', () => {
