@@ -1,8 +1,10 @@
 /** Goal: no request takes much more memory or time than its size lets expect. Method: a store on a log in memory, called over real sockets. */
+import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
-import type { CallContext } from '../../shared/platform/grpc/context.ts';
-import { KVService, TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { CallContext } from '../../shared/platform/grpc/context.ts';
+import { KVService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
 import { LocalStore } from './local-store.ts';
 
@@ -25,7 +27,11 @@ test('JSON with very many fields is not read', async () => {
   expect(await response.text()).toContain('too many fields');
 });
 
-const callOf = (source: string): CallContext => ({ source, timeoutMs: 60_000, isCancelled: false }) as CallContext;
+const callOf = (source: string): CallContext =>
+  new CallContext(
+    { getPeer: () => source, metadata: new Metadata(), cancelled: false, once: () => undefined },
+    Infinity,
+  );
 
 test('reads that waited for a quorum together have their turns with everything else', async () => {
   const seen: string[] = [];
