@@ -57,11 +57,21 @@ const TURN_MS = 100;
 const SWEPT_EVENTS = 1_000;
 /** Pauses of a read before it goes on with a snapshot, others having their turn. */
 const PAUSES_AT_ONCE = 1;
-/** Reads that have a snapshot; the store of a learner can hold only some. */
+/** Reads of one store that have a snapshot, or wait for one of those that all stores of the learner share. */
 export const LONG_READS_MAX = 32;
 /** Reads that begin at a time while long ones of their callers wait: each may turn out to be long, too. */
 const BEGINNINGS_MAX = 16;
 const ROUND_MS = 500;
+
+/** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
+const ALL_SNAPSHOTS_MAX = 64;
+const allSnapshots = new WeakMap<LearnerStore, Turns>();
+
+function snapshotsOf(store: LearnerStore): Turns {
+  const turns = allSnapshots.get(store) ?? new Turns(ALL_SNAPSHOTS_MAX);
+  allSnapshots.set(store, turns);
+  return turns;
+}
 
 export class StoreNode {
   readonly log: string;
@@ -209,7 +219,9 @@ export class StoreNode {
       return this.view(begin);
     });
     if (done !== undefined) return done.value;
-    return this.#snapshots.run(caller, () => this.#readSnapshot(work, caller, sharing));
+    return this.#snapshots.run(caller, () =>
+      snapshotsOf(learner.store).run(this.log, () => this.#readSnapshot(work, caller, sharing)),
+    );
   }
 
   async #readSnapshot<T>(

@@ -2,6 +2,8 @@
 import { expect, test } from '@jest/globals';
 import { Shares, Turns } from '../../../shared/base/shares.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import { StoreNode } from '../../../shared/node/store/node.ts';
+import { storeLog } from '../../../shared/store/log.ts';
 import { range } from '../../../shared/store/range.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -42,6 +44,23 @@ test('however many long reads there are, few have a snapshot at a time, and all 
   expect(ends.filter(({ status }) => status === 'fulfilled')).toHaveLength(100);
   expect([open, most]).toEqual([0, 32]);
   node.stop();
+});
+
+test('long reads of many stores together have fewer snapshots than LMDB has readers', async () => {
+  const learner = await new StoreLog(realClock).join(1);
+  let open = 0;
+  let most = 0;
+  learner.store.snapshotOf = () => {
+    most = Math.max(most, ++open);
+    return { rows: new TestStore().rows, close: () => open-- };
+  };
+  const ports = { learner, clock: realClock, soon: setImmediate, propose: () => Promise.resolve({ slot: 0 }) };
+  const nodes = Array.from({ length: 10 }, (_, i) => new StoreNode(storeLog(i + 1), 1, ports));
+  function* work(): Generator<void, void> {
+    for (let step = 0; step < 10; step++) yield;
+  }
+  await Promise.all(nodes.flatMap((node) => Array.from({ length: 20 }, () => node.read(true, 1_000, work))));
+  expect([open, most]).toEqual([0, 64]);
 });
 
 test('whoever asks for many long reads does not keep others waiting for theirs', async () => {
