@@ -7,7 +7,7 @@ import {
   discoverySettings,
   quorumFault,
 } from '../../shared/platform/config/common.ts';
-import { duration, hostPort, integer, optional, size, text } from '../../shared/platform/config/values.ts';
+import { duration, hostPort, httpUrl, integer, optional, size, text } from '../../shared/platform/config/values.ts';
 
 export const learnerSettings = z
   .object({
@@ -50,12 +50,9 @@ export const learnerSettings = z
       hostPort({ describe: 'the address at which clients of etcd are served; without it, this learner serves none' }),
     ),
     'etcd.url': optional(
-      text({
+      httpUrl({
         describe:
           'where clients of etcd reach this learner, HOST:PORT or a URL; needed if etcd.listen is 0.0.0.0 (default: etcd.listen)',
-        pattern: /^(https?:\/\/)?[^/\s]+:\d+$/,
-        must: 'HOST:PORT, or http:// or https:// and these',
-        form: 'URL',
       }),
     ),
     'store.quota': size({

@@ -281,6 +281,17 @@ export function members(about: About): Setting<MemberList> {
   });
 }
 
+/** `HOST:PORT`, with or without a scheme. An IPv6 address gets its brackets: Kubernetes names that of a pod without them. */
+export function httpUrl(about: About): Setting<string> {
+  return setting('URL', about, (given) => {
+    const [, scheme = '', host = '', port = ''] = /^(https?:\/\/)?([^/\s]+):(\d+)$/.exec(given) ?? [];
+    const address = `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
+    return URL.canParse(`http://${address}`)
+      ? { value: `${scheme}${address}` }
+      : { must: 'must be HOST:PORT, or http:// or https:// and these' };
+  });
+}
+
 /** The same URL, with a port that is so much higher. */
 export function urlAbove(url: string, by: number): string {
   if (by === 0) return url;

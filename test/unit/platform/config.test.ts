@@ -1,6 +1,7 @@
 /** Goal: a configuration is taken from the right place, and whatever is wrong with it is said at once, in words. */
 import { describe, expect, test } from '@jest/globals';
 import { z } from 'zod';
+import { learnerSettings } from '../../../services/learner/config.ts';
 import { addressBook, commonSettings, dataFolder, httpAddress } from '../../../shared/platform/config/common.ts';
 import { ConfigError, loadConfig } from '../../../shared/platform/config/load.ts';
 import { nearest } from '../../../shared/platform/config/nearest.ts';
@@ -17,6 +18,7 @@ import {
   size,
   sizeText,
   text,
+  urlAbove,
   yesNo,
 } from '../../../shared/platform/config/values.ts';
 
@@ -288,5 +290,22 @@ describe('the settings of every role', () => {
       'call.deadline': 5000,
       reflection: false,
     });
+  });
+});
+
+describe('etcd.url, of which the addresses of further stores are made', () => {
+  const setting = learnerSettings.shape['etcd.url'];
+
+  test.each([
+    ['learner-1:2379', 'http://learner-1:2389'],
+    ['[fd00::5]:2379', 'http://[fd00::5]:2389'],
+    // What the manifests make of the address of a pod.
+    ['fd00::5:2379', 'http://[fd00::5]:2389'],
+  ])('with %s, the next store is at %s', (given, next) => {
+    expect(urlAbove(`http://${setting.parse(given) ?? ''}`, 10)).toBe(next);
+  });
+
+  test.each(['learner-1', 'learner-1:99999', '10.0.0.256:2379', 'https://a:b:2379'])('%s is refused', (given) => {
+    expect(setting.safeParse(given).success).toBe(false);
   });
 });
