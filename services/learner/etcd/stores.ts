@@ -12,6 +12,7 @@ import type { HostPort } from '../../../shared/platform/config/values.ts';
 import { storeLog, storeNumber } from '../../../shared/store/log.ts';
 import type { LearnerConfig } from '../config.ts';
 import type { Gauges } from '../metrics.ts';
+import { unlessDeleted } from './deleted.ts';
 import { StoreServer } from './server.ts';
 import type { StorePorts } from './server.ts';
 
@@ -22,6 +23,8 @@ const PORT_MAX = 65_535;
 export class Stores {
   readonly #config: LearnerConfig;
   readonly #ports: StorePorts;
+  /** For stores that can be deleted. */
+  readonly #createdPorts: StorePorts;
   readonly #default: StoreServer;
   /** By log. */
   readonly #servers = new Map<string, StoreServer>();
@@ -36,6 +39,7 @@ export class Stores {
   constructor(config: LearnerConfig, ports: StorePorts) {
     this.#config = config;
     this.#ports = ports;
+    this.#createdPorts = { ...ports, propose: unlessDeleted(ports.node, ports.propose) };
     this.#default = new StoreServer(config, ports, DEFAULT_STORE);
     this.#servers.set(this.#default.node.log, this.#default);
     ports.node.onCommand = (log) => this.#servers.get(log)?.node.applied();
@@ -113,7 +117,7 @@ export class Stores {
   }
 
   #add(entry: StoreEntry): StoreServer {
-    const server = new StoreServer(this.#config, this.#ports, entry);
+    const server = new StoreServer(this.#config, this.#createdPorts, entry);
     this.#servers.set(server.node.log, server);
     server.start();
     return server;

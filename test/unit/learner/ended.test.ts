@@ -2,7 +2,12 @@
  * Goal: a learner has acceptors drop what was ended, however it heard of the log and of its end. Method: a store in memory, and
  * acceptors by hand.
  */
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
+import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { encodeJson } from '../../../shared/machine/json.ts';
+import type { LearnerNode } from '../../../shared/node/learner/node.ts';
+import { storeLog } from '../../../shared/store/log.ts';
 import { EndedLogs } from '../../../shared/node/learner/ended.ts';
 import type { Acceptors } from '../../../shared/node/learner/acceptors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -87,4 +92,35 @@ test('it is over when no quorum is left without an acceptor that dropped it, and
   });
   late.at(-1)?.();
   await tooLate;
+});
+
+describe('a deleted store whose log has not ended yet', () => {
+  function writerAt(node: object): (store: number) => Promise<unknown> {
+    const propose = unlessDeleted(node as LearnerNode, () => Promise.resolve({ slot: 7 }));
+    return (store) => propose(storeLog(store), new Uint8Array(0), 1_000);
+  }
+
+  test('a learner that is behind acknowledges nothing for a store that another one has replaced', async () => {
+    let chosen = { next: 1, stores: [{ number: 2 }] };
+    let applied = chosen;
+    const write = writerAt({
+      barrier: { linearizable: () => new Promise(setImmediate).then(() => (applied = chosen)) },
+      store: { progress: () => applied, ask: () => encodeJson(applied) },
+    });
+    expect(await write(2)).toEqual({ slot: 7 });
+    chosen = { next: 3, stores: [{ number: 3 }] };
+    await expect(write(2)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+    expect(await write(3)).toEqual({ slot: 7 });
+  });
+
+  test('stores go on while the log that lists them is stopped', async () => {
+    const stopped = (): never => {
+      throw new SynodError('UNAVAILABLE', 'stopped');
+    };
+    const write = writerAt({
+      barrier: { linearizable: () => Promise.resolve().then(stopped) },
+      store: { progress: () => ({ next: 1 }), ask: stopped },
+    });
+    expect(await write(2)).toEqual({ slot: 7 });
+  });
 });
