@@ -218,6 +218,17 @@ describe('a whole store', () => {
     expect(await all(other)).toEqual(await all(store));
   });
 
+  test('keeps the time of a lease whose id a shorter one has in the other store', async () => {
+    const lease = await fill();
+    const other = await another();
+    await synodctl(['kv', 'lease', 'grant', '100', lease], {}, other);
+    await synodctl(['kv', 'put', 'leased', 'x', '--lease', lease], {}, other);
+    expect(await synodctl(['import', '--from', store.address, '--replace'], {}, other)).toMatchObject({ code: 0 });
+    const { out } = await synodctl(['kv', 'lease', 'show', lease, '--json'], {}, other);
+    expect((JSON.parse(out[0]!) as { left: number }).left).toBeGreaterThan(100);
+    expect(await all(other)).toEqual(await all(store));
+  });
+
   test('is restored with the largest value that it ever took', async () => {
     const [value, file] = [join(folder, 'value'), join(folder, 'snapshot')];
     const largest = 1_570_805;

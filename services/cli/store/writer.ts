@@ -172,7 +172,8 @@ export class StoreWriter {
       } else this.done.deleted++;
   }
 
-  async #grant({ id, ttl }: SnapshotLease): Promise<void> {
+  async #grant(lease: SnapshotLease): Promise<void> {
+    const { id, ttl } = lease;
     let ttlMs: number;
     const repeatable = { repeatable: true };
     try {
@@ -182,12 +183,25 @@ export class StoreWriter {
       if (!isRefusal(error, 'lease already exists')) throw error;
       const request = { ID: id, keys: false };
       const here = await this.#insist(() => this.#client.call(LeaseService.leaseTimeToLive, request, repeatable));
+      // No renewal gives it the time that its keys must have. They go with it now, and are written again.
+      if (here.grantedTTL < ttl) {
+        await this.#revoke(id);
+        return this.#grant(lease);
+      }
       // Somebody has renewed it since it was copied.
       if (here.TTL + 1n < ttl) await this.#insist(() => renewLeases(this.#client, [id], PATIENCE_MS));
       ttlMs = 1_000 * Number(here.TTL);
     }
     this.done.leases++;
     this.#leases.set(id, { ttlMs, renewAt: performance.now() + ttlMs / 2 });
+  }
+
+  async #revoke(ID: bigint): Promise<void> {
+    try {
+      await this.#insist(() => this.#client.call(LeaseService.leaseRevoke, { ID }));
+    } catch (error) {
+      if (!isRefusal(error, 'requested lease not found')) throw error;
+    }
   }
 
   /** Leases that would end before the copy does. */
