@@ -229,6 +229,13 @@ describe('a whole store', () => {
     expect(await all(other)).toEqual(await all(store));
   });
 
+  test('is read in smaller pages where a learner has no memory for large ones', async () => {
+    await fill();
+    const before = await all(store);
+    store.served.settings = { ...store.served.settings, answerBytesMax: 2_500 };
+    expect(await all(store)).toEqual(before);
+  });
+
   test('is restored with the largest value that it ever took', async () => {
     const [value, file] = [join(folder, 'value'), join(folder, 'snapshot')];
     const largest = 1_570_805;

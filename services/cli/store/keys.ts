@@ -104,7 +104,6 @@ function readRange(client: StoreClient, request: Partial<RangeRequest>): Promise
 }
 
 function isTooLarge(error: unknown): boolean {
-  return (
-    error instanceof ClientError && error.code === 'RESOURCE_EXHAUSTED' && error.message.includes('larger than max')
-  );
+  // For a message of gRPC, or for the memory of a learner.
+  return error instanceof ClientError && /larger than max|^request is too large/.test(error.message);
 }
