@@ -7,9 +7,11 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
+import { SynodError } from '../../shared/base/errors.ts';
 import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
+import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
 import { synodctl as synodctlAt } from './synodctl.ts';
@@ -177,6 +179,28 @@ describe('what is held', () => {
     });
     expect(await first).toMatchObject({ code: 0 });
     expect(await late).toMatchObject({ code: 1, err: [expect.stringContaining('somebody else holds the lock l')] });
+  });
+
+  test.each(
+    [
+      ['lock', 'l'],
+      ['elect', 'e', 'ann'],
+    ].map((args) => ({ args })),
+  )('$args is not taken with a lease that was given up while it waited', async ({ args }) => {
+    const change = store.served.change.bind(store.served);
+    let renewals = 0;
+    store.served.change = async (call, request) => {
+      // As in an outage: no renewal succeeds for longer than the lease lives, and the store does not count this time.
+      if (request.$case === 'leaseGrant') return change(call, { ...request, value: { ...request.value, TTL: 1_000n } });
+      if (request.$case === 'leaseKeepAlive') throw new SynodError('UNAVAILABLE', `renewal ${++renewals}`);
+      await until(() => renewals > 3);
+      return change(call, request);
+    };
+    expect(await untilSaid('kv', ...args, '--ttl', '2')).toMatchObject({
+      code: 1,
+      out: [],
+      err: [expect.stringContaining('could not be renewed')],
+    });
   });
 
   test('an election is led until the end of the command', async () => {

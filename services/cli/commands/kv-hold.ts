@@ -43,6 +43,7 @@ export async function lock(
     const { key, header } = await client
       .call(LockService.lock, { ...request, lease: held.id }, call)
       .catch(notMine(`somebody else holds the lock ${name}`, io));
+    requireHeld(held);
     const revision = Number(header?.revision ?? 0n);
     const [program, ...args] = command;
     if (program !== undefined) {
@@ -86,6 +87,7 @@ export async function elect(
     const { leader } = await client
       .call(ElectionService.campaign, { name: election, value, lease: held.id }, call)
       .catch(notMine(`somebody else leads ${name}`, io));
+    requireHeld(held);
     say(leader?.key ?? election, value, ', until Ctrl-C');
     return untilEnd(held, io);
   });
@@ -119,6 +121,16 @@ function notMine(why: string, { signal }: Io): (error: unknown) => never {
     const isLate = error instanceof ClientError && error.code === 'DEADLINE_EXCEEDED';
     throw isLate ? new ClientError('ABORTED', why, 'none') : error;
   };
+}
+
+/** A lease that was taken for lost while it waited may still get its turn, but nobody would hear of its end. */
+function requireHeld({ lost }: HeldLease): void {
+  if (lost.aborted)
+    throw new ClientError(
+      'ABORTED',
+      'the lease could not be renewed in time while it waited for its turn: try again',
+      'none',
+    );
 }
 
 /** Resolves at Ctrl-C. Rejects if the lease ends before. */
