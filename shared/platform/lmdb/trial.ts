@@ -3,7 +3,7 @@
  * the whole store in a process of its own first.
  */
 import { spawn } from 'node:child_process';
-import { appendFileSync, rmSync, statSync, truncateSync } from 'node:fs';
+import { appendFileSync, lstatSync, rmSync, truncateSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Log } from '../../ports/telemetry.ts';
@@ -33,7 +33,13 @@ const ENDED_BY_LMDB: ReadonlySet<string | null> = new Set(['SIGABRT', 'SIGSEGV',
  */
 export async function tryStore(folder: string, log: Log): Promise<() => void> {
   const file = join(folder, FILE);
-  const before = statSync(file, { throwIfNoEntry: false })?.size ?? 0;
+  const found = lstatSync(file, { throwIfNoEntry: false });
+  if (found?.isFile() === false) {
+    // A pipe would be waited for, and the store works without the count.
+    log.warn({ file }, 'starts are not counted: something that is not a file has this name');
+    return () => undefined;
+  }
+  const before = found?.size ?? 0;
   if (before >= ENDS) {
     log.warn(
       { ends: before },
@@ -47,6 +53,7 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
     appendFileSync(file, '.', { mode: 0o600 });
   } catch {
     // A full disk: this start does not count.
+    return () => undefined;
   }
   return () => {
     if (before === 0) storeIsReadable(folder);
@@ -56,7 +63,11 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
 
 /** The whole store was read, or this process ends in order. */
 export function storeIsReadable(folder: string): void {
-  rmSync(join(folder, FILE), { force: true });
+  try {
+    rmSync(join(folder, FILE), { force: true });
+  } catch {
+    // At worst, a later start reads the store first.
+  }
 }
 
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */

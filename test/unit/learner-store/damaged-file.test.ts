@@ -142,6 +142,15 @@ describe('a store that may have ended its process', () => {
   });
 });
 
+test('a folder in the place of the count of starts stops nothing', async () => {
+  const folder = copy('uncounted');
+  mkdirSync(join(folder, 'unread'));
+  expect(await tryStore(folder, silentLog)).not.toThrow();
+  expect(() => {
+    storeIsReadable(folder);
+  }).not.toThrow();
+});
+
 test('a table of readers that cannot be opened is told as that', async () => {
   const folder = copy('locked');
   mkdirSync(join(folder, 'lock.mdb'));
