@@ -13,7 +13,7 @@ import { dirname, join, resolve } from 'node:path';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
-import { writeWhole } from '../../shared/platform/whole-file.ts';
+import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { makeFolder } from '../../shared/platform/make-folder.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
@@ -77,7 +77,7 @@ function takeFolder(
 /** The secret of the folder's cluster. All members start with it, so one that is lost can be replaced by another. */
 function secretOf(folder: string): string {
   const file = join(folder, 'secret');
-  const kept = existsSync(file) ? readFileSync(file, 'utf8').trim() : '';
+  const kept = existsSync(file) ? readWhole(file).toString().trim() : '';
   if (kept !== '') return kept;
   const secret = randomBytes(32).toString('hex');
   writeWhole(file, `${secret}\n`);
@@ -120,7 +120,7 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   }
   let kept: unknown;
   try {
-    kept = JSON.parse(readFileSync(file, 'utf8'));
+    kept = JSON.parse(readWhole(file).toString());
   } catch (error) {
     refuse(
       `has a cluster.json that cannot be read (${messageOf(error)}); put back a good copy or choose another with --data.`,
@@ -205,9 +205,10 @@ function takeLock(lock: string, folder: string, portBase: number): void {
 function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {
   let text: string;
   try {
-    text = readFileSync(lock, 'utf8');
+    text = readWhole(lock).toString();
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'ENOENT') return undefined;
+    // What is wrong with the folder itself is said when it is claimed.
+    if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
     throw error;
   }
   const [pid = '', start = '', portBase] = text.trim().split(' ');

@@ -1,7 +1,7 @@
 /** One role as a process: starts it, asks whether it is ready, restarts it after a crash, and stops it. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { closeSync, fstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
 import { get } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
@@ -274,7 +274,8 @@ const END_BYTES = 64 * 1024;
 function readEnd(file: string, begin: number): string {
   let log: number | undefined;
   try {
-    log = openSync(file, 'r');
+    // A pipe in its place must not be waited for.
+    log = openSync(file, constants.O_RDONLY | constants.O_NONBLOCK);
     const { size } = fstatSync(log);
     const from = Math.max(begin, size - END_BYTES);
     const bytes = Buffer.alloc(Math.max(0, size - from));

@@ -7,6 +7,7 @@ import { diskErrorCode } from '../ports/disk.ts';
 import type { Disk, DiskFile, OpenMode } from '../ports/disk.ts';
 import { explained, folderError } from './disk-error.ts';
 import { makeFolder } from './make-folder.ts';
+import { noFile } from './whole-file.ts';
 
 /** A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a `FileHandle`. */
 const calls = {
@@ -80,13 +81,6 @@ async function syncNames(folder: number): Promise<void> {
     // Some file systems have no such call for folders; they keep names durable on their own.
     if (diskErrorCode(error) !== 'EINVAL') throw error;
   }
-}
-
-function noFile(path: string): SynodError {
-  return new SynodError(
-    'FAILED_PRECONDITION',
-    `${path} is not a file: a folder, a pipe or a device has its name. Move it away, and bring the file back if there was one`,
-  );
 }
 
 class FolderDisk implements Disk {

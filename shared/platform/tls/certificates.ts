@@ -9,6 +9,7 @@ import type { PeerCertificate } from 'node:tls';
 import { experimental } from '@grpc/grpc-js';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { readWhole } from '../whole-file.ts';
 
 /** PEM files. Without a certificate and its key, this process shows none. */
 export interface CertificateFiles {
@@ -55,7 +56,8 @@ export class Certificates {
   /** Throws FAILED_PRECONDITION if the files cannot be used, and UNAVAILABLE if key and certificate do not fit together. */
   constructor(options: CertificatesOptions) {
     this.#options = options;
-    this.#loaded = this.#load();
+    // A shell may hand over a key in a pipe. Later, none is waited for.
+    this.#loaded = this.#load(readFileSync);
     this.#timer = setInterval(() => {
       this.reread();
     }, READ_MS).unref();
@@ -81,7 +83,7 @@ export class Certificates {
   /** Looks at the files now. */
   reread(): void {
     try {
-      const loaded = this.#load();
+      const loaded = this.#load(readWhole);
       this.#trouble = undefined;
       this.#said = undefined;
       if (isSame(loaded, this.#loaded)) return;
@@ -133,7 +135,14 @@ export class Certificates {
     return own === undefined ? null : { certificate: own.cert, privateKey: own.key };
   }
 
-  #load(): Loaded {
+  #load(readFile: (file: string) => Buffer): Loaded {
+    const read = (file: string, setting: string): Buffer => {
+      try {
+        return readFile(file);
+      } catch (error) {
+        throw refusal(`the file of ${setting} cannot be read: ${messageOf(error)}`);
+      }
+    };
     const { files } = this.#options;
     const ca = files.ca === undefined ? Buffer.from(rootCertificates.join('\n')) : read(files.ca, 'tls.ca');
     const clientsCa = files.clientsCa === undefined ? ca : read(files.clientsCa, 'tls.clients.ca');
@@ -157,14 +166,6 @@ export class Certificates {
       );
     }
     return { ca, clientsCa, own: { cert, key, x509 } };
-  }
-}
-
-function read(file: string, setting: string): Buffer {
-  try {
-    return readFileSync(file);
-  } catch (error) {
-    throw refusal(`the file of ${setting} cannot be read: ${messageOf(error)}`);
   }
 }
 

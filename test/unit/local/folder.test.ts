@@ -43,6 +43,13 @@ test('negative control: a folder that holds a letter is foreign to both', async 
   await expect(openStamp(await openFolder(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(/holds letter\.txt/);
 });
 
+test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place of %s is named', (name) => {
+  claimFolder(folder, SHAPE, 7000).release();
+  rmSync(join(folder, name), { force: true });
+  mkdirSync(join(folder, name));
+  expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(`${name} is not a file`);
+});
+
 const testWithProc = existsSync('/proc/self/stat') ? test : test.skip;
 
 testWithProc(

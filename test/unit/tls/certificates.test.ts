@@ -1,5 +1,5 @@
 /** Goal: certificates are renewed while a process runs, and what is wrong with new ones is said and not used. Method: files, and no clock. */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
@@ -67,6 +67,14 @@ test('the old pair stays in use while the new one is wrong, which is said once',
   for (let i = 0; i < 3; i++) certificates.reread();
   expect(said).toEqual([expect.stringMatching(/the key in .*key \(tls.key\) does not fit the certificate in .*cert/)]);
   expect(certificates.own?.key.toString()).toBe(first!.key);
+});
+
+test('what has taken the place of a file is not read: it might never end', () => {
+  const { certificates, said } = open();
+  rmSync(file('cert'));
+  symlinkSync('/dev/null', file('cert'));
+  for (let i = 0; i < 2; i++) certificates.reread();
+  expect(said).toEqual([expect.stringContaining('cert is not a file')]);
 });
 
 test.each([
