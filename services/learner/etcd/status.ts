@@ -29,6 +29,8 @@ function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefine
     case 'NOT_FOUND':
       return LATE;
     case 'RESOURCE_EXHAUSTED':
+      // etcd says so only of what it has not done, and clients repeat that.
+      if (error.outcome !== 'none') return LATE;
       return { code: codeNumber('RESOURCE_EXHAUSTED'), details: 'etcdserver: too many requests' };
     case 'DATA_LOSS':
       return { code: codeNumber('DATA_LOSS'), details: 'etcdserver: corrupt cluster' };

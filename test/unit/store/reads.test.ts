@@ -1,5 +1,7 @@
 /** Goal: what many ask of a store at once is shared among them. Method: a store on a log in memory, whose snapshots are counted. */
 import { expect, test } from '@jest/globals';
+import { storeStatusOf } from '../../../services/learner/etcd/status.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { Shares, Turns } from '../../../shared/base/shares.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
@@ -121,6 +123,16 @@ test('whoever asks for many changes leaves room for those of others', async () =
   expect(await other).toBe('done');
   expect((await Promise.all(many)).filter((each) => each === 'done')).toHaveLength(5_000);
   node.stop();
+});
+
+test('a change that took effect while readers had all places is not called one of too many requests', async () => {
+  const { node, barrier } = await new StoreLog(realClock).join(1);
+  const full = new SynodError('RESOURCE_EXHAUSTED', 'too many wait');
+  barrier.applied = () => Promise.reject(full);
+  const put = node.submit({ request: { $case: 'put', value: PutRequest.fromPartial({ key: utf8('k') }) } });
+  const status = await put.catch((error: unknown) => storeStatusOf(error as SynodError));
+  expect([node.head.revision, status]).toMatchObject([2, { details: 'etcdserver: request timed out' }]);
+  expect(storeStatusOf(full).details).toBe('etcdserver: too many requests');
 });
 
 test('one caller gets half of the places, and others the rest', () => {
