@@ -4,7 +4,7 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync, writeSync } from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -142,6 +142,19 @@ describe('a file', () => {
     });
     await save(storeOf(0)).finally(() => {
       synced.mockRestore();
+    });
+    await handle.close();
+    await checkSnapshot(file);
+  });
+
+  test('is whole although a single write may take only a part', async () => {
+    const handle = await open(folder);
+    const short = function (this: FileHandle, buffer: Buffer, at: number, _length: number, position: number) {
+      return Promise.resolve({ buffer, bytesWritten: writeSync(this.fd, buffer, at, 1, position) });
+    };
+    const write = jest.spyOn(Object.getPrototypeOf(handle) as FileHandle, 'write').mockImplementation(short as never);
+    await save(storeOf(0)).finally(() => {
+      write.mockRestore();
     });
     await handle.close();
     await checkSnapshot(file);

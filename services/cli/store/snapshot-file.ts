@@ -82,7 +82,8 @@ async function writeAll(file: FileHandle, messages: AsyncIterable<SnapshotRespon
   /** The last bytes so far, which may be the checksum. */
   let last: Buffer = Buffer.alloc(0);
   for await (const { blob } of messages) {
-    await file.write(blob, 0, blob.length, size);
+    // Unlike `write`, it goes on where a disk that is full for a moment has taken only a part.
+    await file.appendFile(blob);
     size += blob.length;
     const all = Buffer.concat([last, blob]);
     const end = Math.max(0, all.length - CHECKSUM_BYTES);
