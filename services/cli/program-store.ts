@@ -93,7 +93,7 @@ function placeOptions(command: Command): Command {
 function replaceOption(command: Command): Command {
   return command.option(
     '--replace',
-    'the store may have keys: it becomes equal to what is copied, and others are deleted',
+    'the store may have keys: they become equal to what is copied, and others are deleted',
   );
 }
 

@@ -273,9 +273,12 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     ]),
   ).action(cluster(([name = ''], options, context) => createStore(name, options, context)));
   limits(
-    add(store, 'set <name>', 'Change the limits of a store. Those that are not given are as set at the learners.', [
-      'synodctl store set orders --quota 4GiB',
-    ]),
+    add(
+      store,
+      'set <name>',
+      'Replace all limits of a store. Those not given go back to the settings of the learners.',
+      ['synodctl store set orders --quota 4GiB'],
+    ),
   ).action(cluster(([name = ''], options, context) => setStore(name, options, context)));
   clusterOptions(
     add(store, 'list', 'List the stores, and where their clients connect.', ['synodctl store list']),

@@ -316,12 +316,15 @@ describe('a whole store', () => {
     expect(readFileSync(file, 'latin1')).not.toContain('scrypt');
     const other = await another();
     const restored = await synodctl(['snapshot', 'restore', file, '--json'], {}, other);
-    expect(JSON.parse(restored.out.at(-1)!)).toMatchObject({ users: ['ann', 'root'] });
+    expect(JSON.parse(restored.out.at(-1)!)).toMatchObject({ users: ['ann', 'root'], otherUsers: [] });
     const there = new Peer(other.address);
     expect(await there.call(AuthService.userGet, { name: 'ann' })).toMatchObject({ roles: ['reader'] });
     expect(await there.call(AuthService.roleGet, { role: 'reader' })).toMatchObject({
       perm: [{ key: 'k', rangeEnd: 'l' }],
     });
+    await there.call(AuthService.userAdd, { name: 'bob', password: '', options: undefined, hashedPassword: '' });
+    const again = await synodctl(['snapshot', 'restore', file, '--replace'], {}, other);
+    expect(again.out.at(-1)).toContain('keep their rights here: bob (');
     there.close();
   });
 

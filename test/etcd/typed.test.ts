@@ -1,8 +1,9 @@
 /** Goal: what people type for a store means what it says. Method: the readers of the command line, without a store. */
 import { describe, expect, test } from '@jest/globals';
 import { changedLines } from '../../services/cli/commands/kv-history.ts';
+import type { Io } from '../../services/cli/io.ts';
 import { spanOf } from '../../services/cli/store/keys.ts';
-import { parseStore, parseUser } from '../../services/cli/store/place.ts';
+import { parseStore, parseUser, storeContextOf } from '../../services/cli/store/place.ts';
 import { leaseText, readBytes, readKey, readLease } from '../../services/cli/store/shown.ts';
 import { readCondition, readOperation } from '../../services/cli/store/transaction.ts';
 import { text, utf8 } from '../support/store.ts';
@@ -79,4 +80,13 @@ test('a password may have colons, and may be in the environment', () => {
   expect(parseUser('ann:a:b', '--user', {})).toEqual({ name: 'ann', password: 'a:b' });
   expect(parseUser('ann', '--user', { SYNOD_PASSWORD: 'x' })).toEqual({ name: 'ann', password: 'x' });
   for (const wrong of ['ann', ':x']) expect(() => parseUser(wrong, '--user', {})).toThrow('--user must be');
+});
+
+test('an etcd at its usual port is not taken for the local cluster', async () => {
+  const found = (...ports: number[]): Promise<unknown> => {
+    const listens = async (address: string): Promise<boolean> => ports.some((port) => address.endsWith(`:${port}`));
+    return storeContextOf({}, { env: {}, listens } as Io);
+  };
+  await expect(found(2379)).rejects.toThrow('no learner serves a store');
+  expect(await found(2379, 7301)).toMatchObject({ place: { addresses: ['127.0.0.1:2379'] } });
 });

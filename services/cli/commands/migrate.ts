@@ -125,7 +125,7 @@ async function requireRoom(
   if (count > 0n && !replace)
     throw new ClientError(
       'FAILED_PRECONDITION',
-      `the store has ${String(count)} keys already. With --replace, it becomes equal to what is copied, and its other keys are deleted`,
+      `the store has ${String(count)} keys already. With --replace, its keys become equal to what is copied, and the others are deleted`,
       'none',
     );
   return { isEmpty: count === 0n, store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
@@ -173,10 +173,10 @@ async function copy(
 }
 
 function report(done: Written, { io, json, place }: StoreContext): number {
-  const { keys, written, deleted, bytes, leases, ended, users, refused } = done;
+  const { keys, written, deleted, bytes, leases, ended, users, otherUsers, refused } = done;
   const code = refused.length === 0 ? OK : EXIT.refused;
   if (json) {
-    io.out(JSON.stringify({ keys, written, deleted, bytes, leases, ended, users, refused }));
+    io.out(JSON.stringify({ keys, written, deleted, bytes, leases, ended, users, otherUsers, refused }));
     return code;
   }
   io.out(
@@ -185,7 +185,9 @@ function report(done: Written, { io, json, place }: StoreContext): number {
   const left = [
     'revisions and history: the keys have new revisions here',
     ...(ended === 0 ? [] : [`${String(ended)} keys whose leases have ended meanwhile`]),
-    ...(users.length === 0 ? [] : [`passwords of ${listed(users)}: set new ones (etcdctl user passwd NAME)`]),
+    ...(users.length === 0
+      ? []
+      : [`passwords of ${listed(users)}: users that are new here need one (etcdctl user passwd NAME)`]),
     ...(users.length === 0 || place.user !== undefined
       ? []
       : ['whether users must log in: they need not, until you switch it on (etcdctl auth enable)']),
@@ -194,6 +196,12 @@ function report(done: Written, { io, json, place }: StoreContext): number {
   ];
   io.out('not taken over:');
   for (const line of left) io.out(showLine(`- ${line}`));
+  if (otherUsers.length > 0)
+    io.out(
+      showLine(
+        `users that the source does not have keep their rights here: ${listed(otherUsers)} (etcdctl user delete NAME)`,
+      ),
+    );
   return code;
 }
 

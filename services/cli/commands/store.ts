@@ -1,5 +1,5 @@
 /** `synodctl store`: the stores for clients of etcd. */
-import { clientHeader } from '../../../shared/client/index.ts';
+import { ClientError, clientHeader } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type {
@@ -13,7 +13,6 @@ import { sizeText, urlAbove } from '../../../shared/platform/config/values.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ask, OK, parseDuration, parseNumber, parseSize } from '../context.ts';
 import type { Context } from '../context.ts';
-import { EXIT } from '../exit.ts';
 import { ageText, table } from '../table.ts';
 import { askBytes, executeBytes } from './machine.ts';
 
@@ -55,14 +54,12 @@ export async function listStores(context: Context): Promise<number> {
 async function change(command: StoresCommand, context: Context): Promise<number> {
   const { result } = await executeBytes(MACHINE, encodeJson(command), context);
   const answer = decodeJson(result) as StoresResult;
-  if ('refused' in answer) {
-    context.io.err(`nothing was changed: ${answer.refused}`);
-    return EXIT.refused;
-  }
+  if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
   const urls = 'delete' in command ? [] : await defaultUrls(context);
   if (context.json) context.io.out(JSON.stringify(plain(store, urls)));
   else if ('delete' in command) context.io.out(`store ${store.name} is deleted, with all its keys`);
+  else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
   else context.io.out(`store ${store.name}: ${placeText(store, urls)}`);
   return OK;
 }
@@ -94,13 +91,16 @@ function plain(store: StoreEntry, urls: readonly string[]): object {
 }
 
 function cells(store: StoreEntry, urls: readonly string[]): string[] {
-  const { quota, keepMs, keepRevisions } = store;
+  return [store.name, placeText(store, urls), limitsText(store)];
+}
+
+function limitsText({ quota, keepMs, keepRevisions }: StoreLimits): string {
   const limits = [
     ...(quota === undefined ? [] : [sizeText(quota)]),
     ...(keepMs === undefined ? [] : [`revisions of ${ageText(keepMs)}`]),
     ...(keepRevisions === undefined ? [] : [`${String(keepRevisions)} revisions`]),
   ];
-  return [store.name, placeText(store, urls), limits.join(', ') || 'as set at the learners'];
+  return limits.join(', ') || 'as set at the learners';
 }
 
 function limitsOf({ quota, keepTime, keepRevisions }: StoreOptions): StoreLimits {

@@ -167,7 +167,7 @@ function isLoggedOut({ message }: ClientError): boolean {
 
 /** What to do about some refusals of etcd. */
 const WAYS_OUT: Readonly<Record<string, string>> = {
-  'user name is empty': 'the store has users: give --user NAME:PASSWORD',
+  'user name is empty': 'the store has users: give --user NAME:PASSWORD (--to-user for the store that import writes)',
   'database space exceeded':
     'the store is full, or the disk of a learner: delete keys and compact, or make room; then let it go on with synodctl kv alarm --off',
   'required revision has been compacted': 'it cannot be read any more',

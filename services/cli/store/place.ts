@@ -7,7 +7,7 @@ import type { CommonOptions } from '../context.ts';
 import { parsePortBase } from '../endpoints.ts';
 import { UsageError } from '../exit.ts';
 import type { Io } from '../io.ts';
-import { DEFAULT_PORT_BASE, ETCD_PORT, HOST, USUAL_ETCD_PORTS } from '../local-ports.ts';
+import { DEFAULT_PORT_BASE, ETCD_PORT, FIRST_PORT, HOST, USUAL_ETCD_PORTS } from '../local-ports.ts';
 
 export interface StoreOptions extends CommonOptions {
   readonly endpoint?: string;
@@ -83,7 +83,7 @@ async function local(base: number, io: Pick<Io, 'listens'>): Promise<string[]> {
   };
   // A learner is there only where another program, perhaps an etcd, had its usual port.
   const own = await listening(Array.from({ length: LOOKED_AT }, (_, at) => base + ETCD_PORT + at));
-  const found = own.length > 0 || base !== DEFAULT_PORT_BASE ? own : await listening(USUAL_ETCD_PORTS);
+  const found = own.length > 0 || base !== DEFAULT_PORT_BASE ? own : await listening(await usualPorts(io));
   if (found.length > 0) return found;
   const port = base === DEFAULT_PORT_BASE ? USUAL_ETCD_PORTS[0] : base + ETCD_PORT;
   throw new ClientError(
@@ -93,4 +93,11 @@ async function local(base: number, io: Pick<Io, 'listens'>): Promise<string[]> {
     'none',
     { unreachable: true },
   );
+}
+
+/** The usual ports of those learners that run. Without its learner, such a port may be that of an etcd, which nobody has named. */
+async function usualPorts(io: Pick<Io, 'listens'>): Promise<number[]> {
+  const first = DEFAULT_PORT_BASE + FIRST_PORT.learner;
+  const runs = await Promise.all(USUAL_ETCD_PORTS.map((_, at) => io.listens(`${HOST}:${String(first + at)}`)));
+  return USUAL_ETCD_PORTS.filter((_, at) => runs[at]);
 }

@@ -37,6 +37,8 @@ export interface Written {
   ended: number;
   /** They need new passwords. */
   readonly users: string[];
+  /** Users of the store that the records do not have. They stay: the one who writes may be among them. */
+  otherUsers: string[];
   /** What the store refused, with its reason. */
   readonly refused: string[];
 }
@@ -56,13 +58,24 @@ const TICK_MS = 500;
 const RENEWED_AT_ONCE = 1_000;
 
 export class StoreWriter {
-  readonly done: Written = { keys: 0, written: 0, deleted: 0, bytes: 0, leases: 0, ended: 0, users: [], refused: [] };
+  readonly done: Written = {
+    keys: 0,
+    written: 0,
+    deleted: 0,
+    bytes: 0,
+    leases: 0,
+    ended: 0,
+    users: [],
+    otherUsers: [],
+    refused: [],
+  };
   readonly #client: StoreClient;
   readonly #isEmpty: boolean;
   readonly #flights = new Set<Promise<void>>();
   #error: Error | undefined;
   /** Leases that are here, and when each is to be renewed: they must not end while their keys come. */
   readonly #leases = new Map<bigint, { readonly ttlMs: number; renewAt: number }>();
+  readonly #users = new Set<string>();
   #isRenewing = false;
   #isClosed = false;
   /** Whether anything may have been changed. */
@@ -106,6 +119,13 @@ export class StoreWriter {
   async end(): Promise<void> {
     await this.#compare(undefined);
     await this.#landed();
+    try {
+      const { users } = await this.#insist(() => this.#client.call(AuthService.userList, {}, { repeatable: true }));
+      this.done.otherUsers = users.filter((name) => !this.#users.has(name));
+    } catch (error) {
+      // Keys can be copied by somebody who may not see the users.
+      if (!isRefusal(error, 'permission denied')) throw error;
+    }
   }
 
   /** Ends it. Resolves once nothing is on its way any more, so that `done` is all that was done. */
@@ -249,6 +269,7 @@ export class StoreWriter {
 
   async #addUser({ name: bytes, roles, options }: User): Promise<void> {
     const name = decodeText(bytes);
+    this.#users.add(name);
     const noPassword = options?.noPassword ?? false;
     // Nobody knows it: the user cannot log in before it gets another one.
     const password = noPassword ? '' : randomBytes(32).toString('base64url');
