@@ -80,6 +80,7 @@ export const USUAL = {
   'test/unit/learner-store/faults.test.ts': 6,
   'test/unit/learner-store/machine.test.ts': 4,
   'test/unit/learner-store/store.test.ts': 16,
+  'test/unit/machine/counters.test.ts': 2,
   'test/unit/machine/sessions.test.ts': 5,
   'test/unit/paxos/histories-acceptor.test.ts': 12,
   'test/unit/paxos/phase1.test.ts': 5,

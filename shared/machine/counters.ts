@@ -7,7 +7,8 @@
  *   {"clear":"temp."}                         removes all counters whose names start so
  *
  * A result is {"done":true,"value":7}: the value afterwards, or for `clear` the number of counters removed. With `done` false nothing changed,
- * and `value` is the present one. A counter that was never set has the value 0.
+ * and `value` is the present one. A counter that was never set has the value 0. One `clear` removes up to 20,000 counters, and says
+ * "more":true if some are left.
  */
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
@@ -28,7 +29,7 @@ import type { ReadableRows, StateMachine, WritableRows } from './state-machine.t
 export type CounterCommand =
   | { readonly add: string; readonly by: number; readonly atLeast?: number }
   | { readonly set: string; readonly to: number; readonly from?: number }
-  | { readonly clear: string };
+  | { readonly clear: string; readonly most?: number };
 
 /** `list`: up to `limit` counters whose names start so, after the name `after`. */
 export type CounterQuestion =
@@ -37,6 +38,7 @@ export type CounterQuestion =
 export interface CounterResult {
   readonly done: boolean;
   readonly value: number;
+  readonly more?: true;
 }
 
 export interface CounterList {
@@ -46,18 +48,23 @@ export interface CounterList {
 
 const NAME_BYTES_MAX = 256;
 const LIST_MAX = 1_000;
+/** All changes of a command are in memory until its end, at every learner, and again at each start if that was too much. */
+const CLEARED_MAX = 20_000;
 
 /** `pause`: after so many counters `clear` lets other logs go on. */
 export const counters = (pause = 100): StateMachine => ({
-  check(bytes) {
+  version: 2,
+
+  check(bytes, version) {
     const command = requireNames(readCommand(bytes));
     requireFields(bytes, ['add', 'by', 'atLeast'], ['set', 'to', 'from'], ['clear']);
-    return encodeJson(command);
+    // A learner of version 1 would overlook the limit, and remove more than the others.
+    return encodeJson('clear' in command && version >= 2 ? { ...command, most: CLEARED_MAX } : command);
   },
 
   apply(bytes, rows) {
     const command = readCommand(bytes);
-    if ('clear' in command) return clear(command.clear, pause, rows);
+    if ('clear' in command) return clear(command.clear, command.most ?? Infinity, pause, rows);
     const name = encodeText('add' in command ? command.add : command.set);
     const value = valueOf(rows.get(name));
     const next = nextValue(command, value);
@@ -85,13 +92,14 @@ function nextValue(command: Exclude<CounterCommand, { clear: string }>, value: n
   return next < (command.atLeast ?? -Infinity) || !Number.isSafeInteger(next) ? undefined : next;
 }
 
-function* clear(prefix: string, pause: number, rows: WritableRows): Generator<void, Uint8Array> {
+function* clear(prefix: string, most: number, pause: number, rows: WritableRows): Generator<void, Uint8Array> {
   let last: string | undefined;
   for (let count = 0; ;) {
-    const { page, more } = pageOf(rows, prefix, last, pause);
+    const { page, more } = pageOf(rows, prefix, last, Math.min(pause, most - count));
     for (const { key } of page) rows.delete(key);
     count += page.length;
     if (!more) return result(true, count);
+    if (count === most) return encodeJson({ done: true, value: count, more } satisfies CounterResult);
     last = decodeText(page.at(-1)?.key ?? new Uint8Array(0));
     yield;
   }
@@ -107,7 +115,7 @@ function list(rows: ReadableRows, prefix: string, after: string | undefined, lim
 
 /** The command, with exactly the fields that it may have. Throws INVALID_ARGUMENT. */
 function readCommand(bytes: Uint8Array): CounterCommand {
-  const { add, by, atLeast, set, to, from, clear: prefix } = parseObject(bytes);
+  const { add, by, atLeast, set, to, from, clear: prefix, most } = parseObject(bytes);
   if (typeof add === 'string') {
     const least = wholeNumber(atLeast);
     return { add: checkName(add), by: wholeNumber(by) ?? 1, ...(least === undefined ? {} : { atLeast: least }) };
@@ -118,7 +126,10 @@ function readCommand(bytes: Uint8Array): CounterCommand {
     if (value === undefined) throw refusal(bytes, '"set" needs a whole number in "to"');
     return { set: checkName(set), to: value, ...(before === undefined ? {} : { from: before }) };
   }
-  if (typeof prefix === 'string') return { clear: prefix };
+  if (typeof prefix === 'string') {
+    const limit = wholeNumber(most, 1);
+    return { clear: prefix, ...(limit === undefined ? {} : { most: limit }) };
+  }
   throw refusal(bytes, 'a command has a field "add", "set" or "clear"');
 }
 

@@ -1,9 +1,10 @@
 /** `synodctl counter`: named counters, kept by a state machine on the learners. */
+import { messageOf } from '../../../shared/base/errors.ts';
 import type { CounterCommand, CounterList, CounterQuestion, CounterResult } from '../../../shared/machine/counters.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import { EXIT, PartialError, UsageError } from '../exit.ts';
 import { showName } from '../text.ts';
 import { askBytes, executeBytes } from './machine.ts';
 
@@ -39,7 +40,15 @@ export async function clearCounters(
   // An empty prefix may be a variable of the shell that is not set.
   if (!all && prefix === '')
     throw new UsageError('a prefix is needed, and it is empty; to remove all counters: synodctl counter clear --all');
-  const { value } = await execute({ clear: prefix }, context);
+  let { value, more } = await execute({ clear: prefix }, context);
+  while (more === true) {
+    const next = await execute({ clear: prefix }, context).catch((error: unknown) => {
+      const message = `${messageOf(error)}. At least ${String(value)} counters are removed: run the same again`;
+      throw new PartialError(message, EXIT.unknown);
+    });
+    value += next.value;
+    more = next.more;
+  }
   if (context.json) context.io.out(JSON.stringify({ cleared: value }));
   else context.io.out(`${String(value)} counters removed`);
   return OK;

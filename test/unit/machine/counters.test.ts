@@ -1,0 +1,17 @@
+/** Goal: no command changes more counters than a learner can hold in memory. */
+import { expect, test } from '@jest/globals';
+import { counters } from '../../../shared/machine/counters.ts';
+import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
+import { MemoryRows, utf8 } from '../../support/store.ts';
+
+test.each([
+  ['very many counters are cleared in parts', 2, { done: true, value: 20_000, more: true }, 1],
+  ['they go at once while a learner knows only version 1', 1, { done: true, value: 20_001 }, 0],
+])('%s', (_, version, result, left) => {
+  const [machine, rows] = [counters(15_000), new MemoryRows()];
+  for (let i = 0; i <= 20_000; i++) rows.set(utf8(`c${i}`), encodeJson([1]));
+  const command = machine.check(encodeJson({ clear: 'c' }), version);
+  expect(decodeJson(atOnce(machine.apply(command, rows) as Generator<void, Uint8Array>))).toEqual(result);
+  expect(rows.count()).toBe(left);
+});
