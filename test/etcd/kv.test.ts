@@ -5,7 +5,7 @@
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
@@ -251,6 +251,19 @@ describe('a whole store', () => {
     const { out } = await synodctl(['kv', 'lease', 'show', lease, '--json'], {}, other);
     expect((JSON.parse(out[0]!) as { left: number }).left).toBeGreaterThan(100);
     expect(await all(other)).toEqual(await all(store));
+  });
+
+  test('gives a lease its whole time, so that a second copy after a renewal has nothing to write', async () => {
+    await fill();
+    const other = await another();
+    const copy = async (): Promise<unknown> => {
+      const { out } = await synodctl(['import', '--from', store.address, '--replace', '--json'], {}, other);
+      return JSON.parse(out.at(-1)!);
+    };
+    const halfOver = jest.spyOn(store.node, 'now', 'get').mockReturnValue(500_000);
+    expect(await copy()).toMatchObject({ written: 6 });
+    halfOver.mockRestore();
+    expect(await copy()).toMatchObject({ written: 0 });
   });
 
   test('is read in smaller pages where a learner has no memory for large ones', async () => {

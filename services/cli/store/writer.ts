@@ -120,11 +120,11 @@ export class StoreWriter {
     await this.#compare(undefined);
     await this.#landed();
     try {
-      const { users } = await this.#insist(() => this.#client.call(AuthService.userList, {}, { repeatable: true }));
+      const { users } = await this.#client.call(AuthService.userList, {}, { repeatable: true });
       this.done.otherUsers = users.filter((name) => !this.#users.has(name));
     } catch (error) {
-      // Keys can be copied by somebody who may not see the users.
-      if (!isRefusal(error, 'permission denied')) throw error;
+      // Everything is copied, perhaps by somebody who may not see the users.
+      if (!(error instanceof ClientError)) throw error;
     }
   }
 
@@ -193,18 +193,19 @@ export class StoreWriter {
   }
 
   async #grant(lease: SnapshotLease): Promise<void> {
-    const { id, ttl } = lease;
+    // Its whole time, not what was left of it: that is also what each renewal gives, and its holder counts on it.
+    const { id, ttl, grantedTtl } = lease;
     let ttlMs: number;
     const repeatable = { repeatable: true };
     try {
-      const granted = await this.#insist(() => this.#client.call(LeaseService.leaseGrant, { ID: id, TTL: ttl }));
+      const granted = await this.#insist(() => this.#client.call(LeaseService.leaseGrant, { ID: id, TTL: grantedTtl }));
       ttlMs = 1_000 * Number(granted.TTL);
     } catch (error) {
       if (!isRefusal(error, 'lease already exists')) throw error;
       const request = { ID: id, keys: false };
       const here = await this.#insist(() => this.#client.call(LeaseService.leaseTimeToLive, request, repeatable));
-      // No renewal gives it the time that its keys must have. They go with it now, and are written again.
-      if (here.grantedTTL < ttl) {
+      // Another lease with the same id, too short for the keys that are copied. Its own keys go with it.
+      if (here.grantedTTL < grantedTtl) {
         await this.#revoke(id);
         return this.#grant(lease);
       }
