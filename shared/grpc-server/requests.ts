@@ -50,7 +50,7 @@ export interface RequestPorts {
   readonly onGone: () => void;
 }
 
-/** What a call counts until a handler has it, beside its headers; and how many calls with short headers a connection has for nothing. */
+/** What a call counts until a handler has it, beside its headers; and how many calls with short headers a connection gets for free. */
 const CALL_BYTES = 8 * 1024;
 const FREE = { calls: 8, headerBytes: 1024 };
 /** Headers are texts and objects on the heap, which has far less room than there is for buffers. */

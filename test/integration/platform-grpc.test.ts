@@ -631,6 +631,30 @@ test('the messages of one packet have their turns with everything else, in their
   expect(seen.indexOf('others')).toBeLessThan(seen.indexOf('4'));
 });
 
+test('the message of a stream does not wait for all calls of its own caller', async () => {
+  const seen: string[] = [];
+  const talk: Handlers<typeof Echo>['talk'] = (stream) => {
+    stream.on('data', () => seen.push('message'));
+  };
+  const say = (request: Say): Say => {
+    seen.push('call');
+    return keepBusy(request);
+  };
+  const session = connectHttp(`http://${(await start({ say, talk }, { transport: 'synod' })).address}`).on(
+    'error',
+    noop,
+  );
+  cleanups.push(() => {
+    session.destroy();
+  });
+  for (const path of [...Array<string>(20).fill(Echo.say.path), Echo.talk.path]) {
+    const headers = { ':method': 'POST', ':path': path, 'content-type': 'application/grpc', 'grpc-timeout': '1H' };
+    session.request(headers).on('error', noop).end('\0\0\0\0\x02{}');
+  }
+  await until(() => seen.length === 21);
+  expect(seen.at(-1)).toBe('call');
+});
+
 test('only so many watch the health of a server', async () => {
   const client = new Client((await start()).address, credentials.createInsecure());
   cleanups.push(() => {

@@ -149,6 +149,7 @@ export class Guard {
       this.#open(stream, stream.request.length, (context, { place, memory }) => {
         const run = (): void | Promise<void> =>
           this.#streams.has(context) ? handler(readable(decode(stream.request), memory), stream, context) : undefined;
+        // `then` only tells the compiler that a promise of a promise is one promise.
         return place === undefined ? run() : this.#slices.get(place, run).then((done) => done);
       });
     };
@@ -166,6 +167,8 @@ export class Guard {
   /** One packet may hold thousands of messages, so they have their turns as calls do. */
   #pace(stream: PacedStream, place: string, context: StreamContext): void {
     const memory = new RequestMemory(this.#memory, place);
+    // A stream has one message in line at a time. Behind hundreds of calls of its own caller, the renewal of a lease would come too late.
+    const line = `messages of ${place}`;
     stream.pace = (bytes, take) => {
       try {
         // Earlier messages of the stream may have had their effects.
@@ -174,7 +177,7 @@ export class Guard {
         context.fail(error);
         return;
       }
-      this.#slices.do(place, () => {
+      this.#slices.do(line, () => {
         memory.giveBack();
         take();
       });

@@ -7,7 +7,7 @@ import { Services } from '../../../shared/grpc-server/grpc-js.ts';
 import { Guard } from '../../../shared/platform/grpc/guard.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { FakeCaller, makeHub } from './fake-caller.ts';
+import { FakeCaller, makeHub, turn } from './fake-caller.ts';
 import { call, frame, uint32 } from './raw-client.ts';
 
 type Stream = ServerDuplexStream<Buffer, Buffer>;
@@ -53,15 +53,19 @@ test.each([
   ['streams with one unread message each end once there is no room', {}, [0, 1, 5]],
   ['control: they stay without a limit', { bytesMax: Infinity }, [0, 1, 2, 3, 4, 5]],
   ['those of members stay', { isMember: true }, [0, 1, 2, 3, 4, 5]],
-])('%s', (_, options, left) => {
+])('%s', async (_, options, left) => {
   const { streams } = open(6, options);
   for (const stream of streams) stream.write(Buffer.alloc(10_000));
+  // None closes while a handler writes.
+  expect(streams.some(({ destroyed }) => destroyed)).toBe(false);
+  await turn();
   expect(streams.flatMap(({ destroyed }, at) => (destroyed ? [] : [at]))).toEqual(left);
 });
 
-test('empty messages take room, too', () => {
+test('empty messages take room, too', async () => {
   const { streams, backlog } = open(1);
   for (let i = 0; i < 100; i++) streams[0]!.write(Buffer.alloc(0));
+  await turn();
   expect([streams[0]!.destroyed, backlog.bytes]).toEqual([true, 0]);
 });
 
@@ -71,7 +75,7 @@ test('a message that is larger than the limit is sent while other streams go on'
   streams[0]!.write(Buffer.alloc(40_000));
   streams[1]!.write(Buffer.alloc(1));
   caller.send(frame(FRAME.window, 0, 1, uint32(50_000)));
-  expect([streams.some(({ destroyed }) => destroyed), backlog.bytes]).toEqual([false, 0]);
+  expect([streams.some(({ writableEnded }) => writableEnded), backlog.bytes]).toEqual([false, 0]);
 });
 
 test('a caller that leaves gives its room back', () => {
