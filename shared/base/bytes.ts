@@ -7,6 +7,7 @@ const BLOCK_BYTES = 32 * 1024;
 /** Longer ones are worth a buffer of their own. */
 const SHARED_BYTES_MAX = 2_048;
 
+/** Up to this length, an array has no buffer until somebody asks for one. */
 export const INLINE_BYTES_MAX = 64;
 
 let block = new Uint8Array(0);

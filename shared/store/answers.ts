@@ -137,12 +137,13 @@ export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly Requ
     if (!ignoreValue) written.push({ key, size: sizeOfKey(key, value.length) });
   }
   const writtenIn = sizesWithin(written);
-  const keysIn = sizesWithin(written.map(({ key }) => ({ key, size: 1 })));
+  let keysIn: typeof writtenIn | undefined;
   for (const { request } of ops)
     if (request?.$case === 'requestRange') {
       const { countOnly, key, rangeEnd } = request.value;
       bytes += yield* sizeOfRange(rows, revision, request.value);
-      // It may have what is put beside it.
+      // It may look at what is put beside it, and answer with that.
+      keysIn ??= sizesWithin(written.map((each) => ({ key: each.key, size: 1 })));
       ownRows += Math.max(0, keysIn(boundsOf(key, rangeEnd)) - FREE);
       if (!countOnly) bytes += writtenIn(boundsOf(key, rangeEnd));
     } else if (request?.$case === 'requestDeleteRange') {

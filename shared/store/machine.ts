@@ -42,7 +42,10 @@ import {
 } from './users.ts';
 import { Writing } from './writing.ts';
 
-/** The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`). */
+/**
+ * The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`), counts more of the work of a
+ * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`).
+ */
 export const STORE_VERSION = 2;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
 export const STORE_MACHINE = 'store.*';

@@ -730,7 +730,7 @@ describe('HTTP/1 at the same port', () => {
     expect([answer(), answer()]).toEqual([200, 200]);
     // At another port of the same process.
     other.hold(99);
-    expect(answer()).toBe(429);
+    expect(answer()).toBe(503);
     other.release(99);
     expect(answer()).toBe(200);
   });

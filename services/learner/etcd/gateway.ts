@@ -121,7 +121,7 @@ function startCall(
 
 /** Finds numbers that lose digits unless they are read as text. A string may lack its end, so that the search never starts again within it. */
 const STRING_OR_LARGE = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\b\d{16,}(?![\d.eE])/g;
-/** Finds where a value begins and ends, with no bracket that is in a string. */
+/** Finds strings, and the commas and brackets outside them. */
 const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[,]/g;
 
 /** Undefined if too many bodies wait for their turns. */

@@ -95,7 +95,8 @@ export class HttpCall implements ServedCall {
     if (this.#isDone) return undefined;
     const full = this.#unread.hold(message.length);
     if (full !== undefined) {
-      this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: full });
+      // What was asked for may have been done, so this is no refusal.
+      this.fail({ code: codeNumber('UNAVAILABLE'), message: full });
       return undefined;
     }
     this.#held += message.length;

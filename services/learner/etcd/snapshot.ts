@@ -29,7 +29,7 @@ export async function sendSnapshot(
   stream: ServerWritableStream<unknown, SnapshotResponse>,
   call: CallContext,
 ): Promise<void> {
-  // Nobody else may take a place.
+  // Only root may take a place.
   await store.requireRoot(call);
   const { source } = call;
   if (!store.snapshots.take(source)) throw new Refusal('too many requests');

@@ -277,9 +277,11 @@ export class LearnerNode {
   #check(): void {
     if (this.#stopCheck !== undefined) return;
     const check = this.store.check();
+    let ticks = 0;
     const stopTicks = everyMs(this.#ports.clock, CHECK_STEP_MS, () => {
-      // A learner that waits for a copy comes first: this would take as much time as the copy does.
-      if (this.copies.isServing || check.next().done !== true) return;
+      // A learner that waits for a copy comes first: at full speed, this takes as much time as the copy does.
+      if (this.copies.isServing && ++ticks % 10 !== 0) return;
+      if (check.next().done !== true) return;
       this.#stopCheck?.();
       this.#ports.onChecked?.();
     });

@@ -167,9 +167,9 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const { pending, pendingBytes, options } = this.#ctx;
     const factor = options.hasReserve(log) ? 1.25 : 1;
     if (pending.size > factor * options.inFlightMax)
-      return `${String(options.inFlightMax)} proposals (proposals.in-flight.max)`;
+      return `${String(pending.size - 1)} proposals (proposals.in-flight.max)`;
     return pendingBytes > factor * options.inFlightBytesMax
-      ? `proposals of ${String(options.inFlightBytesMax)} bytes (the limit)`
+      ? `proposals of ${String(factor * options.inFlightBytesMax)} bytes (the limit)`
       : undefined;
   }
 

@@ -288,7 +288,7 @@ export function httpUrl(about: About): Setting<string> {
     const address = `${isIP(host) === 6 ? `[${host}]` : host}:${port}`;
     return URL.canParse(`http://${address}`)
       ? { value: `${scheme}${address}` }
-      : { must: 'must be HOST:PORT, or http:// or https:// and these' };
+      : { must: 'must be HOST:PORT, optionally after http:// or https://' };
   });
 }
 

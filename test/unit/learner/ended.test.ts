@@ -113,6 +113,15 @@ describe('a deleted store whose log has not ended yet', () => {
     expect(await write(3)).toEqual({ slot: 7 });
   });
 
+  test('neither does one that cannot find out which stores there are', async () => {
+    const write = writerAt({
+      barrier: { linearizable: () => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'behind')) },
+      store: { progress: () => ({ next: 1 }), ask: () => encodeJson({ stores: [{ number: 2 }] }) },
+      stopped: { of: () => undefined },
+    });
+    await expect(write(2)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
+  });
+
   test('stores go on while the log that lists them is stopped', async () => {
     const stopped = (): never => {
       throw new SynodError('UNAVAILABLE', 'stopped');
@@ -120,6 +129,7 @@ describe('a deleted store whose log has not ended yet', () => {
     const write = writerAt({
       barrier: { linearizable: () => Promise.resolve().then(stopped) },
       store: { progress: () => ({ next: 1 }), ask: stopped },
+      stopped: { of: () => ({}) },
     });
     expect(await write(2)).toEqual({ slot: 7 });
   });

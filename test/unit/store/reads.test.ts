@@ -56,7 +56,13 @@ test('long reads of many stores together have fewer snapshots than LMDB has read
     most = Math.max(most, ++open);
     return { rows: new TestStore().rows, close: () => open-- };
   };
-  const ports = { learner, clock: realClock, soon: setImmediate, propose: () => Promise.resolve({ slot: 0 }) };
+  const ports = {
+    learner,
+    clock: realClock,
+    soon: setImmediate,
+    version: () => 1,
+    propose: () => Promise.resolve({ slot: 0 }),
+  };
   const nodes = Array.from({ length: 10 }, (_, i) => new StoreNode(storeLog(i + 1), 1, ports));
   function* work(): Generator<void, void> {
     for (let step = 0; step < 10; step++) yield;
