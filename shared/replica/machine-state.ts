@@ -68,6 +68,13 @@ export function requireMachine(log: string, machine: StateMachine | undefined): 
   return machine;
 }
 
+/** Throws `Damage` unless the rows of a log's state machine have its fingerprint. Checksums cover values only: a key may have changed. */
+export function requireWhole(buffer: RowBuffer, { name, number, sum }: LogEntry): void {
+  const found = new RowSum();
+  for (const row of new LogRows(buffer, name, number).range(new Uint8Array(0))) found.add(row);
+  if (!found.equals(sum)) throw new Damage(name, 'lacks rows of the state machine, or has too many');
+}
+
 function isGenerator(given: unknown): given is Generator<void, unknown> {
   return typeof given === 'object' && given !== null && Symbol.iterator in given && 'next' in given;
 }

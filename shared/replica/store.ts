@@ -17,7 +17,7 @@ import type { Command } from '../machine/entry.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
 import type { Retention } from '../machine/retention.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../machine/machines.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
 import type { Remembered } from '../paxos/membership/introduction.ts';
 import { RowBuffer } from './buffer.ts';
@@ -31,7 +31,7 @@ import { newEntry, openIdentity, progressOf, readAcceptors, readLogs, writeAccep
 import type { LogEntry } from './head.ts';
 import { LoadedLogs, readDigest, saveSessions } from './loaded.ts';
 import type { ApplySink, LogState } from './log-state.ts';
-import { LogRows, MachineState, requireMachine, snapshotOf } from './machine-state.ts';
+import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
 import { keys, logInKey } from './rows.ts';
 import type { Rows } from './rows.ts';
@@ -299,7 +299,16 @@ export class LearnerStore {
   /** Asks the state machine of a log. FAILED_PRECONDITION if it has none or is stopped; otherwise the errors of the machine. */
   ask(log: string, question: Uint8Array): Uint8Array {
     const machine = requireMachine(log, this.#machineOf(log));
+    // A store that is missing from this short list counts as deleted, and its log is ended at all members.
+    if (log === STORES_LOG) this.requireWhole(log);
     return this.#reading(log, (entry) => new MachineState(machine, this.#buffer, entry).read(question));
+  }
+
+  /** Checks all rows of a state machine at once, before they decide what other logs lose (R16). Damage stops the log; errors as `view`. */
+  requireWhole(log: string): void {
+    this.#reading(log, (entry) => {
+      requireWhole(this.#buffer, entry);
+    });
   }
 
   /**

@@ -12,7 +12,7 @@ import { counters } from '../../../shared/machine/counters.ts';
 import type { CounterCommand, CounterQuestion, CounterResult } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { stores } from '../../../shared/machine/stores.ts';
 import { lastUsed } from '../../../services/learner/machines.ts';
@@ -459,6 +459,20 @@ describe('the stores', () => {
       stores: [again, other],
       last: 4,
     });
+  });
+
+  test('are not listed once a row is missing on disk: its store would count as deleted', async () => {
+    const disk = new MemoryDisk();
+    const store = await openMemoryStore(disk, { identity: IDENTITY, machineOf: () => stores });
+    const list = (): string => Buffer.from(store.ask(STORES_LOG, Buffer.from('{}'))).toString();
+    await applyAll(
+      store,
+      batchesOf(STORES_LOG, logOf([{ create: 'orders' }] as unknown as CounterCommand[]), () => 9),
+    );
+    expect(list()).toContain('orders');
+    disk.damage((key, value) => (Buffer.from(key).includes('orders') ? undefined : value));
+    expect(list).toThrow(/lacks rows of the state machine/);
+    expect([...store.stopped()]).toMatchObject([{ log: STORES_LOG, isDamaged: true }]);
   });
 
   // As in a cluster that was restored without its list of stores: one was deleted, and the next one has keys.
