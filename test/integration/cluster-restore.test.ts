@@ -290,6 +290,20 @@ describe('a restore', () => {
     await restored.close();
   });
 
+  test('is not made with a limit whose name changed on disk: another log would lose its values', async () => {
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    const store = await openLearnerStore({ folder: source, identity, machineOf: () => retention });
+    const batch = Batch.of([open(), command(0, 1, JSON.stringify({ trim: 'Orders', below: 300 }), 0)]);
+    await applyAll(store, [{ log: machineLog('retention'), first: 0, ballot: BALLOT, batch }]);
+    await store.close();
+    const file = join(source, 'data.mdb');
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll(/(?<!")Orders/g, 'orders'), 'latin1');
+    expect(await restore(whole())).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('lacks rows of the state machine') as unknown,
+    });
+  });
+
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {
     const machineOf = (log: string) => (log === machineLog('retention') ? retention : undefined);
     const other = await openMemoryStore(new MemoryDisk(), {

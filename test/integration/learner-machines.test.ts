@@ -2,15 +2,18 @@
  * Goal: a learner proposes a command only where it can answer for it, and says why it does not; entries that may go are removed while
  * others come. Method: real gRPC in one process. No proposer runs, so whatever is refused with another reason was not proposed.
  */
+import { readFileSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
 import { Machines } from '../../services/learner/machines.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
-import { MACHINES } from '../../shared/machine/machines.ts';
+import { MACHINES, machinesByLog, RETENTION_LOG } from '../../shared/machine/machines.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
+import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../support/learner.ts';
 import { refusal } from '../support/refusal.ts';
@@ -131,6 +134,27 @@ test('how much is kept of all logs is read once, and then only what a command ch
   cluster.vote(retention, 2, [keep(2, 'x')]);
   await until(() => (store.progress('x')?.first ?? 0) > 0);
   expect(asked).toBe(1);
+});
+
+test('a limit whose name changed on disk takes nothing from the log that has this name', async () => {
+  const data = join(cluster.folder, 'damaged');
+  await cluster.stopLearner(1);
+  const { store: before } = await cluster.startLearner(1, { data });
+  cluster.vote('log3', 0, [open(), ...Array.from({ length: 299 }, noOp)]);
+  cluster.vote(RETENTION_LOG, 0, [open(), command(0, 1, JSON.stringify({ keep: 'log1', slots: 1 }))]);
+  await until(() => before.progress('log3')?.held === 300 && before.progress(RETENTION_LOG)?.held === 2);
+  await cluster.stopLearner(1);
+  const file = join(data, 'data.mdb');
+  writeFileSync(file, readFileSync(file, 'latin1').replaceAll(/(?<!")log1/g, 'log3'), 'latin1');
+  const store = await openLearnerStore({ folder: data, identity: before.identity, machineOf: machinesByLog(MACHINES) });
+  // On a large disk, the slow check comes too late.
+  store.check = function* () {
+    for (;;) yield;
+  };
+  await cluster.startLearner(1, { data }, store);
+  await until(() => [...store.stopped()].length > 0 || store.progress('log3')?.first !== 0);
+  expect(store.progress('log3')?.first).toBe(0);
+  expect([...store.stopped()]).toMatchObject([{ log: RETENTION_LOG, isDamaged: true }]);
 });
 
 test('limits for logs that do not exist are refused where there are as many as a cluster has logs', async () => {

@@ -160,6 +160,8 @@ async function copyRows({ store, ends }: Source, to: LearnerStore, log: string):
   // What is changed on the way has no digest yet.
   const target = to.copyIn(isRetention ? { ...source.header, digest: new Uint8Array(0) } : source.header);
   try {
+    // These rows get a new fingerprint, which would hide their damage.
+    if (isRetention) store.requireWhole(log);
     const rows = isRetention ? withinEnds([...source.rows], ends) : source.rows;
     for (const part of inParts(rows, PART_BYTES)) await target.add(part);
     await target.finish();

@@ -338,9 +338,11 @@ export class LearnerNode {
         after = page.logs.at(-1)?.log;
         ({ more } = page);
       }
+      // With a name that changed on disk, another log would lose its entries.
+      if (all.size > 0) this.store.requireWhole(RETENTION_LOG);
       this.#retention = all;
     });
-    return all;
+    return this.stopped.of(RETENTION_LOG) === undefined ? all : new Map<string, Retention>();
   }
 
   #onRetention(command: Uint8Array, result: Uint8Array): void {
