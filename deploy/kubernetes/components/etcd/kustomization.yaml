@@ -1,6 +1,6 @@
 # Learners serve clients of etcd at port 2379 (docs/etcd.md). List this component after network-policies and tls, whose objects it changes.
 #
-# Each further store (`synodctl store create`) is served 10 ports higher: add those ports in the same three places.
+# Each further store (`synodctl store create`) is served 10 ports higher: add those ports in the same places.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
@@ -28,16 +28,17 @@ patches:
       - op: add
         path: /spec/ports/-
         value: { name: etcd, port: 2379, targetPort: etcd }
+  # Also for `synod ctl kv` and `snapshot`, which run in the pod of a proposer or, with TLS, in their own.
   - target:
       kind: NetworkPolicy
-      name: client-to-learner-ingress
+      name: client-to-learner-ingress|proposer-to-learner-ingress|ctl-ingress
     patch: |-
       - op: add
         path: /spec/ingress/0/ports/-
         value: { protocol: TCP, port: 2379 }
   - target:
       kind: NetworkPolicy
-      name: client-egress
+      name: client-egress|proposer-to-learner-egress|ctl-egress
     patch: |-
       - op: add
         path: /spec/egress/0/ports/-
