@@ -304,6 +304,20 @@ describe('a restore', () => {
     });
   });
 
+  test('is not made with stores but without their list, unless they are given up', async () => {
+    const [list, created] = ['synod.machine.stores', 'synod.machine.store.2'];
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    const store = await openLearnerStore({ folder: source, identity, machineOf: () => retention });
+    for (const log of [list, created, 'synod.machine.store.1'])
+      await applyAll(store, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
+    await store.close();
+    expect(await restore([...whole(), '--without', list])).toMatchObject({
+      code: 1,
+      err: expect.stringContaining(`give them up: --without ${created}`) as unknown,
+    });
+    expect(await restore([...whole(), '--without', list, '--without', created])).toMatchObject({ code: 0 });
+  });
+
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {
     const machineOf = (log: string) => (log === machineLog('retention') ? retention : undefined);
     const other = await openMemoryStore(new MemoryDisk(), {

@@ -1,7 +1,8 @@
 /** `synodctl cluster restore DIR`: a new cluster from what one learner holds, when the acceptors are lost beyond repair. */
 import { resolve, sep } from 'node:path';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { isStoreLog } from '../../../shared/machine/stores.ts';
+import { STORES_LOG } from '../../../shared/machine/machines.ts';
+import { DEFAULT_STORE, isStoreLog } from '../../../shared/machine/stores.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
@@ -43,6 +44,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
     }
     const learner = plan.learner ?? Number(identity.learner);
     refuseSame(plan, identity);
+    refuseUnlisted(source);
     requireEmpty(plan, learner);
     if (!isJson) for (const line of [...holdings(folder, identity, source), '', ...missing(plan)]) io.out(line);
     if (options.yes !== true) await confirm(plan, io);
@@ -69,6 +71,17 @@ function refuseSame({ cluster }: Plan, identity: StoreIdentity): void {
       'FAILED_PRECONDITION',
       `--cluster ${cluster} is the id of the old cluster: what is left of it could be taken for the new one. Give another, or new`,
     );
+}
+
+/** Without the list of stores, learners serve only the default one, and take the others for deleted. */
+function refuseUnlisted({ ends }: Source): void {
+  const created = [...ends.keys()].filter((log) => (storeNumber(log) ?? 0) > DEFAULT_STORE.number);
+  if (created.length === 0 || ends.has(STORES_LOG)) return;
+  const flags = created.map((log) => `--without ${log}`).join(' ');
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `without log "${STORES_LOG}", the keys of all stores but the default one would be lost. Restore from another learner, or give them up: ${flags}`,
+  );
 }
 
 function holdings(folder: string, { learner, cluster, disk }: StoreIdentity, { ends }: Source): string[] {
