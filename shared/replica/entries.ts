@@ -3,12 +3,11 @@ import { messageOf } from '../base/errors.ts';
 import { decodeEntry } from '../machine/entry.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Damage, droppedError } from './damage.ts';
-import { progressOf } from './head.ts';
+import { progressOf, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { decodeRecord, usualOutcome } from './record.ts';
 import type { StoredBatch } from './record.ts';
 import { keys, KINDS, numberInKey } from './rows.ts';
-import type { Rows } from './rows.ts';
 import type { ChosenBatch, ReadLimits, StoredEntry } from './types.ts';
 
 /** The stored batches that contain the slots of [from, upTo), in order and without gaps. Throws `Damage`. */
@@ -84,11 +83,12 @@ export function requireKept({ name, first }: LogEntry, from: number): void {
   if (from < first) throw droppedError(name, from, first);
 }
 
-/** Bytes of all stored entries of a log. Reads them all. */
-export function bytesStored(rows: Rows, { number }: LogEntry): number {
-  let bytes = 0;
-  for (const { value } of rows.range(...keys.ofLog(KINDS.batch, number))) bytes += value.length;
-  return bytes;
+/** Counts the bytes of all stored entries of a log, if an older version wrote it. Reads them all. */
+export function countBytes(rows: RowBuffer, entry: LogEntry): void {
+  if (!Number.isNaN(entry.bytes)) return;
+  entry.bytes = 0;
+  for (const { value } of rows.range(...keys.ofLog(KINDS.batch, entry.number))) entry.bytes += value.length;
+  rows.put(keys.state(entry.number), writeState(entry));
 }
 
 /** What is read at once to find where so many bytes end. More is dropped the next time. */

@@ -107,6 +107,12 @@ export function logInKey(bytes: Uint8Array): number {
   return uint32At(bytes, 1);
 }
 
+/** Also of logs whose rows are damaged or being removed: numbers are never used again while rows of them may exist. */
+export function lastNumberIn(rows: Rows): number {
+  const used = [...rows.range(...keys.states()), ...rows.range(...keys.leftovers())];
+  return used.reduce((last, row) => Math.max(last, logInKey(row.key)), 0);
+}
+
 function key(kind: number, log: number, tail: number, n = 0): Uint8Array {
   const bytes = new Uint8Array(PREFIX_BYTES + tail);
   bytes[0] = kind;

@@ -26,14 +26,14 @@ import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError } from './damage.ts';
 import type { Hash } from './digest.ts';
 import { checkLog } from './disk-check.ts';
-import { bytesStored, readBatches, readEntries, requireKept, slotAfter } from './entries.ts';
+import { countBytes, readBatches, readEntries, requireKept, slotAfter } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readAcceptors, readLogs, writeAcceptor, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { LoadedLogs, readDigest, saveSessions } from './loaded.ts';
 import type { ApplySink, LogState } from './log-state.ts';
 import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
-import { keys, logInKey } from './rows.ts';
+import { keys, lastNumberIn } from './rows.ts';
 import type { Rows } from './rows.ts';
 import { Saver } from './saver.ts';
 import { sweep } from './sweeping.ts';
@@ -107,9 +107,7 @@ export class LearnerStore {
     this.#logs = readLogs(rows, options.onUnnamed);
     for (const entry of this.#logs.values()) {
       if (entry.first > 0) this.#unswept.add(entry);
-      if (!Number.isNaN(entry.bytes)) continue;
-      entry.bytes = bytesStored(rows, entry);
-      this.#buffer.put(keys.state(entry.number), writeState(entry));
+      countBytes(this.#buffer, entry);
     }
     this.#acceptors = readAcceptors(rows);
     this.#loaded = new LoadedLogs({
@@ -129,9 +127,7 @@ export class LearnerStore {
         this.onFailed(error);
       },
     });
-    // Also those of logs whose rows are damaged or being removed: numbers are never used again while rows of them may exist.
-    const used = [...rows.range(...keys.states()), ...rows.range(...keys.leftovers())];
-    this.#lastNumber = used.reduce((last, { key }) => Math.max(last, logInKey(key)), 0);
+    this.#lastNumber = lastNumberIn(rows);
   }
 
   /**
