@@ -121,6 +121,12 @@ export function isLimit(key: Uint8Array): boolean {
   return key[0] !== ENDED_BYTE;
 }
 
+/** Limits come before all other rows. */
+export function hasLimits(rows: ReadableRows): boolean {
+  for (const { key } of rows.range(new Uint8Array(0))) return isLimit(key);
+  return false;
+}
+
 function endedIn(rows: ReadableRows): number {
   const row = rows.get(COUNT_KEY);
   return row === undefined ? 0 : (decodeJson(row) as { ended: number }).ended;

@@ -11,6 +11,7 @@ import type { RunningLearner } from '../../services/learner/learner.ts';
 import { Machines } from '../../services/learner/machines.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { MACHINES, machinesByLog, RETENTION_LOG } from '../../shared/machine/machines.ts';
+import { endedKey } from '../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
@@ -136,16 +137,29 @@ test('how much is kept of all logs is read once, and then only what a command ch
   expect(asked).toBe(1);
 });
 
-test('a limit whose name changed on disk takes nothing from the log that has this name', async () => {
+const TOMBSTONE = Buffer.from(endedKey('log2')).toString('latin1');
+
+test.each([
+  ['a limit', /(?<!")log1/g, 'log3'],
+  ['a tombstone', TOMBSTONE, `\xfe${TOMBSTONE.slice(1)}`],
+])('%s whose key changed on disk stops the log of limits, and nothing else', async (_, key, changed) => {
   const data = join(cluster.folder, 'damaged');
   await cluster.stopLearner(1);
   const { store: before } = await cluster.startLearner(1, { data });
   cluster.vote('log3', 0, [open(), ...Array.from({ length: 299 }, noOp)]);
-  cluster.vote(RETENTION_LOG, 0, [open(), command(0, 1, JSON.stringify({ keep: 'log1', slots: 1 }))]);
-  await until(() => before.progress('log3')?.held === 300 && before.progress(RETENTION_LOG)?.held === 2);
+  cluster.vote(RETENTION_LOG, 0, [
+    open(),
+    command(0, 1, JSON.stringify({ keep: 'log1', slots: 1 })),
+    command(0, 2, JSON.stringify({ end: 'log2' })),
+  ]);
+  await until(() => before.progress('log3')?.held === 300 && before.progress(RETENTION_LOG)?.held === 3);
   await cluster.stopLearner(1);
   const file = join(data, 'data.mdb');
-  writeFileSync(file, readFileSync(file, 'latin1').replaceAll(/(?<!")log1/g, 'log3'), 'latin1');
+  writeFileSync(
+    file,
+    readFileSync(file, 'latin1').replaceAll(key, () => changed),
+    'latin1',
+  );
   const store = await openLearnerStore({ folder: data, identity: before.identity, machineOf: machinesByLog(MACHINES) });
   // On a large disk, the slow check comes too late.
   store.check = function* () {

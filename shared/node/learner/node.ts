@@ -4,7 +4,7 @@
  */
 import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { RETENTION_LOG } from '../../machine/machines.ts';
-import { changeOf, endedBy } from '../../machine/retention.ts';
+import { changeOf, endedBy, hasLimits } from '../../machine/retention.ts';
 import type { Retention, RetentionList } from '../../machine/retention.ts';
 import { Learner } from '../../paxos/learner.ts';
 import type { LearnerOptions } from '../../paxos/learner-options.ts';
@@ -331,15 +331,15 @@ export class LearnerNode {
     const all = new Map<string, Retention>();
     if (this.store.progress(RETENTION_LOG) === undefined || this.stopped.of(RETENTION_LOG) !== undefined) return all;
     this.#unlessStopped(RETENTION_LOG, () => {
-      let after: string | undefined;
-      for (let more = true; more;) {
+      let more = this.store.view(RETENTION_LOG, hasLimits);
+      // With a key that changed on disk, another log would lose its entries, or a tombstone would be read as a limit.
+      if (more) this.store.requireWhole(RETENTION_LOG);
+      for (let after: string | undefined; more;) {
         const page = decodeJson(this.store.ask(RETENTION_LOG, encodeJson({ after }))) as RetentionList;
         for (const { log, ...limits } of page.logs) all.set(log, limits);
         after = page.logs.at(-1)?.log;
         ({ more } = page);
       }
-      // With a name that changed on disk, another log would lose its entries.
-      if (all.size > 0) this.store.requireWhole(RETENTION_LOG);
       this.#retention = all;
     });
     return this.stopped.of(RETENTION_LOG) === undefined ? all : new Map<string, Retention>();
