@@ -110,6 +110,11 @@ export function logInKey(bytes: Uint8Array): number {
 /** Also of logs whose rows are damaged or being removed: numbers are never used again while rows of them may exist. */
 export function lastNumberIn(rows: Rows): number {
   const used = [...rows.range(...keys.states()), ...rows.range(...keys.leftovers())];
+  // The key of a state row may have changed on disk.
+  for (const kind of CONTENT_KINDS) {
+    const [row] = rows.descending(Uint8Array.of(kind), Uint8Array.of(kind + 1));
+    if (row !== undefined) used.push(row);
+  }
   return used.reduce((last, row) => Math.max(last, logInKey(row.key)), 0);
 }
 

@@ -2,7 +2,7 @@
 import type { RowBuffer } from './buffer.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
-import { CONTENT_KINDS, keys, logInKey, numberInKey } from './rows.ts';
+import { CONTENT_KINDS, keys, logInKey, numberInKey, PREFIX_BYTES } from './rows.ts';
 
 export interface Sweeping {
   readonly rows: RowBuffer;
@@ -40,7 +40,8 @@ export function sweep({ rows, dropped, arriving, block }: Sweeping, count: numbe
     dropped.delete(entry);
   }
   for (const { key } of [...rows.range(...keys.leftovers())]) {
-    if (arriving.has(logInKey(key))) continue;
+    // A longer key is that of another row, whose kind changed on disk: its log is still needed.
+    if (key.length !== PREFIX_BYTES || arriving.has(logInKey(key))) continue;
     // Its progress is gone already.
     for (const kind of CONTENT_KINDS) remove(rows, keys.ofLog(kind, logInKey(key)), budget);
     if (budget.isSpent()) return true;

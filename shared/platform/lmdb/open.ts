@@ -9,7 +9,8 @@ import { LmdbRows } from './rows.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
 import { readIdentity } from '../../replica/head.ts';
-import { keys } from '../../replica/rows.ts';
+import { StoreDamage } from '../../replica/damage.ts';
+import { keys, logInKey } from '../../replica/rows.ts';
 
 export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
   /** The folder; made when it is missing. One process at a time: the caller holds the folder's lock. */
@@ -22,10 +23,20 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
   const rows = new LmdbRows(options);
   try {
+    requireOwnNumbers(rows, options.folder);
     return await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
   } catch (error) {
     await rows.close();
     throw error;
+  }
+}
+
+/** Keys have no checksums. A log that got the number of another would remove the rows of that one, and LMDB misses keys that are out of order. */
+function requireOwnNumbers(rows: LmdbRows, folder: string): void {
+  let last = 0;
+  for (const { key } of rows.range(...keys.states())) {
+    if (logInKey(key) <= last) throw new StoreDamage(folder, 'the numbers of its logs are repeated or out of order');
+    last = logInKey(key);
   }
 }
 

@@ -112,6 +112,26 @@ test('a page of LMDB that is none is named as damage of the whole store', async 
   });
 });
 
+/** A store with a second log, in whose file something has changed. */
+async function withSecondLog(name: string, from: string, to: string): Promise<string> {
+  const folder = copy(name);
+  const store = await openLearnerStore({ folder, identity: IDENTITY });
+  await applyAll(
+    store,
+    batchesOf('second', someLog(10), () => 10),
+  );
+  await store.close();
+  const file = join(folder, 'data.mdb');
+  const bytes = readFileSync(file, 'latin1');
+  writeFileSync(file, bytes.replaceAll(from, to), 'latin1');
+  return folder;
+}
+
+test('a store in which a log got the number of another is refused: one would remove the rows of both', async () => {
+  const folder = await withSecondLog('numbers', '\x02\x06second', '\x01\x06second');
+  await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/numbers of its logs are repeated/);
+});
+
 describe('a store that may have ended its process', () => {
   const sizeOf = (folder: string): number => statSync(join(folder, 'unread'), { throwIfNoEntry: false })?.size ?? 0;
 

@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { describe, expect, test } from '@jest/globals';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
+import { keys, KINDS, lastNumberIn } from '../../../shared/replica/rows.ts';
 import { MemoryDisk, openMemoryStore, applyAll } from '../../support/memory-learner-store.ts';
 import { EVERYTHING, IDENTITY, batchesOf, digests, seen, someLog } from './support.ts';
 
@@ -166,6 +167,21 @@ describe('damage', () => {
       ...batchesOf('xx', someLog(110), () => 10, 100),
     ]);
     expect([again.progress('yy')?.next, again.progress('xx')?.next]).toEqual([stopped.length === 0 ? 100 : 0, 110]);
+  });
+
+  test('a key that changed neither gives the rows of a log to another, nor has them removed', async () => {
+    const disk = new MemoryDisk();
+    await applyAll(
+      await openMemoryStore(disk, { identity: IDENTITY }),
+      batchesOf('x', someLog(100), () => 10),
+    );
+    const key = keys.content(KINDS.leftover, 1, Uint8Array.of(0));
+    await disk.rows().commit([{ key, value: Uint8Array.of(1) }]);
+    const store = await openMemoryStore(disk, { identity: IDENTITY });
+    store.sweep(1_000);
+    expect(store.read('x', 0, EVERYTHING)).toHaveLength(100);
+    disk.damage(([kind], value) => (kind === KINDS.state || kind === KINDS.leftover ? undefined : value));
+    expect(lastNumberIn(disk.rows())).toBe(1);
   });
 
   test('negative control: an undamaged store notices nothing', async () => {
