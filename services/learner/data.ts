@@ -58,7 +58,7 @@ export class Data {
       const identity = { cluster, learner: String(id), disk: newId() };
       const onUnnamed = (number: number): void => {
         const what = `log number ${String(number)} of the learner's store is damaged, and even its name cannot be read`;
-        log.error({ number }, `${what}: it is learned again from the beginning`);
+        log.error({ number }, `${what}: it is learned again from the beginning, unless an earlier start has done so`);
       };
       if (given === undefined) takeBack = await tryStore(data, log);
       const store =

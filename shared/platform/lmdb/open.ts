@@ -42,7 +42,8 @@ function requireOwnNumbers(rows: LmdbRows, folder: string): void {
 
 /**
  * Opens the store of a learner that does not run, to be read: nothing in the folder changes. The caller holds the folder's lock.
- * `without`: logs that may be damaged. NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
+ * `without`: logs that may be damaged; `#7` for log number 7, if its name cannot be read.
+ * NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
  */
 export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {
   if (!existsSync(join(folder, 'data.mdb')))
@@ -52,12 +53,20 @@ export async function readLearnerStore(folder: string, without: readonly string[
     const identity = readIdentity(rows);
     if (identity === undefined)
       throw new SynodError('NOT_FOUND', `${folder} holds a learner's store that was never begun`);
-    const store = await LearnerStore.open(rows, { identity, newHash: () => createHash('sha256') });
+    const unnamed: string[] = [];
+    const onUnnamed = (number: number): void => {
+      unnamed.push(`#${String(number)}`);
+    };
+    const store = await LearnerStore.open(rows, { identity, onUnnamed, newHash: () => createHash('sha256') });
     // A learner takes such a log from the others; whoever reads the folder instead of them must not take it for all there is.
     const damaged = [...store.stopped()].find(({ log }) => !without.includes(log));
     if (damaged !== undefined) throw new SynodError('DATA_LOSS', damaged.reason);
-    if ([...store.logs()].length !== [...rows.range(...keys.states())].length)
-      throw new SynodError('DATA_LOSS', `the learner's store in ${folder} has a log whose name cannot be read`);
+    const flags = unnamed.filter((log) => !without.includes(log)).map((log) => `--without '${log}'`);
+    if (flags.length > 0)
+      throw new SynodError(
+        'DATA_LOSS',
+        `the learner's store in ${folder} has a log whose name cannot be read. It is missing, unless the learner has learned it again. Restore from another learner, or leave it out: ${flags.join(' ')}`,
+      );
     return store;
   } catch (error) {
     await rows.close();

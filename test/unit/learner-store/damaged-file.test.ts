@@ -132,6 +132,14 @@ test('a store in which a log got the number of another is refused: one would rem
   await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/numbers of its logs are repeated/);
 });
 
+test('a log whose name cannot be read can be left out by its number, so that the others can be restored', async () => {
+  const folder = await withSecondLog('unnamed', 'second', 'Second');
+  await expect(readLearnerStore(folder)).rejects.toThrow("--without '#2'");
+  const store = await readLearnerStore(folder, ['#2']);
+  expect([...store.logs()]).toMatchObject([{ log: 'x', held: 3_000 }]);
+  await store.close();
+});
+
 describe('a store that may have ended its process', () => {
   const sizeOf = (folder: string): number => statSync(join(folder, 'unread'), { throwIfNoEntry: false })?.size ?? 0;
 
