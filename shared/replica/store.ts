@@ -463,9 +463,9 @@ export class LearnerStore {
   /**
    * Drops the oldest entries of a log until only these are left: the slots from `below` on, and of these the latest so many slots and bytes.
    * The last few hundred slots always stay, because the learner needs them to load the log. The rows are removed later, by `sweep`. Throws
-   * FAILED_PRECONDITION if the log turns out to be damaged, which stops it.
+   * FAILED_PRECONDITION if the log turns out to be damaged, which stops it. `from`: the slots from here on stay in any case.
    */
-  keep(log: string, { below, slots = Infinity, bytes = Infinity }: Retention): void {
+  keep(log: string, { below, slots = Infinity, bytes = Infinity }: Retention, from = Infinity): void {
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     if (entry === undefined || entry.stopped !== undefined || entry.isBusy) return;
@@ -475,7 +475,7 @@ export class LearnerStore {
     // While dropped entries are still being removed, their bytes are not gone yet.
     if (entry.bytes > bytes && !this.#unswept.has(entry))
       first = Math.max(first, slotAfter(this.#buffer, entry, entry.bytes - bytes));
-    first = Math.min(first, firstMax);
+    first = Math.min(first, firstMax, from);
     if (first <= entry.first) return;
     if (first > entry.saved)
       this.#of(entry, () => {

@@ -137,6 +137,28 @@ test('how much is kept of all logs is read once, and then only what a command ch
   expect(asked).toBe(1);
 });
 
+test('a learner that is behind in the log of limits drops nothing by a limit that may have been lifted', async () => {
+  const { store } = learner;
+  const keep = (sequence: number, limits: object): Uint8Array =>
+    command(0, sequence, JSON.stringify({ keep: 'x', ...limits }));
+  // Kind 99, which no learner knows, keeps it from the command that lifts the limit.
+  const later = [Buffer.from([8, 99]), keep(2, {})];
+  let looks = 0;
+  const drop = store.keep.bind(store);
+  store.keep = (log, ...rest) => {
+    if (log === 'x') looks++;
+    drop(log, ...rest);
+  };
+  cluster.vote(RETENTION_LOG, 0, [open(), keep(1, { slots: 1 })]);
+  await until(() => looks > 0);
+  cluster.vote(RETENTION_LOG, 2, later);
+  cluster.vote('x', 0, [open(), ...Array.from({ length: 299 }, noOp)]);
+  await until(() => store.progress('x')?.next === 300);
+  looks = 0;
+  await until(() => looks > 1);
+  expect(store.progress('x')?.first).toBe(0);
+});
+
 const TOMBSTONE = Buffer.from(endedKey('log2')).toString('latin1');
 
 test.each([

@@ -87,6 +87,7 @@ export interface LearnerNodePorts {
 const SWEPT_ROWS = 1_000;
 const SWEEP_MS = 100;
 const DROP_MS = 1_000;
+const LIMITS_MS = 5_000;
 const CHECK_STEP_MS = 10;
 const TICK_MS = 20;
 const WANTED_MS = 50;
@@ -302,12 +303,33 @@ export class LearnerNode {
       const below = Math.min(next - this.#limits.nearSlots, this.agreement.secured(log, held));
       this.#keep(log, { below });
     }
-    for (const [log, limits] of this.#retained()) this.#keep(log, limits);
+    const ends = new Map<string, number>();
+    for (const [log, { below, slots = Infinity, bytes = Infinity }] of this.#retained()) {
+      this.#keep(log, { below });
+      const has = this.store.progress(log);
+      if (has !== undefined && (has.next - has.first > slots || has.bytes > bytes)) ends.set(log, has.next);
+    }
+    if (ends.size > 0) this.#keepLatest(ends).catch(this.#ports.onFatal);
   }
 
-  #keep(log: string, limits: Retention): void {
+  /**
+   * A limit may have been lifted by a command that is not applied here yet. So a quorum is asked first, and only what was here before the
+   * question may go. `ends`: where the logs end now.
+   */
+  async #keepLatest(ends: ReadonlyMap<string, number>): Promise<void> {
+    try {
+      await this.barrier.linearizable(RETENTION_LOG, Infinity, LIMITS_MS);
+    } catch {
+      // Everything stays until the next time.
+      return;
+    }
+    if (this.#stops.length === 0) return;
+    for (const [log, limits] of this.#retained()) this.#keep(log, limits, ends.get(log) ?? 0);
+  }
+
+  #keep(log: string, limits: Retention, from?: number): void {
     this.#unlessStopped(log, () => {
-      this.store.keep(log, limits);
+      this.store.keep(log, limits, from);
     });
   }
 
