@@ -1,8 +1,10 @@
 /** Serves one store to etcd's clients, at an address of its own. */
 import { getHeapStatistics } from 'node:v8';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
+import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
-import type { StoreEntry } from '../../../shared/machine/stores.ts';
+import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { Compactor } from '../../../shared/node/store/compactor.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
@@ -37,6 +39,7 @@ export interface StorePorts {
 const MEMORY_PART = 8;
 /** How long calls may take to end when a store is deleted. Milliseconds. */
 const END_MS = 1_000;
+const LIMITS_MS = 5_000;
 
 export class StoreServer {
   readonly #config: LearnerConfig;
@@ -180,12 +183,23 @@ export class StoreServer {
   }
 
   #compact(): void {
-    const { keepMs, keepRevisions } = this.#entry;
+    const entry = this.#entry;
+    const { keepMs, keepRevisions } = entry;
     this.#stopCompacting();
     this.#stopCompacting = new Compactor(this.node, this.#ports.host.clock, {
       ms: keepMs ?? this.#config['store.keep.time'],
       revisions: keepRevisions ?? this.#config['store.keep.revisions'],
+      isCurrent: () => this.#isCurrent(entry),
     }).start();
+  }
+
+  /** A compaction counts at all learners, so one that is behind in the list of stores must not go by earlier limits. */
+  async #isCurrent({ number, keepMs, keepRevisions }: StoreEntry): Promise<boolean> {
+    if (number === DEFAULT_STORE.number) return true;
+    const { barrier, store } = this.#ports.node;
+    await barrier.linearizable(STORES_LOG, Infinity, LIMITS_MS);
+    const { stores } = decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList;
+    return stores.some((now) => now.number === number && now.keepMs === keepMs && now.keepRevisions === keepRevisions);
   }
 
   #settings(): StoreSettings {

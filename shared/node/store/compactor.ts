@@ -9,6 +9,8 @@ import type { StoreNode } from './node.ts';
 export interface Kept {
   readonly ms: number | undefined;
   readonly revisions: number | undefined;
+  /** Whether these limits still hold, if they can change. Asked before each compaction; may reject with a SynodError. */
+  readonly isCurrent?: () => Promise<boolean>;
 }
 
 const STEP_MS_MIN = 1_000;
@@ -44,6 +46,7 @@ export class Compactor {
     const { head } = this.#node;
     const wanted = Math.min(this.#oldEnough(head.revision), head.revision - (this.#kept.revisions ?? 0));
     if (wanted <= Math.max(0, head.compacted)) return;
+    if (this.#kept.isCurrent !== undefined && !(await this.#kept.isCurrent())) return;
     const request = { $case: 'compaction', value: { revision: BigInt(wanted), physical: false } } as const;
     const authRevision = BigInt(this.#node.view(readRights).revision);
     await this.#node.submit({ user: ROOT, authRevision, request });

@@ -206,6 +206,11 @@ describe('old revisions', () => {
     expect(await compacted({ ms: 15_000, revisions: undefined })).toEqual([-1, 11, 21, 31, 41]);
   });
 
+  test('stay where the limits have changed meanwhile', async () => {
+    const kept = { ms: 15_000, revisions: undefined, isCurrent: () => Promise.resolve(false) };
+    expect(await compacted(kept)).toEqual([-1, -1, -1, -1, -1]);
+  });
+
   test('stay as long as one of two limits wants them, and for ever without a limit', async () => {
     expect(await compacted({ ms: 15_000, revisions: 25 })).toEqual([-1, -1, 6, 16, 26]);
     expect(await compacted({ ms: undefined, revisions: undefined })).toEqual([-1, -1, -1, -1, -1]);
