@@ -121,6 +121,8 @@ describe('keys', () => {
     ]);
     expect((await kv('history', 'a')).out).toEqual(['3\tput\t"x\\nz"', '5\tdel']);
     expect(await kv('diff', 'a', '2')).toMatchObject({ code: 1, err: [expect.stringContaining('compacted')] });
+    await store.node.submit({ request: { $case: 'compaction', value: { revision: 5n, physical: false } } });
+    expect((await kv('history', 'other')).out).toEqual(['4\tput\tx']);
   });
 });
 

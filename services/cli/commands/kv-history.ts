@@ -56,7 +56,8 @@ async function* changesOf(
   const { revision: until } = await at(client, key, 0n);
   const span = spanOf(key, false);
   let from = 1n;
-  for (;;) {
+  // A watch from a future revision would hear nothing until the next write.
+  while (from <= until) {
     try {
       for await (const { events } of watch(client, span, { from, until, signal }))
         for (const { type, kv } of events) {
