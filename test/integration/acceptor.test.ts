@@ -198,7 +198,8 @@ describe('a session', () => {
   });
 
   test('of a later start of the same proposer ends the one before, and its grace', async () => {
-    const { acceptor } = await start();
+    // Longer than the test may take, so that only the later start can end it.
+    const { acceptor } = await start({ ...configOf(), 'leader.grace': 3_600_000 });
     const first = openSession(to(acceptor));
     first.send(prepare(1));
     await until(() => first.received.length === 1);
