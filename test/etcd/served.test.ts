@@ -6,7 +6,7 @@ import { IncomingMessage, request as httpRequest, ServerResponse } from 'node:ht
 import { connect, Socket } from 'node:net';
 import { Client, credentials, Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import type { LeaderResponse } from '../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
@@ -26,7 +26,7 @@ import {
   WatchCreateRequest,
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeStreamResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseKeepAliveResponse, RangeStreamResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { kvService } from '../../services/learner/etcd/kv.ts';
 import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/json-methods.ts';
@@ -755,4 +755,20 @@ test('a snapshot needs one of a few places, and gives it back', async () => {
   snapshots.giveBack('a');
   for (let i = 0; i < 2; i++) expect(await save()).not.toEqual([]);
   caller.close();
+});
+
+test('a renewal at a learner that has just started names no revision from before it caught up', async () => {
+  await grant(1n);
+  // Catching up applies what it had shown before, and not saved.
+  jest.spyOn(store.node, 'ready').mockImplementationOnce(async () => {
+    await put('shown before');
+  });
+  const { path, requestSerialize, responseDeserialize } = LeaseService.leaseKeepAlive;
+  const caller = new Client(store.address, credentials.createInsecure());
+  const answers = await caller
+    .makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
+    .end({ ID: 1n })
+    .toArray();
+  caller.close();
+  expect(answers.map(({ header }: LeaseKeepAliveResponse) => Number(header?.revision))).toEqual([2]);
 });

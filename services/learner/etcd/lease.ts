@@ -65,6 +65,8 @@ function keepAlive(
   /** Answers leave in the order of the requests. */
   let before = Promise.resolve();
   const renew = async ({ ID }: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> => {
+    // A learner that has just started may be behind what it showed before.
+    await store.node.ready();
     // As of before the renewal: a lease that ended at revision 3 was not alive at 4.
     const header = store.header();
     const { response } = await store.change(call, { $case: 'leaseKeepAlive', value: { ID } });
