@@ -60,3 +60,8 @@ export function timeText(at: number, millis = false): string {
   const text = [time.getHours(), time.getMinutes(), time.getSeconds()].map(two).join(':');
   return `${day} ${text}${millis ? `.${String(time.getMilliseconds()).padStart(3, '0')}` : ''}`;
 }
+
+/** `1 key`, `2 keys`. */
+export function countText(count: number | bigint, noun: string): string {
+  return `${String(count)} ${noun}${Number(count) === 1 ? '' : 's'}`;
+}

@@ -2,19 +2,20 @@
  * Streams of proposals: many in a message, pipelined, all of one session. The answers of a turn leave together, as ranges.
  * Reading goes on whatever becomes of the writing (R14): what does not fit is refused, and a reader who takes nothing is cut off.
  */
+import { randomBytes } from 'node:crypto';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
+import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../shared/paxos/ballot.ts';
 import type { Answer, Chosen, Refused } from '../../shared/paxos/peers.ts';
-import { newId } from '../../shared/platform/clock.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
 import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
 import { readProposals, readProposeStreamHello } from '../../shared/wire/codec/client.ts';
 import type { ProposalsDemand, StreamHello } from '../../shared/wire/codec/client.ts';
-import { bytesOf, ID_BYTES, writeBallot } from '../../shared/wire/codec/fields.ts';
+import { writeBallot } from '../../shared/wire/codec/fields.ts';
 import { OUTCOMES } from '../../shared/wire/codec/peers.ts';
 import { writeProgress } from '../../shared/wire/codec/progress.ts';
 import type {
@@ -145,15 +146,16 @@ class OpenStream {
     const hello = readProposeStreamHello(message.hello);
     checkProposing(hello.header, this.#ports.expected, this.#context);
     this.#log = hello.log;
-    const client = hello.client ?? newId();
+    const key = hello.client === undefined ? randomBytes(CLIENT_KEY_BYTES) : message.hello.client;
+    const client = hello.client ?? clientIdOf(key);
     if (hello.session !== undefined) {
-      this.#welcome(hello.log, client, hello.session);
+      this.#welcome(hello.log, client, key, hello.session);
       return;
     }
     this.#state = { kind: 'opening', hello, held: [] };
     this.#ports.open(hello.log, client, this.#ports.timeoutMs).then(
       (chosen) => {
-        this.#onOpened(hello.log, client, chosen.slot);
+        this.#onOpened(hello.log, client, key, chosen.slot);
       },
       (error: unknown) => {
         this.#fail(error);
@@ -161,19 +163,20 @@ class OpenStream {
     );
   }
 
-  #onOpened(log: string, client: string, session: number): void {
+  #onOpened(log: string, client: string, key: Uint8Array, session: number): void {
     if (this.#state.kind !== 'opening') return;
     const { held } = this.#state;
-    this.#welcome(log, client, session);
+    this.#welcome(log, client, key, session);
     for (const proposals of held) this.#propose(proposals);
     this.#maybeEnd();
   }
 
-  #welcome(log: string, client: string, session: number): void {
+  /** `key`: what the caller must send to continue the session. */
+  #welcome(log: string, client: string, key: Uint8Array, session: number): void {
     this.#state = { kind: 'open', log, client, session };
     const leader = this.#ports.leaderOf(log);
     const welcome = {
-      client: bytesOf(client, ID_BYTES, 'client'),
+      client: key,
       session,
       window: LIMITS.sessionWindow,
       leader,

@@ -1,4 +1,5 @@
 /** A value for the slots [from, to). */
+import { partitionPoint } from './search.ts';
 export interface Range<T> {
   readonly from: number;
   readonly to: number;
@@ -125,15 +126,7 @@ export class RangeMap<T> {
 
   /** The position of the first item that ends above the slot. */
   #search(slot: number): number {
-    let low = this.#head;
-    let high = this.#items.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      const item = this.#items[middle];
-      if (item !== undefined && item.to <= slot) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(this.#items, (item) => item.to <= slot, this.#head);
   }
 
   #clip(item: Range<T>, from: number, to: number): Range<T> {

@@ -8,15 +8,18 @@
  *
  * Every method refuses what it cannot mean, such as a slot below 0 or an option that it does not have, with a TypeError at once.
  */
+import { randomBytes } from 'node:crypto';
 import type { ServiceError } from '@grpc/grpc-js';
 import { SESSION_OVER, SynodError } from '../base/errors.ts';
+import { CLIENT_KEY_BYTES } from '../machine/client-id.ts';
 import { newId, realClock, realRandom } from '../platform/clock.ts';
-import { readBallot } from '../wire/codec/fields.ts';
+import { ID_BYTES, readBallot } from '../wire/codec/fields.ts';
 import { writeHeader } from '../wire/codec/header.ts';
 import type { Ballot as WireBallot, Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import { idOfClient } from './proposal-id.ts';
 import { securedBy } from './tls.ts';
 import type {
   ProposeRequest,
@@ -217,7 +220,11 @@ export class SynodClient {
       attemptMs: this.#options.attemptMs,
       timeoutName: this.#options.timeoutName,
       failFast: this.#options.failFast,
-      onProposals: (client) => this.#member?.onProposal(client.toString('hex')),
+      newClient: () => {
+        const sent = this.#newClient();
+        return { sent, id: idOfClient(sent) };
+      },
+      onProposals: (client) => this.#member?.onProposal(client),
       onClosed: () => this.#streams.delete(stream),
     });
     this.#streams.add(stream);
@@ -302,6 +309,11 @@ export class SynodClient {
     this.#learners.close();
   }
 
+  /** Members need no key, because clients cannot propose to their logs. So they also work with proposers that know no keys. */
+  #newClient(): Buffer {
+    return randomBytes(this.#member === undefined ? CLIENT_KEY_BYTES : ID_BYTES);
+  }
+
   /**
    * The session of a log, opened by the first proposal. Every session has its own client id. Under an old id, a leader that has not
    * noticed an expiry might return the expired session, or another proposal might have opened one already; sequence numbers that start
@@ -310,7 +322,7 @@ export class SynodClient {
   #session(log: string, options: PartOptions & Pick<ProposeOptions, 'protocol'>): Promise<Session> {
     const known = this.#sessions.get(log);
     if (known !== undefined) return known;
-    const client = this.#openings.get(log) ?? Buffer.from(newId(), 'hex');
+    const client = this.#openings.get(log) ?? this.#newClient();
     this.#openings.set(log, client);
     const opening = this.#try(log, options, (attempt) =>
       attempt.connection.unary(

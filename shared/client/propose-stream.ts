@@ -8,7 +8,7 @@ import type { ClientDuplexStream, ServiceError } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
 import type { Outcome } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
-import { newId, realClock, realRandom } from '../platform/clock.ts';
+import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import { readBallot } from '../wire/codec/fields.ts';
@@ -39,8 +39,10 @@ export interface StreamSetup extends ProposeStreamOptions {
   /** The name of `timeoutMs` in errors. */
   readonly timeoutName: string;
   readonly failFast: boolean;
+  /** For a new session: what requests send as `client`, and the id that entries show. */
+  readonly newClient: () => { readonly sent: Buffer; readonly id: string };
   /** Hears the client id of the session before each message of proposals. */
-  readonly onProposals: (client: Buffer) => void;
+  readonly onProposals: (client: string) => void;
   readonly onClosed: () => void;
 }
 
@@ -69,7 +71,7 @@ export class ProposeStream {
   readonly #room = new Waiters();
   readonly #idle = new Waiters();
   /** Each session has its own client id: a late leader may still know an expired session under an old one. */
-  #client = Buffer.from(newId(), 'hex');
+  #client: ReturnType<StreamSetup['newClient']>;
   #session: number | undefined;
   /**
    * Sequence numbers that did not take effect because their session is gone. They are sent in the next session once no others are left in
@@ -109,6 +111,7 @@ export class ProposeStream {
 
   constructor(setup: StreamSetup) {
     this.#setup = setup;
+    this.#client = setup.newClient();
     this.#inFlightMax = Math.max(1, Math.min(setup.inFlightMax ?? LIMITS.sessionWindow, LIMITS.sessionWindow));
     this.#state = this.#connect();
     this.#watch = setInterval(() => {
@@ -118,7 +121,7 @@ export class ProposeStream {
 
   /** The id of a proposal by its sequence, while it is being answered. Later proposals may belong to another session. */
   idOf(sequence: number): ProposalId {
-    return { client: this.#client.toString('hex'), session: this.#session ?? 0, sequence };
+    return { client: this.#client.id, session: this.#session ?? 0, sequence };
   }
 
   get isClosed(): boolean {
@@ -246,7 +249,7 @@ export class ProposeStream {
       if (retry) this.#again = this.#again.slice(taken.count);
       else this.#sent += taken.count;
       if (taken.proposals === undefined) continue;
-      this.#setup.onProposals(this.#client);
+      this.#setup.onProposals(this.#client.id);
       this.#full = !this.#state.stream.write({ hello: undefined, proposals: [taken.proposals] });
     }
   }
@@ -289,7 +292,7 @@ export class ProposeStream {
     });
     this.#full = false;
     this.#heardAt = realClock.now();
-    const hello = { header, log, protocol: Protocol.PROTOCOL_MULTI, client: this.#client, session: this.#session };
+    const hello = { header, log, protocol: Protocol.PROTOCOL_MULTI, client: this.#client.sent, session: this.#session };
     stream.write({ hello, proposals: [] });
     return { kind: 'opening', connection, stream };
   }
@@ -338,14 +341,13 @@ export class ProposeStream {
   /** Opens another session once nothing is left in the expired one. Sequence numbers continue. */
   #moveOn(): void {
     if (this.#homeless.size === 0 || this.#state.kind !== 'up' || this.#unsettled().length > 0) return;
-    this.#state.stream.cancel();
     this.#homeless.clear();
-    this.#client = Buffer.from(newId(), 'hex');
+    this.#client = this.#setup.newClient();
     this.#session = undefined;
     this.#isSecond = true;
     this.#sent = this.#open.floor;
     this.#again = [];
-    this.#state = this.#connect();
+    this.#reopen(this.#state.stream);
   }
 
   /** The next welcome says where the leader is. */

@@ -9,7 +9,7 @@ import { Fifo } from '../base/fifo.ts';
 export class Session {
   /** The slot at which the session was opened. */
   readonly id: number;
-  /** The client id: 16 random bytes, used by no other session of the log. */
+  /** The client's key or id, used by no other session of the log. */
   readonly client: Buffer;
   readonly #window: number;
   readonly #waitingMax: number;

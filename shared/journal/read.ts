@@ -1,5 +1,6 @@
 /** Reads entries while the journal continues to write and trim. */
 import { SynodError } from '../base/errors.ts';
+import { partitionPoint } from '../base/search.ts';
 import { eachEntry, HEADER, payloadIsWhole, readHeader, recordBytes } from './record.ts';
 import { Window } from './scan.ts';
 import type { Segment } from './segment.ts';
@@ -104,14 +105,7 @@ function indexedEnd(segment: Segment, position: number): number {
 
 /** The index of the first note above a position. */
 function indexAfter({ positions }: Segment, position: number): number {
-  let low = 0;
-  let high = positions.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if ((positions[middle] ?? Infinity) <= position) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(positions, (each) => each <= position);
 }
 
 function damaged(segment: Segment, offset: number, position: number): SynodError {

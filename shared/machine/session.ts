@@ -2,6 +2,7 @@
  * One session: which sequence numbers of a client took effect, and in which slots. Numbers up to the floor are forgotten. The numbers
  * above it form the window, which needs memory only for those that took effect.
  */
+import { partitionPoint } from '../base/search.ts';
 import { ByteWriter } from './bytes.ts';
 import type { ByteReader } from './bytes.ts';
 import { NO_SUM } from './sum.ts';
@@ -177,13 +178,6 @@ export class Session {
   #at(sequence: number): number {
     const numbers = this.#numbers;
     if (sequence > (numbers.at(-1) ?? this.floor)) return numbers.length;
-    let low = this.#from;
-    let high = numbers.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((numbers[middle] ?? 0) < sequence) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(numbers, (number) => number < sequence, this.#from);
   }
 }

@@ -2,6 +2,7 @@
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import type { Socket } from 'node:net';
 import { Fifo } from '../base/fifo.ts';
+import { partitionPoint } from '../base/search.ts';
 
 /** All who ask in one turn of the event loop get one answer, and others have their turn before the next. */
 export function oncePerTurn<T>(work: () => T | Promise<T>): () => Promise<T> {
@@ -31,14 +32,8 @@ export class SortedNames {
   /** Those above `after`. */
   *after(after: string, names: Iterable<string>): IterableIterator<string> {
     const all = this.of(names);
-    let low = 0;
-    let high = after === '' ? 0 : all.length;
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((all[middle] ?? '') <= after) low = middle + 1;
-      else high = middle;
-    }
-    for (; low < all.length; low++) yield all[low] ?? '';
+    const first = after === '' ? 0 : partitionPoint(all, (name) => name <= after);
+    for (let at = first; at < all.length; at++) yield all[at] ?? '';
   }
 }
 

@@ -1,6 +1,7 @@
 /** Changes of rows that are not written yet, and how they change what a reader sees. */
 import { compareBytes } from '../base/batch.ts';
 import { after, textOfBytes } from '../base/bytes.ts';
+import { partitionPoint } from '../base/search.ts';
 import type { Row } from '../machine/state-machine.ts';
 import type { Change } from './rows.ts';
 
@@ -117,15 +118,7 @@ function byText(a: Entry, b: Entry): number {
 
 /** The position of the first entry that is not below this text. */
 function lowerBound(run: readonly Entry[], text: string): number {
-  let low = 0;
-  let high = run.length;
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    const entry = run[middle];
-    if (entry !== undefined && entry.text < text) low = middle + 1;
-    else high = middle;
-  }
-  return low;
+  return partitionPoint(run, (entry) => entry.text < text);
 }
 
 /** The rows with the changes applied to them. Both are sorted: ascending for a `direction` of 1, descending for −1. */

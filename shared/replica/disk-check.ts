@@ -28,3 +28,14 @@ export function* checkLog(rows: RowSnapshot, log: string, number: number, block:
     if (missing !== undefined) throw new Damage(log, missing);
   }
 }
+
+/** Goes through the sizes of a check, and yields whenever they add up to `bytes`. */
+export function* paced(sizes: Iterable<number>, bytes: number): Generator<void, void> {
+  let left = bytes;
+  for (const size of sizes) {
+    left -= size;
+    if (left > 0) continue;
+    left = bytes;
+    yield;
+  }
+}

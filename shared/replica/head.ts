@@ -45,7 +45,8 @@ export function newEntry(name: string, number: number): LogEntry {
   };
 }
 
-const FORMAT = 1;
+/** Format 1 differs only in its checksums, which do not cover keys. */
+const FORMAT = 2;
 
 /** The identity on disk. If there is none, writes `wanted` durably. FAILED_PRECONDITION if the store belongs to someone else. */
 export async function openIdentity(rows: Rows, wanted: StoreIdentity): Promise<StoreIdentity> {
@@ -57,10 +58,10 @@ export async function openIdentity(rows: Rows, wanted: StoreIdentity): Promise<S
     return wanted;
   }
   const { format, identity } = parseIdentity(row);
-  if (format !== FORMAT)
+  if (format !== 1 && format !== FORMAT)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the learner's store has format ${String(format)}; this version of Synod reads format ${String(FORMAT)}`,
+      `the learner's store has format ${String(format)}; this version of Synod reads formats 1 to ${String(FORMAT)}`,
     );
   if (identity.cluster !== wanted.cluster || identity.learner !== wanted.learner)
     throw new SynodError(

@@ -68,7 +68,7 @@ export function requireMachine(log: string, machine: StateMachine | undefined): 
   return machine;
 }
 
-/** Throws `Damage` unless the rows of a log's state machine have its fingerprint. Checksums cover values only: a key may have changed. */
+/** Throws `Damage` unless the rows of a log's state machine have its fingerprint. No checksum shows that a row is missing. */
 export function requireWhole(buffer: RowBuffer, { name, number, sum }: LogEntry): void {
   const found = new RowSum();
   for (const row of new LogRows(buffer, name, number).range(new Uint8Array(0))) found.add(row);
@@ -133,10 +133,12 @@ export class LogRows implements ReadableRows {
 /** The rows of a log at one moment. They need space on disk until `close` is called. */
 export interface LogSnapshot {
   readonly rows: ReadableRows;
+  /** Takes an error from reading the rows, and returns the one for the caller. Damage stops the log. */
+  readonly failed: (error: unknown) => unknown;
   readonly close: () => void;
 }
 
-export function snapshotOf(buffer: RowBuffer, name: string, log: number): LogSnapshot {
+export function snapshotOf(buffer: RowBuffer, name: string, log: number): Omit<LogSnapshot, 'failed'> {
   const snapshot = buffer.snapshot();
   return {
     rows: new LogRows(lookup(snapshot), name, log),

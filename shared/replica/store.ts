@@ -25,7 +25,7 @@ import { CopyIn, openCopyOut } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError } from './damage.ts';
 import type { Hash } from './digest.ts';
-import { checkLog } from './disk-check.ts';
+import { checkLog, paced } from './disk-check.ts';
 import { countBytes, readBatches, readEntries, requireKept, slotAfter } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readAcceptors, readLogs, writeAcceptor, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
@@ -317,7 +317,11 @@ export class LearnerStore {
 
   /** The same rows, whatever is applied later. */
   snapshotOf(log: string): LogSnapshot {
-    return this.#reading(log, ({ number }) => snapshotOf(this.#buffer, log, number));
+    return this.#reading(log, (entry) => ({
+      ...snapshotOf(this.#buffer, log, entry.number),
+      // A copy may have replaced the log since the snapshot was taken.
+      failed: (error) => (this.#logs.get(log) === entry ? this.#readError(entry, error) : error),
+    }));
   }
 
   #reading<T>(log: string, read: (entry: LogEntry) => T): T {
@@ -327,9 +331,13 @@ export class LearnerStore {
     try {
       return read(entry);
     } catch (error) {
-      // What the machine throws says nothing against the log: it changed nothing.
-      throw error instanceof Damage || error instanceof StoreDamage ? stoppedError(this.#stopBy(entry, error)) : error;
+      throw this.#readError(entry, error);
     }
+  }
+
+  /** What a state machine throws says nothing against the log: it changed nothing. */
+  #readError(entry: LogEntry, error: unknown): unknown {
+    return error instanceof Damage || error instanceof StoreDamage ? stoppedError(this.#stopBy(entry, error)) : error;
   }
 
   /** Number of open sessions of a log; undefined while its session table is not in memory. The table is not loaded for this. */
@@ -504,13 +512,7 @@ export class LearnerStore {
       if (entry.stopped !== undefined) continue;
       const snapshot = this.#rows.snapshot();
       try {
-        let left = CHECKED_AT_ONCE;
-        for (const bytes of checkLog(snapshot, entry.name, entry.number, this.checkpointSlots)) {
-          left -= bytes;
-          if (left > 0) continue;
-          left = CHECKED_AT_ONCE;
-          yield;
-        }
+        yield* paced(checkLog(snapshot, entry.name, entry.number, this.checkpointSlots), CHECKED_AT_ONCE);
       } catch (error) {
         // A copy may have replaced the log since the snapshot was taken.
         if (this.#logs.get(entry.name) === entry) this.#stopBy(entry, error);

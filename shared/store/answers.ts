@@ -3,6 +3,7 @@
  * rows of keys name.
  */
 import { compareBytes } from '../base/batch.ts';
+import { partitionPoint } from '../base/search.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RequestOp } from '../wire/gen-store/etcd/rpc.ts';
@@ -166,16 +167,8 @@ function sizesWithin(written: Written[]): (bounds: Bounds) => number {
   written.sort((a, b) => compareBytes(a.key, b.key));
   const sums = [0];
   for (const { size } of written) sums.push((sums.at(-1) ?? 0) + size);
-  const sumBelow = (key: Uint8Array): number => {
-    let [low, high] = [0, written.length];
-    while (low < high) {
-      const middle = (low + high) >> 1;
-      const found = written[middle];
-      if (found !== undefined && compareBytes(found.key, key) < 0) low = middle + 1;
-      else high = middle;
-    }
-    return sums[low] ?? 0;
-  };
+  const sumBelow = (key: Uint8Array): number =>
+    sums[partitionPoint(written, (each) => compareBytes(each.key, key) < 0)] ?? 0;
   return ({ from, below }) =>
     Math.max(0, (below === undefined ? (sums.at(-1) ?? 0) : sumBelow(below)) - sumBelow(from));
 }

@@ -1,5 +1,6 @@
 /** The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything. */
 import { compareBytes } from '../base/batch.ts';
+import { partitionPoint } from '../base/search.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { Permission_Type, Role, User } from '../wire/gen-store/etcd/auth.ts';
@@ -216,13 +217,7 @@ function covers(spans: readonly Bounds[], { from, below }: Bounds): boolean {
 
 /** How far the spans reach from a key on without a gap: the key itself if none holds it; undefined for all that follow. */
 function endOf(spans: readonly Bounds[], key: Uint8Array): Uint8Array | undefined {
-  let [low, high] = [0, spans.length];
-  while (low < high) {
-    const middle = (low + high) >>> 1;
-    if (compareBytes(spans[middle]?.from ?? key, key) > 0) high = middle;
-    else low = middle + 1;
-  }
-  const last = spans[low - 1];
+  const last = spans[partitionPoint(spans, ({ from }) => compareBytes(from, key) <= 0) - 1];
   if (last === undefined) return key;
   return last.below === undefined || compareBytes(last.below, key) > 0 ? last.below : key;
 }

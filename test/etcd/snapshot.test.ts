@@ -167,3 +167,19 @@ describe('a file', () => {
     expect(statSync(file).isFIFO()).toBe(true);
   });
 });
+
+test('a snapshot that breaks off and is asked for again is in the file once', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-snapshot-'));
+  const path = join(folder, 'backup');
+  const whole = Buffer.concat([written(), createHash('sha256').update(written()).digest()]);
+  const sending = (blob: Buffer): never =>
+    ({ serverStream: () => Object.assign(Readable.from([{ blob }]), { cancel: () => undefined }) }) as never;
+  const using: StoreClient['using'] = (run) => run(sending(whole.subarray(0, 100))).catch(() => run(sending(whole)));
+  try {
+    await saveSnapshot({ using }, path, new AbortController().signal);
+    expect(statSync(path).size).toBe(whole.length);
+    await checkSnapshot(path);
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
+});

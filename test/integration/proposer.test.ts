@@ -69,6 +69,19 @@ describe('one proposal', () => {
     expect((await cluster.propose(2, place(session, 2))).slot).toBe(first.slot + 1);
   });
 
+  test.each([
+    ['a key', 32, /was derived from a key/],
+    ['a bare id (the control)', 16, /^taken$/],
+  ])('under the id that entries show is refused only if its owner has a key: %s', async (_, bytes, expected) => {
+    const client = Buffer.alloc(bytes, 5);
+    const request = { header: undefined, log: 'a', client, protocol: 0 as const };
+    const { session } = await cluster.client(1).unary(Service.openSession, request, { timeoutMs: 60_000 });
+    const first = await cluster.propose(1, place(session, 1, { client }));
+    expect((await cluster.propose(2, place(session, 1, { client, retry: true }))).slot).toBe(first.slot);
+    const other = cluster.propose(2, place(session, 2, { client: first.client }));
+    expect(await other.then(() => 'taken', String)).toMatch(expected);
+  });
+
   test('opening a session twice gives the same number', async () => {
     const session = await cluster.openSession(1, 'a');
     expect(await cluster.openSession(2, 'a')).toBe(session);

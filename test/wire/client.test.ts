@@ -55,7 +55,11 @@ describe('the door for clients', () => {
     ],
     ['a log without a name', propose({ log: '' }), 'the log has no name'],
     ['a log of Synod itself', propose({ log: 'synod.probe.1' }), 'such logs belong to Synod itself'],
-    ['a client of 15 bytes', propose({ client: new Uint8Array(15) }), 'client has 15 bytes: 16 are needed'],
+    [
+      'a client of 15 bytes',
+      propose({ client: new Uint8Array(15) }),
+      'client has 15 bytes: 32 are needed for a key, or 16 for an id',
+    ],
     [
       'the client id of a proposer',
       propose({ client: new Uint8Array(16).fill(0xff), session: 1, sequence: 1 }),

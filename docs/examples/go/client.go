@@ -56,7 +56,7 @@ func ParseID(text string) (ProposalID, error) {
 		client, badClient := hex.DecodeString(parts[0])
 		session, badSession := strconv.ParseUint(parts[1], 10, 64)
 		sequence, badSequence := strconv.ParseUint(parts[2], 10, 64)
-		if badClient == nil && badSession == nil && badSequence == nil && len(client) == 16 {
+		if badClient == nil && badSession == nil && badSequence == nil && (len(client) == 32 || len(client) == 16) {
 			return ProposalID{client, session, sequence}, nil
 		}
 	}
@@ -332,12 +332,12 @@ func (c *Client) listen(log string, next *uint64, heard func(*synod.LearnedEntry
 	}
 }
 
-// The session of a log, opened by the first proposal that needs it, under 16 random bytes that no other session has.
+// The session of a log, opened by the first proposal that needs it, under a key of 32 random bytes that nobody else knows.
 func (c *Client) session(log string) (*session, error) {
 	if known := c.sessions[log]; known != nil {
 		return known, nil
 	}
-	client := make([]byte, 16)
+	client := make([]byte, 32)
 	if _, err := rand.Read(client); err != nil {
 		return nil, err
 	}

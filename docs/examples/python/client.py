@@ -255,10 +255,10 @@ class Client:
         self.learners.close()
 
     def _session(self, log):
-        """The session of a log, opened by the first proposal that needs it, under 16 random bytes that no other session has."""
+        """The session of a log, opened by the first proposal that needs it, under a key of 32 random bytes that nobody else knows."""
         key = (os.getpid(), log)
         if key not in self.sessions:
-            client = os.urandom(16)
+            client = os.urandom(32)
             try:
                 opened = self.proposers.call(
                     f"opening a session in {log}",

@@ -17,7 +17,7 @@ import { originOf, recordsOf } from '../store/source.ts';
 import { StoreWriter } from '../store/writer.ts';
 import type { Written } from '../store/writer.ts';
 import { bytesText } from '../table.ts';
-import { showLine } from '../text.ts';
+import { showLine, countText } from '../text.ts';
 
 export interface ReplaceOptions {
   readonly replace?: boolean;
@@ -83,7 +83,7 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
         if (isSame && origin.revision <= (await originOf(client)).revision)
           throw new UsageError('--from and --to are the same store; --to names the store that is written');
         if (!target.json)
-          io.out(`copying ${String(origin.keys)} keys, as they are at revision ${String(origin.revision)}`);
+          io.out(`copying ${countText(origin.keys, 'key')}, as they are at revision ${String(origin.revision)}`);
         const tooLarge: string[] = [];
         const records = recordsOf(from, origin, (key) =>
           tooLarge.push(`key ${showBytes(key)}: its value is too large`),
@@ -125,7 +125,7 @@ async function requireRoom(
   if (count > 0n && !replace)
     throw new ClientError(
       'FAILED_PRECONDITION',
-      `the store has ${String(count)} keys already. With --replace, its keys become equal to what is copied, and the others are deleted`,
+      `the store has ${countText(count, 'key')} already. With --replace, its keys become equal to what is copied, and the others are deleted`,
       'none',
     );
   return { isEmpty: count === 0n, store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };
@@ -152,7 +152,7 @@ async function copy(
       io.out(
         json
           ? JSON.stringify({ progress: { keys, written, bytes } })
-          : `${String(keys)} keys, ${bytesText(bytes)} written`,
+          : `${countText(keys, 'key')}, ${bytesText(bytes)} written`,
       );
     }
     await writer.end();
@@ -162,7 +162,7 @@ async function copy(
     if (!writer.hasBegun) throw error;
     const { keys, written } = done;
     throw new PartialError(
-      `${messageOf(error)}. ${String(keys)} keys are copied. To go on, run the same again with --replace: what is there already is not written again`,
+      `${messageOf(error)}. Copied so far: ${countText(keys, 'key')}. To go on, run the same again with --replace: what is there already is not written again`,
       io.signal.aborted ? EXIT.unknown : exitCodeOf(error),
       { keys, written },
     );
@@ -180,11 +180,11 @@ function report(done: Written, { io, json, place }: StoreContext): number {
     return code;
   }
   io.out(
-    `${String(keys)} keys and ${String(leases)} leases are in the store; ${String(written)} keys were written (${bytesText(bytes)}), ${String(deleted)} deleted`,
+    `${countText(keys, 'key')} and ${countText(leases, 'lease')} are in the store; ${countText(written, 'key')} written (${bytesText(bytes)}), ${String(deleted)} deleted`,
   );
   const left = [
     'revisions and history: the keys have new revisions here',
-    ...(ended === 0 ? [] : [`${String(ended)} keys whose leases have ended meanwhile`]),
+    ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose leases have ended meanwhile`]),
     ...(users.length === 0
       ? []
       : [`passwords of ${listed(users)}: users that are new here need one (etcdctl user passwd NAME)`]),
@@ -192,7 +192,9 @@ function report(done: Written, { io, json, place }: StoreContext): number {
       ? []
       : ['whether users must log in: they need not, until you switch it on (etcdctl auth enable)']),
     ...refused.slice(0, LINES_MAX),
-    ...(refused.length > LINES_MAX ? [`and ${String(refused.length - LINES_MAX)} keys more (--json lists all)`] : []),
+    ...(refused.length > LINES_MAX
+      ? [`and ${countText(refused.length - LINES_MAX, 'key')} more (--json lists all)`]
+      : []),
   ];
   io.out('not taken over:');
   for (const line of left) io.out(showLine(`- ${line}`));

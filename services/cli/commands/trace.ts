@@ -10,6 +10,7 @@ import type {
   Traced,
   TraceMember,
 } from '../../../shared/client/index.ts';
+import { idOfClient } from '../../../shared/client/proposal-id.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
 import { readPayload } from '../../../shared/wire/codec/client.ts';
 import { OK, openTo, parseDuration, withClient } from '../context.ts';
@@ -228,10 +229,10 @@ class Output {
   }
 }
 
-/** `CLIENT:SESSION:SEQUENCE`, the client as 32 hex digits or base64; of a decree the client alone. */
+/** `CLIENT:SESSION:SEQUENCE`, the client's id or key in hex digits or base64; of a decree the client alone. */
 function parseId(given: string): ProposalId {
   const [client = '', session = '0', sequence = '0', ...more] = given.split(':');
-  const hex = /^[0-9a-f]{32}$/i.test(client) ? client.toLowerCase() : Buffer.from(client, 'base64').toString('hex');
+  const hex = idOfClient(Buffer.from(client, /^([0-9a-f]{32}){1,2}$/i.test(client) ? 'hex' : 'base64'));
   const numbers = [session, sequence].map((text) => (/^\d{1,16}$/.test(text) ? Number(text) : NaN));
   const [first = NaN, second = NaN] = numbers;
   if (hex.length !== 32 || more.length > 0 || !Number.isSafeInteger(first) || !Number.isSafeInteger(second))

@@ -25,11 +25,13 @@ export async function saveSnapshot(
   // Two may save to one file at the same time: the last one that is whole stays.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
   // Values may be secret.
-  const file = await open(part, 'w', 0o600).catch((error: unknown) => {
+  const file = await open(part, 'a', 0o600).catch((error: unknown) => {
     throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
   });
   try {
-    const size = await client.using((connection) => {
+    const size = await client.using(async (connection) => {
+      // Another learner may have sent a part of a snapshot.
+      await file.truncate();
       const stream = connection.serverStream(MaintenanceService.snapshot, {});
       // Errors reach the loop that reads the stream. Without a loop, as after a failed write, they would end the process.
       stream.on('error', () => undefined);

@@ -230,7 +230,7 @@ export class StoreNode {
     sharing: Sharing,
   ): Promise<T> {
     const { learner } = this.#ports;
-    const { rows, close } = learner.store.snapshotOf(this.log);
+    const { rows, failed, close } = learner.store.snapshotOf(this.log);
     try {
       const run = work(rows, readHead(rows));
       const goOn = async (mayBeLarge: boolean): Promise<T> => {
@@ -242,6 +242,8 @@ export class StoreNode {
         }
       };
       return await goOn(false);
+    } catch (error) {
+      throw failed(error);
     } finally {
       close();
     }

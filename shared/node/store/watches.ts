@@ -4,6 +4,7 @@
  */
 import { textOfBytes } from '../../base/bytes.ts';
 import { SynodError } from '../../base/errors.ts';
+import { partitionPoint } from '../../base/search.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import { readHead } from '../../store/head.ts';
 import { isWithin } from '../../store/reading.ts';
@@ -287,13 +288,7 @@ function finder(events: readonly Event[], watches: number): (bounds: Bounds) => 
   /** How many have keys below this one. */
   const countBelow = (key: Uint8Array): number => {
     const text = textOfBytes(key);
-    let [low, high] = [0, sorted.length];
-    while (low < high) {
-      const middle = (low + high) >>> 1;
-      if ((sorted[middle]?.text ?? '') < text) low = middle + 1;
-      else high = middle;
-    }
-    return low;
+    return partitionPoint(sorted, (each) => each.text < text);
   };
   return ({ from, below }) => {
     const first = countBelow(from);

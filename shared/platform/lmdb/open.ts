@@ -31,7 +31,7 @@ export async function openLearnerStore(options: LmdbStoreOptions): Promise<Learn
   }
 }
 
-/** Keys have no checksums. A log that got the number of another would remove the rows of that one, and LMDB misses keys that are out of order. */
+/** A log whose key changed to the number of another would remove the rows of that one, and LMDB misses keys that are out of order. */
 function requireOwnNumbers(rows: LmdbRows, folder: string): void {
   let last = 0;
   for (const { key } of rows.range(...keys.states())) {

@@ -1,19 +1,19 @@
 /**
  * The rows of a learner's store in LMDB.
  *
- * - Every value ends in a CRC-32 of itself, because LMDB has no checksums: a byte that changed on disk is noticed when it is read.
+ * - Every value ends in a CRC-32 of itself and its key, because LMDB has no checksums: a byte that changed on disk is noticed when it is read.
  * - A transaction begins only while the disk has space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
  *   is waited out before the transaction begins.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { crc32 } from 'node:zlib';
 import { open } from 'lmdb';
 import type { RangeOptions, RootDatabase } from 'lmdb';
-import { briefCopy, INLINE_BYTES_MAX, partOf, uint32At } from '../../base/bytes.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
+import { coveredBy, sealed, unsealed } from './checksums.ts';
+import type { Covered } from './checksums.ts';
 import { checkLmdbFiles } from './files.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
@@ -39,14 +39,12 @@ const LEFT_PART = 4;
 /** LMDB makes a folder and two files when it opens a new store, and ends the process if it cannot. */
 const STORE_FILES = 3;
 const AGAIN_MS = 500;
-const SUM_BYTES = 4;
 const DAMAGED = new Uint8Array(0);
 
 export class LmdbRows implements Rows {
   readonly #db: RootDatabase<Uint8Array, Uint8Array>;
   readonly #options: LmdbRowsOptions;
-  /** False for a store of an earlier version, whose values have no checksums. */
-  readonly #hasSums: boolean;
+  readonly #covered: Covered;
   /** The last transaction that waits for space; those after it wait for their turn. */
   #waiting: Promise<void> | undefined;
   #hasWritten = false;
@@ -75,12 +73,12 @@ export class LmdbRows implements Rows {
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
       throw new SynodError(code, `the learner's store in ${folder} cannot be opened: ${why}`, 'none', error);
     }
-    this.#hasSums = !isWithoutSums(this.#stored(keys.identity()));
+    this.#covered = coveredBy(this.#stored(keys.identity()));
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.#stored(key);
-    return value === undefined ? undefined : this.#checked(value);
+    return value === undefined ? undefined : this.#checked(key, value);
   }
 
   #stored(key: Uint8Array): Uint8Array | undefined {
@@ -128,7 +126,7 @@ export class LmdbRows implements Rows {
     const rows = (this.#db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
     try {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows))
-        yield { key: row.key, value: this.#checked(row.value) };
+        yield { key: row.key, value: this.#checked(row.key, row.value) };
     } finally {
       rows.return?.();
     }
@@ -213,8 +211,8 @@ export class LmdbRows implements Rows {
     return { used: used * pageSize, spare: Math.max(0, lastPageNumber - used) * (pageSize / 2) };
   }
 
-  #checked(bytes: Uint8Array): Uint8Array {
-    return this.#hasSums ? (withoutSum(bytes) ?? DAMAGED) : bytes;
+  #checked(key: Uint8Array, bytes: Uint8Array): Uint8Array {
+    return unsealed(key, bytes, this.#covered) ?? DAMAGED;
   }
 
   async #write(changes: readonly Change[]): Promise<void> {
@@ -225,7 +223,7 @@ export class LmdbRows implements Rows {
         for (const { key, value } of changes) {
           // One promise answers for the whole batch; those of its parts end with it.
           const part =
-            value === undefined ? this.#db.remove(key) : this.#db.put(key, this.#hasSums ? withSum(value) : value);
+            value === undefined ? this.#db.remove(key) : this.#db.put(key, sealed(key, value, this.#covered));
           if (part !== handled) part.catch(() => undefined);
           handled = part;
         }
@@ -234,29 +232,6 @@ export class LmdbRows implements Rows {
       throw new Error(diskErrorText(await reasonOf(error), this.#options.folder), { cause: error });
     }
   }
-}
-
-/** A store has had checksums since its identity has one. */
-function isWithoutSums(identity: Uint8Array | undefined): boolean {
-  // JSON ends so; a checksum that does not fit its value is damage.
-  return identity !== undefined && withoutSum(identity) === undefined && identity.at(-1) === 0x7d;
-}
-
-function withSum(value: Uint8Array): Uint8Array {
-  const out = Buffer.allocUnsafe(value.length + SUM_BYTES);
-  out.set(value);
-  out.writeUInt32BE(crc32(value), value.length);
-  return out;
-}
-
-/** The value before its checksum; undefined where that does not fit. */
-function withoutSum(bytes: Uint8Array): Uint8Array | undefined {
-  const end = bytes.length - SUM_BYTES;
-  if (end < 0) return undefined;
-  const value = partOf(bytes, 0, end);
-  // zlib would give a short value a buffer of its own.
-  const sum = crc32(bytes.length > INLINE_BYTES_MAX ? value : briefCopy(value));
-  return uint32At(bytes, end) === sum ? value : undefined;
 }
 
 /** LMDB keeps the reason of a failed commit behind its error, as a promise that is rejected. */

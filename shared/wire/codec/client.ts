@@ -1,5 +1,6 @@
 /** Checks the requests of clients to ProposerService and LearnerService, with every limit (R15: outcome none). */
 import { LIMITS, RESERVED_CLIENT_PREFIX, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
+import { CLIENT_KEY_BYTES, clientIdOf, needsKey } from '../../machine/client-id.ts';
 import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
 import type { Proposals, ProposeStreamHello } from '../gen/synod/v1/proposer.ts';
 import type { OpenSessionRequest, ProposeRequest } from '../gen/synod/v1/proposer_service.ts';
@@ -131,13 +132,17 @@ function readProposedLog(log: string, { role }: Header): string {
   return log;
 }
 
-/** A client's own id. Under that of a proposer, which answers tell, two clients would take each other's numbers. */
+/** The id for what a client sent: a key, or an id that belongs neither to a key nor to a proposer. */
 function clientId(bytes: Uint8Array, field: string): string {
+  if (bytes.length === CLIENT_KEY_BYTES) return clientIdOf(bytes);
+  if (bytes.length !== ID_BYTES)
+    refuse(`${field} has ${String(bytes.length)} bytes: 32 are needed for a key, or 16 for an id`);
   const id = hexOf(bytes, ID_BYTES, field);
   if (id.startsWith(RESERVED_CLIENT_PREFIX))
     refuse(
-      `${field} ${id} belongs to a proposer, which uses it for proposals without an id: draw 16 random bytes of your own`,
+      `${field} ${id} belongs to a proposer, which uses it for proposals without an id: draw 32 random bytes of your own`,
     );
+  if (needsKey(id)) refuse(`${field} ${id} was derived from a key: send the 32 bytes of the key instead`);
   return id;
 }
 

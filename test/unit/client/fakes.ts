@@ -1,6 +1,7 @@
 /** A proposer and a learner that keep one log in memory, served over real gRPC on free ports; faults are planted one by one. */
 import { Metadata, Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
+import { idOfClient } from '../../../shared/client/proposal-id.ts';
 import type { Outcome } from '../../../shared/base/errors.ts';
 import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -144,7 +145,16 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
           return;
         }
         const { log: name, client, session, sequence } = request;
-        const base = { log: name, slot: apply(), ballot: BALLOT, leader, own: true, client, session, sequence };
+        const base = {
+          log: name,
+          slot: apply(),
+          ballot: BALLOT,
+          leader,
+          own: true,
+          client: shown(client),
+          session,
+          sequence,
+        };
         const way = request.protocol === 3 ? ({ path: 1, rounds: 1 } as const) : ({ path: 0, rounds: 0 } as const);
         const { leaderAddress } = fake;
         answer(null, { ...base, ...way, payload: request.decree ? request.payload : Buffer.alloc(0), leaderAddress });
@@ -160,7 +170,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
         const answer = { log: name, slot, ballot: BALLOT, leader, payload: Buffer.alloc(0), own: true };
         stream.write({
           progress: [],
-          answer: { ...answer, client, session, sequence, path: 0, rounds: 0, leaderAddress: '' },
+          answer: { ...answer, client: shown(client), session, sequence, path: 0, rounds: 0, leaderAddress: '' },
         });
         stream.end();
       },
@@ -353,4 +363,8 @@ export async function deadAddress(): Promise<string> {
   const address = await bind(server);
   server.forceShutdown();
   return address;
+}
+
+function shown(client: Uint8Array): Buffer {
+  return Buffer.from(idOfClient(client), 'hex');
 }

@@ -15,9 +15,12 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { open } from 'lmdb';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { storeIsReadable, tryStore } from '../../../shared/platform/lmdb/trial.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
+import { keys } from '../../../shared/replica/rows.ts';
 import { applyAll } from '../../support/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { EVERYTHING, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
@@ -232,4 +235,26 @@ describe('one byte of a value that changed on disk', () => {
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(1_000);
     await store.close();
   });
+});
+
+test.each([
+  ['is damaged', 2, ''],
+  ['is not noticed in a file of format 1, which can still be used', 1, 'value'],
+])('a row whose key changed on disk %s', async (_, format, read) => {
+  const folder = join(root, `key-${String(format)}`);
+  const [key, changed] = [keys.machine(1, Buffer.from('a')), keys.machine(1, Buffer.from('c'))];
+  const identity = { key: keys.identity(), value: Buffer.from(JSON.stringify({ format, ...IDENTITY })) };
+  for (const row of [identity, { key, value: Buffer.from('value') }]) {
+    const rows = new LmdbRows({ folder });
+    await rows.commit([row]);
+    await rows.close();
+  }
+  const db = open<Uint8Array | undefined, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
+  await db.put(changed, db.get(key));
+  await db.close();
+  const rows = new LmdbRows({ folder });
+  const values = [...rows.range(...keys.machines(1))].map(({ value }) => Buffer.from(value).toString());
+  await rows.close();
+  expect(values).toEqual(['value', read]);
+  await (await openLearnerStore({ folder, identity: IDENTITY })).close();
 });

@@ -5,6 +5,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { Shares, Turns } from '../../../shared/base/shares.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
+import { Damage } from '../../../shared/replica/damage.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import { range } from '../../../shared/store/range.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
@@ -20,10 +21,11 @@ test('however many long reads there are, few have a snapshot at a time, and all 
   let most = 0;
   const snapshotOf = store.snapshotOf.bind(store);
   store.snapshotOf = (log) => {
-    const { rows, close } = snapshotOf(log);
+    const { rows, failed, close } = snapshotOf(log);
     most = Math.max(most, ++open);
     return {
       rows,
+      failed,
       close: () => {
         open--;
         close();
@@ -54,7 +56,7 @@ test('long reads of many stores together have fewer snapshots than LMDB has read
   let most = 0;
   learner.store.snapshotOf = () => {
     most = Math.max(most, ++open);
-    return { rows: new TestStore().rows, close: () => open-- };
+    return { rows: new TestStore().rows, failed: (error) => error, close: () => open-- };
   };
   const ports = {
     learner,
@@ -239,4 +241,19 @@ test('others have their turn after a few large values, also where nobody asked f
       break;
     }
   }
+});
+
+test.each([
+  ['damage stops the log, so that it is copied again', new Damage('x', 'has a damaged row'), 1],
+  ['any other error does not', new Error('refused'), 0],
+])('in a long read, %s', async (_, error, stopped) => {
+  const { node, store } = await new StoreLog(realClock).join(1);
+  await node.submit({ request: { $case: 'put', value: PutRequest.create({ key: utf8('a') }) } });
+  const read = node.read(true, 1_000, function* () {
+    for (let step = 0; step < 10; step++) yield;
+    throw error;
+  });
+  await expect(read).rejects.toThrow(error.message);
+  expect([...store.stopped()]).toHaveLength(stopped);
+  node.stop();
 });

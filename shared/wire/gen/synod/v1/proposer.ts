@@ -103,13 +103,14 @@ export interface ProposeStreamHello {
   log: string;
   /** MULTI only. */
   protocol: Protocol;
-  /** 16 bytes. Empty: the proposer generates a client id and opens a session for it. */
+  /** The client's key, as in ProposeRequest. Empty: the proposer generates a key and opens a session for it. */
   client: Uint8Array;
   /** The session to continue. 0 with a client: the proposer opens one. */
   session?: number | undefined;
 }
 
 export interface ProposeStreamWelcome {
+  /** What a later hello must send as `client` to continue this session. */
   client: Uint8Array;
   session: number;
   /** How many numbers above the acknowledged one the session accepts. */

@@ -50,8 +50,9 @@ export interface ProposeRequest {
   /** 1 byte to 1.5 MiB. Synod does not interpret it. */
   payload: Uint8Array;
   /**
-   * 16 random bytes, which the client generates when it starts. Empty: the proposer uses a session of its own. Processes must not
-   * share them: generate new ones after a fork, and in a machine that was copied while running.
+   * The client's key: 32 random bytes, from which the proposer derives the client id that answers and entries show. Processes must
+   * not share a key: generate a new one after a fork, and in a machine that was copied while running. 16 bytes are taken as the id
+   * itself, which every reader of the log can then use. Empty: the proposer uses a session of its own.
    */
   client: Uint8Array;
   /** The session returned by OpenSession. */
@@ -128,8 +129,8 @@ export interface OpenSessionRequest {
   header: Header | undefined;
   log: string;
   /**
-   * 16 random bytes. Opening a session again under the same id returns the same session. After a session has expired, use a new
-   * id.
+   * The client's key, as in ProposeRequest. Opening a session again with it returns the same session. After a session has expired,
+   * use a new key.
    */
   client: Uint8Array;
   /** FAST: open the session in the same way as the following proposals, so that the first of them needs no leader. Absent: MULTI. */

@@ -43,7 +43,7 @@ export interface Values {
 /** One value, with the id of its proposal. */
 export interface Entry {
   kind: EntryKind;
-  /** 16 random bytes, which the client generated when it started. Empty for a no-op. */
+  /** The client id, 16 bytes. Empty for a no-op. */
   client: Uint8Array;
   /**
    * COMMAND: the slot in which the session was opened. If a session expires and is opened again, it has another number. So a

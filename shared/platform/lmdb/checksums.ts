@@ -1,0 +1,47 @@
+/** The checksums of rows in LMDB. They are part of the format on disk. */
+import { crc32 } from 'node:zlib';
+import { briefCopy, INLINE_BYTES_MAX, partOf, uint32At } from '../../base/bytes.ts';
+import { decodeText } from '../../base/text.ts';
+import { keys, KINDS } from '../../replica/rows.ts';
+
+/** What the checksums of a file cover. A file keeps the kind with which it was created. */
+export type Covered = 'nothing' | 'values' | 'keys and values';
+
+const SUM_BYTES = 4;
+
+/** `identity`: that row as it is on disk; undefined in a new file. */
+export function coveredBy(identity: Uint8Array | undefined): Covered {
+  if (identity === undefined) return 'keys and values';
+  const json = unsealed(keys.identity(), identity, 'values');
+  // Bare JSON ends in a brace. Anything else is damage, which the reader of the identity reports.
+  if (json === undefined) return identity.at(-1) === 0x7d ? 'nothing' : 'values';
+  return decodeText(json).startsWith('{"format":1,') ? 'values' : 'keys and values';
+}
+
+/** The value, followed by its checksum. */
+export function sealed(key: Uint8Array, value: Uint8Array, covered: Covered): Uint8Array {
+  if (covered === 'nothing') return value;
+  const out = Buffer.allocUnsafe(value.length + SUM_BYTES);
+  out.set(value);
+  out.writeUInt32BE(crc32(value, seedOf(key, covered)), value.length);
+  return out;
+}
+
+/** The value before its checksum; undefined if that does not fit. */
+export function unsealed(key: Uint8Array, bytes: Uint8Array, covered: Covered): Uint8Array | undefined {
+  if (covered === 'nothing') return bytes;
+  const end = bytes.length - SUM_BYTES;
+  if (end < 0) return undefined;
+  const value = partOf(bytes, 0, end);
+  // zlib would give a short value a buffer of its own.
+  const sum = crc32(bytes.length > INLINE_BYTES_MAX ? value : briefCopy(value), seedOf(key, covered));
+  return uint32At(bytes, end) === sum ? value : undefined;
+}
+
+/** FNV-1a of the key. The identity has no seed, so that every version can read which format the file has. */
+function seedOf(key: Uint8Array, covered: Covered): number {
+  if (covered === 'values' || key[0] === KINDS.identity) return 0;
+  let hash = 0x811c9dc5;
+  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ (key[at] ?? 0), 0x01000193);
+  return hash >>> 0;
+}
