@@ -42,6 +42,6 @@ export function unsealed(key: Uint8Array, bytes: Uint8Array, covered: Covered): 
 function seedOf(key: Uint8Array, covered: Covered): number {
   if (covered === 'values' || key[0] === KINDS.identity) return 0;
   let hash = 0x811c9dc5;
-  for (let at = 0; at < key.length; at++) hash = Math.imul(hash ^ (key[at] ?? 0), 0x01000193);
+  for (const byte of key) hash = Math.imul(hash ^ byte, 0x01000193);
   return hash >>> 0;
 }
