@@ -299,7 +299,7 @@ describe('a restore', () => {
     writeFileSync(file, readFileSync(file, 'latin1').replaceAll(/(?<!")Orders/g, 'orders'), 'latin1');
     expect(await restore(whole())).toMatchObject({
       code: 1,
-      err: expect.stringContaining('lacks rows of the state machine') as unknown,
+      err: expect.stringContaining('has a damaged row') as unknown,
     });
   });
 
