@@ -1,5 +1,6 @@
-/** A value for the slots [from, to). */
 import { partitionPoint } from './search.ts';
+
+/** A value for the slots [from, to). */
 export interface Range<T> {
   readonly from: number;
   readonly to: number;

@@ -6,7 +6,7 @@ import { sha256Half } from '../base/sha256.ts';
 
 export const CLIENT_KEY_BYTES = 32;
 
-/** The end of every derived id. It is not the beginning, by which people tell ids apart. */
+/** Marks a derived id. It is a suffix, because people tell ids apart by their first digits. */
 const MARK = 'ffffffffff';
 
 /** The client id that belongs to a key: 32 hex digits. */

@@ -25,7 +25,7 @@ import { CopyIn, openCopyOut } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError } from './damage.ts';
 import type { Hash } from './digest.ts';
-import { checkLog, paced } from './disk-check.ts';
+import { checkLog } from './disk-check.ts';
 import { countBytes, readBatches, readEntries, requireKept, slotAfter } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readAcceptors, readLogs, writeAcceptor, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
@@ -63,9 +63,6 @@ export interface StoreOptions {
 }
 
 const NO_DIGEST = new Uint8Array(0);
-
-/** Bytes that `check` reads before it yields. */
-const CHECKED_AT_ONCE = 256 * 1024;
 
 export class LearnerStore {
   readonly identity: StoreIdentity;
@@ -335,7 +332,7 @@ export class LearnerStore {
     }
   }
 
-  /** What a state machine throws says nothing against the log: it changed nothing. */
+  /** Damage stops the log. Other errors only go to the caller, because a read changes nothing. */
   #readError(entry: LogEntry, error: unknown): unknown {
     return error instanceof Damage || error instanceof StoreDamage ? stoppedError(this.#stopBy(entry, error)) : error;
   }
@@ -512,7 +509,7 @@ export class LearnerStore {
       if (entry.stopped !== undefined) continue;
       const snapshot = this.#rows.snapshot();
       try {
-        yield* paced(checkLog(snapshot, entry.name, entry.number, this.checkpointSlots), CHECKED_AT_ONCE);
+        yield* checkLog(snapshot, entry.name, entry.number, this.checkpointSlots);
       } catch (error) {
         // A copy may have replaced the log since the snapshot was taken.
         if (this.#logs.get(entry.name) === entry) this.#stopBy(entry, error);

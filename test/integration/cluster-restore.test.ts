@@ -301,6 +301,13 @@ describe('a restore', () => {
       code: 1,
       err: expect.stringContaining('has a damaged row') as unknown,
     });
+    // With a checksum that fits the changed key, as in format 1, only the fingerprint shows the change.
+    const db = openRows();
+    for (const { key, value } of [...db.getRange()])
+      await db.put(key, sealed(key, value.subarray(0, -4), 'keys and values'));
+    await db.close();
+    const ran = await restore(whole());
+    expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('lacks rows of the state machine')]);
   });
 
   test('is not made with stores but without their list, unless they are given up', async () => {

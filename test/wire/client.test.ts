@@ -2,6 +2,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { InvariantError } from '../../shared/base/assert.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import { parseProposalId } from '../../shared/client/proposal-id.ts';
 import { ReadRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -176,4 +177,13 @@ describe('statuses', () => {
     for (const start of ['', 'x'])
       expect(statusOf(new SynodError('ABORTED', start + '😀'.repeat(1000))).details.isWellFormed()).toBe(true);
   });
+});
+
+test('the id of a key never changes, so that retries find their session after an update (R12)', () => {
+  const client = Buffer.alloc(32, 5);
+  const id = { client: 'f849d67325facf04177bc6ffffffffff' };
+  expect(propose({ client, sequence: 1 })()).toMatchObject(id);
+  expect(hello({ client })()).toMatchObject(id);
+  expect(parseProposalId(client.toString('hex'))).toMatchObject(id);
+  expect(hello({ client: Buffer.from(id.client, 'hex') })).toThrow('was derived from a key');
 });

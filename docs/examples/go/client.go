@@ -332,7 +332,7 @@ func (c *Client) listen(log string, next *uint64, heard func(*synod.LearnedEntry
 	}
 }
 
-// The session of a log, opened by the first proposal that needs it, under a key of 32 random bytes that nobody else knows.
+// The session of a log, opened by the first proposal that needs it, under a key of 32 random bytes that no other session has.
 func (c *Client) session(log string) (*session, error) {
 	if known := c.sessions[log]; known != nil {
 		return known, nil

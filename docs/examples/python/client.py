@@ -255,7 +255,7 @@ class Client:
         self.learners.close()
 
     def _session(self, log):
-        """The session of a log, opened by the first proposal that needs it, under a key of 32 random bytes that nobody else knows."""
+        """The session of a log, opened by the first proposal that needs it, under a key of 32 random bytes that no other session has."""
         key = (os.getpid(), log)
         if key not in self.sessions:
             client = os.urandom(32)

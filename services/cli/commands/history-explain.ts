@@ -8,7 +8,7 @@ import type { ReadResponse } from '../../../shared/wire/gen/synod/v1/learner_ser
 import { OK, ask } from '../context.ts';
 import type { Context } from '../context.ts';
 import type { Place } from '../endpoints.ts';
-import { showLine, showName, timeText } from '../text.ts';
+import { showLine, showName, timeText, countText } from '../text.ts';
 import { gather } from './gather.ts';
 import { ballotText } from './log-rows.ts';
 import { keptText } from './history-ask.ts';
@@ -121,11 +121,7 @@ function sendingText(sending: Sending, protocol: HistoryRow['protocol']): string
       : `${end}, outcome ${outcome ?? 'unknown'}: ${message ?? ''} (${code})`;
   const also = otherSlot === null ? '' : `, sent in slot ${String(otherSlot)} before`;
   const times =
-    protocol === 'basic'
-      ? `${String(rounds)} ${rounds === 1 ? 'ballot' : 'ballots'}`
-      : rounds === 1
-        ? 'sent once'
-        : `sent ${String(rounds)} times`;
+    protocol === 'basic' ? countText(rounds, 'ballot') : rounds === 1 ? 'sent once' : `sent ${String(rounds)} times`;
   return `${timeText(sending.at, true)}  ${who}: ${how}, after ${ms.toFixed(1)} ms, ${times}${also}`;
 }
 

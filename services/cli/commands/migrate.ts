@@ -82,8 +82,7 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
         const isSame = origin.store === room.store && origin.revision >= room.revision;
         if (isSame && origin.revision <= (await originOf(client)).revision)
           throw new UsageError('--from and --to are the same store; --to names the store that is written');
-        if (!target.json)
-          io.out(`copying ${countText(origin.keys, 'key')}, as they are at revision ${String(origin.revision)}`);
+        if (!target.json) io.out(`copying ${countText(origin.keys, 'key')} as of revision ${String(origin.revision)}`);
         const tooLarge: string[] = [];
         const records = recordsOf(from, origin, (key) =>
           tooLarge.push(`key ${showBytes(key)}: its value is too large`),
@@ -184,7 +183,7 @@ function report(done: Written, { io, json, place }: StoreContext): number {
   );
   const left = [
     'revisions and history: the keys have new revisions here',
-    ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose leases have ended meanwhile`]),
+    ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease ended meanwhile`]),
     ...(users.length === 0
       ? []
       : [`passwords of ${listed(users)}: users that are new here need one (etcdctl user passwd NAME)`]),

@@ -10,7 +10,7 @@ import type {
 } from '../../../shared/client/index.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { Context } from '../context.ts';
-import { showName } from '../text.ts';
+import { showName, countText } from '../text.ts';
 import { jsonValue, showValue } from '../values.ts';
 
 /** Numbers of values, from the first to the last. */
@@ -169,7 +169,7 @@ export class Printer {
 /** The way of a proposal that was sent FAST, for people. */
 function wayOf({ path, rounds }: Proposed): string {
   if (path === undefined) return '';
-  return `  ${path}${rounds === undefined ? '' : `, ${String(rounds)} ${rounds === 1 ? 'round' : 'rounds'}`}`;
+  return `  ${path}${rounds === undefined ? '' : `, ${countText(rounds, 'round')}`}`;
 }
 
 function progressText(progress: Exclude<Progress, { kind: 'chosen' }>, ballot: string | null): string {

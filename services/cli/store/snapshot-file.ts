@@ -24,7 +24,7 @@ export async function saveSnapshot(
   const place = await placeOf(path);
   // Two may save to one file at the same time: the last one that is whole stays.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
-  // Values may be secret.
+  // Values may be secret. Append mode makes writes start at the beginning again after `truncate`.
   const file = await open(part, 'a', 0o600).catch((error: unknown) => {
     throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
   });

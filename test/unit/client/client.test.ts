@@ -7,6 +7,7 @@ import { Commands } from '../../../services/learner/commands.ts';
 import { clientHeader, connectMember } from '../../../shared/client/client.ts';
 import { connect } from '../../../shared/client/index.ts';
 import type { ClientError, ClientOptions, Proposed, SynodClient } from '../../../shared/client/index.ts';
+import { needsKey } from '../../../shared/machine/client-id.ts';
 import { Results } from '../../../shared/node/learner/results.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeLearner, fakeProposer } from './fakes.ts';
@@ -438,4 +439,10 @@ describe('reading', () => {
       abort.abort();
     }
   });
+});
+
+test('single proposals and streams use sessions that need a key (R12)', async () => {
+  const synod = client({ proposers: [one.address] });
+  const answers = [await synod.propose('a', 'x'), await synod.proposeStream('a').propose('y')];
+  expect(answers.map(({ id }) => needsKey(id.client))).toEqual([true, true]);
 });

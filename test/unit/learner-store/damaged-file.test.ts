@@ -16,6 +16,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { open } from 'lmdb';
+import { sealed } from '../../../shared/platform/lmdb/checksums.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { storeIsReadable, tryStore } from '../../../shared/platform/lmdb/trial.ts';
@@ -257,4 +258,11 @@ test.each([
   await rows.close();
   expect(values).toEqual(['value', read]);
   await (await openLearnerStore({ folder, identity: IDENTITY })).close();
+});
+
+test.each([
+  ['values', '1d775834'],
+  ['keys and values', '458584a5'],
+] as const)('checksums of %s never change, because files hold them (R16)', (covered, sum) => {
+  expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value'), covered).subarray(-4)).toString('hex')).toBe(sum);
 });

@@ -244,8 +244,8 @@ test('others have their turn after a few large values, also where nobody asked f
 });
 
 test.each([
-  ['damage stops the log, so that it is copied again', new Damage('x', 'has a damaged row'), 1],
-  ['any other error does not', new Error('refused'), 0],
+  ['damage stops the log', new Damage('x', 'has a damaged row'), 1],
+  ['another error does not stop the log', new Error('refused'), 0],
 ])('in a long read, %s', async (_, error, stopped) => {
   const { node, store } = await new StoreLog(realClock).join(1);
   await node.submit({ request: { $case: 'put', value: PutRequest.create({ key: utf8('a') }) } });
