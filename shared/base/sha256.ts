@@ -1,28 +1,29 @@
 /** SHA-256 (FIPS 180-4), for modules that may not import Node. */
+import { partOf, putUint32, uint32At } from './bytes.ts';
 
 /** The round constants: the first 32 fractional bits of the cube roots of the first 64 primes. */
 const K = Uint32Array.from(primes(64), (prime) => fraction(Math.cbrt(prime)));
 /** The initial state: the same of the square roots of the first 8 primes. */
 const H = Uint32Array.from(primes(8), (prime) => fraction(Math.sqrt(prime)));
 
+/** The message schedule. All calls share it, because proposers hash a key for each proposal. */
+const words = new Uint32Array(64);
+
 /** The 32 bytes of the digest. */
 export function sha256(bytes: Uint8Array): Uint8Array {
   const state = H.slice();
-  const words = new Uint32Array(64);
   const whole = bytes.length - (bytes.length % 64);
   for (let at = 0; at < whole; at += 64) block(state, words, bytes, at);
   const rest = bytes.length - whole;
   const tail = new Uint8Array(rest < 56 ? 64 : 128);
-  tail.set(bytes.subarray(whole));
+  tail.set(partOf(bytes, whole));
   tail[rest] = 0x80;
-  const view = new DataView(tail.buffer);
-  view.setUint32(tail.length - 8, Math.floor(bytes.length / 0x20000000));
-  view.setUint32(tail.length - 4, (bytes.length << 3) >>> 0);
+  putUint32(tail, tail.length - 8, Math.floor(bytes.length / 0x20000000));
+  putUint32(tail, tail.length - 4, (bytes.length << 3) >>> 0);
   for (let at = 0; at < tail.length; at += 64) block(state, words, tail, at);
   const out = new Uint8Array(32);
-  const digest = new DataView(out.buffer);
   state.forEach((word, i) => {
-    digest.setUint32(4 * i, word);
+    putUint32(out, 4 * i, word);
   });
   return out;
 }
@@ -30,13 +31,12 @@ export function sha256(bytes: Uint8Array): Uint8Array {
 /** The first 16 bytes of the digest, as 32 hex digits. */
 export function sha256Half(bytes: Uint8Array): string {
   let text = '';
-  for (const byte of sha256(bytes).subarray(0, 16)) text += byte.toString(16).padStart(2, '0');
+  for (const byte of partOf(sha256(bytes), 0, 16)) text += byte.toString(16).padStart(2, '0');
   return text;
 }
 
 function block(state: Uint32Array, w: Uint32Array, bytes: Uint8Array, at: number): void {
-  const view = new DataView(bytes.buffer, bytes.byteOffset + at, 64);
-  for (let i = 0; i < 16; i++) w[i] = view.getUint32(4 * i);
+  for (let i = 0; i < 16; i++) w[i] = uint32At(bytes, at + 4 * i);
   for (let i = 16; i < 64; i++) {
     const a = w[i - 15] as number;
     const b = w[i - 2] as number;
@@ -50,7 +50,14 @@ function block(state: Uint32Array, w: Uint32Array, bytes: Uint8Array, at: number
     const t1 = (h + s1 + ((e & f) ^ (~e & g)) + (K[i] as number) + (w[i] as number)) | 0;
     const s0 = turn(a, 2) ^ turn(a, 13) ^ turn(a, 22);
     const t2 = (s0 + ((a & b) ^ (a & c) ^ (b & c))) | 0;
-    [h, g, f, e, d, c, b, a] = [g, f, e, (d + t1) | 0, c, b, a, (t1 + t2) | 0];
+    h = g;
+    g = f;
+    f = e;
+    e = (d + t1) | 0;
+    d = c;
+    c = b;
+    b = a;
+    a = (t1 + t2) | 0;
   }
   [a, b, c, d, e, f, g, h].forEach((word, i) => {
     state[i] = (state[i] as number) + word;
