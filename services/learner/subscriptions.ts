@@ -103,13 +103,14 @@ export class Subscriptions {
   ): Promise<number> {
     let page = await this.#slices.get(caller, read);
     const bytes = page.reduce((sum, entry) => sum + entry.bytes.length, 0);
-    if (!this.#sending.take(caller, bytes)) {
+    const mustWait = !this.#sending.take(caller, bytes);
+    if (mustWait) {
       // It is read again when there is room, and takes none until then.
       page.length = 0;
       if (!(await this.#hasRoom(caller, bytes, stream))) return from;
-      page = read();
     }
     try {
+      if (mustWait) page = read();
       const last = page.at(-1);
       if (last === undefined)
         throw new SynodError('INTERNAL', `slot ${String(from)} of log "${log}" cannot be read here`);

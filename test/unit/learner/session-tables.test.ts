@@ -64,3 +64,30 @@ test('a caller that reads none of its subscriptions has half of the room for wha
   first?.stream.emit('close');
   await until(() => second?.written.length === 1);
 });
+
+test('a subscriber whose entries were trimmed while it waited for room gives that room back', async () => {
+  const entry = { slot: 0, ballot: BALLOT_ZERO, bytes: new Uint8Array(60), entry: { kind: 'no-op' }, applied: {} };
+  let [reads, isTrimmed] = [0, false];
+  const read = (log: string) => {
+    reads++;
+    if (isTrimmed && log === 'trimmed') throw new Error('trimmed');
+    return [entry];
+  };
+  const node = {
+    waiting: { listen: () => () => undefined },
+    stopped: { of: () => undefined, require: () => undefined },
+    store: { progress: () => ({ first: 0, next: 1 }), read },
+  } as unknown as LearnerNode;
+  const subscriptions = new Subscriptions(node, 10, 200);
+  const subscribe = (log: string) => {
+    const { stream, written } = caller(false);
+    const wire = stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
+    return { stream, written, served: subscriptions.serve({ header: undefined, log, from: 0, all: true }, wire, 'a') };
+  };
+  const [first, waiting, other] = [subscribe('trimmed'), subscribe('trimmed'), subscribe('other')];
+  await until(() => reads === 3 && first.written.length === 1);
+  isTrimmed = true;
+  Object.assign(first.stream, { destroyed: true }).emit('close');
+  await expect(waiting.served).rejects.toThrow('trimmed');
+  await until(() => other.written.length === 1);
+});
