@@ -35,7 +35,7 @@ export class Barrier {
    */
   end(log: string, timeoutMs: number): Promise<number> {
     const { waiting, tips } = this.#ports;
-    return waiting.within(async () => endAbove(log, await tips.ask(log, beforeDeadline(timeoutMs))));
+    return waiting.within(log, async () => endAbove(log, await tips.ask(log, beforeDeadline(timeoutMs))));
   }
 
   /**
@@ -44,7 +44,7 @@ export class Barrier {
    */
   linearizable(log: string, to: number, timeoutMs: number): Promise<number> {
     const { waiting, tips, clock } = this.#ports;
-    return waiting.within(async () => {
+    return waiting.within(log, async () => {
       const until = clock.now() + beforeDeadline(timeoutMs);
       const end = endAbove(log, await tips.ask(log, beforeDeadline(timeoutMs)));
       await this.#applied(log, Math.min(end, to), until, true);
@@ -56,14 +56,15 @@ export class Barrier {
   applied(log: string, next: number, timeoutMs: number): Promise<void> {
     const { waiting, clock } = this.#ports;
     // `next` is the caller's claim, not a quorum's: missing slots are not asked for on the strength of it.
-    return waiting.within(() => this.#applied(log, next, clock.now() + beforeDeadline(timeoutMs), false));
+    return waiting.within(log, () => this.#applied(log, next, clock.now() + beforeDeadline(timeoutMs), false));
   }
 
   async #applied(log: string, next: number, until: number, isKnown: boolean): Promise<void> {
     const { store, waiting, stopped, clock, waitsFor } = this.#ports;
     const applied = (): number => store.progress(log)?.next ?? 0;
     stopped.require(log, next);
-    const isApplied = applied() >= next || (await waiting.until(log, next, Math.max(1, until - clock.now()), isKnown));
+    const isApplied =
+      applied() >= next || (await waiting.until(log, next, Math.max(1, until - clock.now()), isKnown, true));
     // What was learned meanwhile may have stopped the log below `next` (R11).
     stopped.require(log, next);
     if (!isApplied)

@@ -3,21 +3,25 @@ import { SynodError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 
 interface Waiter {
+  readonly log: string;
   /** All slots below must be applied. */
   readonly next: number;
   readonly since: number;
   /** A quorum reported votes for these slots, so it makes sense to fetch them. */
   readonly wanted: boolean;
-  readonly resolve: (isApplied: boolean) => void;
+  /** Ends the wait with this result, or with this error. */
+  readonly end: (result: boolean | SynodError) => void;
 }
 
-/** When a read has waited this long, the missing slots are fetched. Milliseconds. */
+/** When a read has waited this long, the missing slots are fetched, and its place is no longer safe. Milliseconds. */
 const PATIENCE_MS = 100;
 
 export class Waiting {
   readonly #clock: Clock;
   readonly #max: number;
   readonly #waiters = new Map<string, Set<Waiter>>();
+  /** The waiters that hold a place, the oldest first. */
+  readonly #placed = new Set<Waiter>();
   readonly #listeners = new Map<string, Set<() => void>>();
   #count = 0;
   #refused = 0;
@@ -39,14 +43,20 @@ export class Waiting {
     return this.#refused;
   }
 
-  /** Takes one of the limited places while `work` runs. Rejects with RESOURCE_EXHAUSTED if there is none (R14). */
-  async within<T>(work: () => Promise<T>): Promise<T> {
+  /**
+   * Takes one of the limited places while `work` for this log runs. Rejects with RESOURCE_EXHAUSTED if there is none (R14). Reads of a
+   * log that does not advance could take all places, so one that has waited long gives its place to a read of another log.
+   */
+  async within<T>(log: string, work: () => Promise<T>): Promise<T> {
     if (this.#count >= this.#max) {
       this.#refused++;
-      throw new SynodError(
+      const full = new SynodError(
         'RESOURCE_EXHAUSTED',
         `${String(this.#count)} reads wait here and reads.waiting.max is ${String(this.#max)}; try again later or at another learner`,
       );
+      const [oldest] = this.#placed;
+      if (oldest === undefined || oldest.log === log || this.#clock.now() - oldest.since < PATIENCE_MS) throw full;
+      oldest.end(full);
     }
     this.#count++;
     try {
@@ -56,25 +66,23 @@ export class Waiting {
     }
   }
 
-  /** Resolves with true once the log is applied up to `next`, with false after `ms` or when the log stops. */
-  until(log: string, next: number, ms: number, wanted: boolean): Promise<boolean> {
-    return new Promise((resolve) => {
-      const cancel = Number.isFinite(ms)
-        ? this.#clock.after(ms, () => {
-            this.#forget(log, waiter);
-            resolve(false);
-          })
-        : (): void => undefined;
-      const waiter: Waiter = {
-        next,
-        since: this.#clock.now(),
-        wanted,
-        resolve: (isApplied) => {
-          cancel();
-          resolve(isApplied);
-        },
+  /**
+   * Resolves with true once the log is applied up to `next`, with false after `ms` or when the log stops. `hasPlace`: the caller runs
+   * `within`; then this rejects with RESOURCE_EXHAUSTED if the place goes to another read.
+   */
+  until(log: string, next: number, ms: number, wanted: boolean, hasPlace = false): Promise<boolean> {
+    return new Promise((resolve, reject) => {
+      const end: Waiter['end'] = (result) => {
+        cancel?.();
+        remove(this.#waiters, log, waiter);
+        this.#placed.delete(waiter);
+        if (typeof result === 'boolean') resolve(result);
+        else reject(result);
       };
+      const cancel = Number.isFinite(ms) ? this.#clock.after(ms, end.bind(undefined, false)) : undefined;
+      const waiter: Waiter = { log, next, since: this.#clock.now(), wanted, end };
       add(this.#waiters, log, waiter);
+      if (hasPlace) this.#placed.add(waiter);
     });
   }
 
@@ -82,28 +90,19 @@ export class Waiting {
   listen(log: string, listener: () => void): () => void {
     add(this.#listeners, log, listener);
     return () => {
-      const set = this.#listeners.get(log);
-      set?.delete(listener);
-      if (set?.size === 0) this.#listeners.delete(log);
+      remove(this.#listeners, log, listener);
     };
   }
 
   /** All slots of the log below `next` can be read. */
   applied(log: string, next: number): void {
-    for (const waiter of this.#waiters.get(log) ?? []) {
-      if (waiter.next > next) continue;
-      this.#forget(log, waiter);
-      waiter.resolve(true);
-    }
+    for (const waiter of this.#waiters.get(log) ?? []) if (waiter.next <= next) waiter.end(true);
     for (const listener of this.#listeners.get(log) ?? []) listener();
   }
 
   /** The log is stopped: no caller waits for it any longer. */
   stopped(log: string): void {
-    for (const waiter of this.#waiters.get(log) ?? []) {
-      this.#forget(log, waiter);
-      waiter.resolve(false);
-    }
+    for (const waiter of this.#waiters.get(log) ?? []) waiter.end(false);
     for (const listener of this.#listeners.get(log) ?? []) listener();
   }
 
@@ -116,16 +115,16 @@ export class Waiting {
         if (wanted && since <= before) out.set(log, Math.max(out.get(log) ?? 0, next - 1));
     return out;
   }
-
-  #forget(log: string, waiter: Waiter): void {
-    const set = this.#waiters.get(log);
-    set?.delete(waiter);
-    if (set?.size === 0) this.#waiters.delete(log);
-  }
 }
 
 function add<T>(map: Map<string, Set<T>>, key: string, item: T): void {
   const set = map.get(key);
   if (set === undefined) map.set(key, new Set([item]));
   else set.add(item);
+}
+
+function remove<T>(map: Map<string, Set<T>>, key: string, item: T): void {
+  const set = map.get(key);
+  set?.delete(item);
+  if (set?.size === 0) map.delete(key);
 }

@@ -1,0 +1,39 @@
+/** Goal: reads of a log that does not advance keep no other log from being read (R14). Method: a clock by hand. */
+import { expect, test } from '@jest/globals';
+import { Waiting } from '../../../shared/node/learner/waiting.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+/** All three places are taken by reads of the log `stuck`. Each read ends as `applied`, or with the code of its error. */
+function full() {
+  const clock = new ManualClock();
+  const waiting = new Waiting(clock, 3);
+  const read = (log: string): Promise<string> =>
+    waiting
+      .within(log, () => waiting.until(log, 1, 60_000, true, true))
+      .then(
+        () => 'applied',
+        (error: unknown) => (error as { code: string }).code,
+      );
+  return { clock, waiting, read, stuck: [read('stuck'), read('stuck'), read('stuck')] };
+}
+
+test('the read that has waited longest gives its place to a read of another log', async () => {
+  const { clock, waiting, read, stuck } = full();
+  clock.advance(100);
+  const others = [read('other'), read('other')];
+  waiting.applied('other', 1);
+  waiting.applied('stuck', 1);
+  expect(await Promise.all(others)).toEqual(['applied', 'applied']);
+  expect(await Promise.all(stuck)).toEqual(['RESOURCE_EXHAUSTED', 'RESOURCE_EXHAUSTED', 'applied']);
+  expect([waiting.length, waiting.refused]).toEqual([0, 2]);
+});
+
+test('it keeps its place against a read of the same log, and while it has hardly waited', async () => {
+  const { clock, waiting, read, stuck } = full();
+  clock.advance(99);
+  expect(await read('other')).toBe('RESOURCE_EXHAUSTED');
+  clock.advance(1_000);
+  expect(await read('stuck')).toBe('RESOURCE_EXHAUSTED');
+  waiting.applied('stuck', 1);
+  expect(await Promise.all(stuck)).toEqual(['applied', 'applied', 'applied']);
+});
