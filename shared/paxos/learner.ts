@@ -39,7 +39,8 @@ export type LearnerEvent =
   | { readonly kind: 'stopped'; readonly log: string }
   /** The log was ended, and is forgotten. */
   | { readonly kind: 'ended'; readonly log: string }
-  | { readonly kind: 'tick' };
+  /** `full`: logs whose values could not be taken now, so that it is no use to ask for them. */
+  | { readonly kind: 'tick'; readonly full?: readonly string[] };
 
 export type LearnerEffect =
   /** Apply these slots. They follow those of the previous `chosen` for this log. */
@@ -191,7 +192,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'ended':
         return this.#forget(event.log);
       case 'tick':
-        return this.#onTick();
+        return this.#onTick(new Set(event.full));
       default:
         return assertNever(event);
     }
@@ -411,7 +412,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (isDone && log.next <= log.head && log.next - log.applied < this.#options.windowSlots / 2) this.#ask(log);
   }
 
-  #onTick(): void {
+  #onTick(full: ReadonlySet<string>): void {
     let active = 0;
     let left = this.#behind.size;
     for (const log of this.#behind) {
@@ -422,7 +423,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       }
       // Chosen slots that are not applied yet come first: more requests would only fill the queue.
       if (log.applied < log.next && log.next - log.applied >= this.#options.windowSlots / 2) continue;
-      if (this.#now - log.progressAt < this.#patience(log)) continue;
+      if (full.has(log.name) || this.#now - log.progressAt < this.#patience(log)) continue;
       active++;
       this.#ask(log);
       // The log goes to the end of the line, so that logs that no member can help do not keep others from asking.

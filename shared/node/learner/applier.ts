@@ -1,7 +1,7 @@
 /**
  * Connects the learner's machine with its store. Chosen values wait in a queue, and logs are applied in turn, so that a command that takes
- * long holds up its own log only. The queue is bounded in bytes: when it is full, the learner drops the values of new votes, remembers
- * that the slots exist, and fetches them later (R14).
+ * long holds up its own log only. The queue is bounded in bytes, and no log takes all of it: when a log has no room, the learner drops
+ * the values of its new votes, remembers that the slots exist, and fetches them later (R14).
  */
 import { messageOf } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -43,6 +43,8 @@ const TURN_MS = 10;
 /** What waits of one log. */
 interface Work {
   readonly waiting: Fifo<ChosenBatch>;
+  /** Bytes of the batches that wait or are being applied. */
+  bytes: number;
   /** The batch that is being applied, while a long command in it pauses. */
   running: { readonly run: Generator<void, void>; readonly bytes: number } | undefined;
 }
@@ -98,6 +100,11 @@ export class Applier {
     return this.queuedBytes >= this.#options.queueBytesMax;
   }
 
+  /** A log may have as many bytes waiting as it leaves free for the others. */
+  #isFullFor(log: string): boolean {
+    return this.queuedBytes + (this.#work.get(log)?.bytes ?? 0) >= this.#options.queueBytesMax;
+  }
+
   /** What is about a log that was ended does not reach the machine: it would begin to learn that log again. */
   post(event: LearnerEvent): void {
     if (event.kind === 'ended' || !('log' in event) || !this.#store.isGone(event.log)) this.#inbox.post(event);
@@ -105,7 +112,7 @@ export class Applier {
 
   /** A message from the acceptor at this position in the configuration. */
   heard(from: number, message: ToLearner): void {
-    if (message.kind !== 'votes' || !this.isFull) {
+    if (message.kind !== 'votes' || !this.#isFullFor(message.log)) {
       this.#inbox.post({ kind: 'acceptor', from, message });
       return;
     }
@@ -116,16 +123,17 @@ export class Applier {
     this.#inbox.post({ kind: 'acceptor', from, message: { kind: 'head', log, highest, watermark, floor: 0 } });
   }
 
-  /** Resolves when the queue has room. */
-  hasRoom(): Promise<void> {
-    return this.#until(() => !this.isFull);
+  /** Resolves when the queue has room for this log. */
+  hasRoom(log: string): Promise<void> {
+    return this.#until(() => !this.#isFullFor(log));
   }
 
-  /** Call often: it tells the machine that time has passed. While the queue is full, nothing more is requested. */
+  /** Call often: it tells the machine that time has passed. Nothing is requested for logs that have no room. */
   tick(): void {
     // Somebody may wait for room, which a save makes.
     if (this.#onTurn.size > 0) this.#schedule();
-    if (this.#machine.behind > 0 && !this.isFull) this.#inbox.post({ kind: 'tick' });
+    if (this.#machine.behind === 0 || this.isFull) return;
+    this.#inbox.post({ kind: 'tick', full: [...this.#work.keys()].filter((log) => this.#isFullFor(log)) });
   }
 
   /**
@@ -170,9 +178,10 @@ export class Applier {
 
   #enqueue({ log, first, batch, ballot }: ChosenBatch): void {
     if (this.#replacing.has(log)) return;
-    const work = this.#work.get(log) ?? { waiting: new Fifo<ChosenBatch>(), running: undefined };
+    const work = this.#work.get(log) ?? { waiting: new Fifo<ChosenBatch>(), bytes: 0, running: undefined };
     this.#work.set(log, work);
     work.waiting.push({ log, first, batch, ballot });
+    work.bytes += batch.bytes.length;
     this.#queuedBytes += batch.bytes.length;
   }
 
@@ -206,6 +215,7 @@ export class Applier {
         work.running = { run: this.#store.apply(next), bytes: next.batch.bytes.length };
       }
       if (work.running.run.next().done !== true) return false;
+      work.bytes -= work.running.bytes;
       this.#queuedBytes -= work.running.bytes;
       work.running = undefined;
     } while (this.#options.clock.now() <= until);

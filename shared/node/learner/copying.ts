@@ -184,7 +184,7 @@ export class Copying {
       // The machine ignores what lies beyond its window, so it gets time to apply what it has.
       if (needed > applied && !(await waiting.until(log, needed, STALL_MS, false)))
         throw new SynodError('ABORTED', `slots below ${String(needed)} were not applied within ${String(STALL_MS)} ms`);
-      await applier.hasRoom();
+      await applier.hasRoom(log);
       applier.post({ kind: 'chosen', log, first, batch, ballot });
     }
   }

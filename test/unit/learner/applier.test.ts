@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../shared/node/learner/applier.ts';
 import { StoppedLogs } from '../../../shared/node/learner/stopped.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
@@ -16,20 +17,23 @@ import { BALLOT, IDENTITY, clientOf, open } from '../learner-store/support.ts';
 interface Rig {
   readonly applier: Applier;
   readonly store: LearnerStore;
-  /** Runs what was put off until nothing is left. */
-  readonly run: () => void;
+  /** Runs what was put off until nothing is left, or so many steps of it. */
+  readonly run: (steps?: number) => void;
+  /** The logs whose slots were requested from acceptors. */
+  readonly fetched: Set<string>;
 }
 
-async function rigOf(msPerLook: number, queueBytesMax = 1e9): Promise<Rig> {
-  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters(1) });
+async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(1)): Promise<Rig> {
+  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
   const later: (() => void)[] = [];
+  const fetched = new Set<string>();
   let now = 0;
   const applier = new Applier(new Learner(majority(3), 0), store, {
     clock: { now: () => (now += msPerLook), after: () => () => undefined },
     random: { next: () => 0.5 },
     soon: (callback) => later.push(callback),
     queueBytesMax,
-    fetch: () => undefined,
+    fetch: (_, { log }) => fetched.add(log),
     catchUp: () => undefined,
     finish: () => undefined,
     onBroken: () => undefined,
@@ -40,10 +44,10 @@ async function rigOf(msPerLook: number, queueBytesMax = 1e9): Promise<Rig> {
       throw error;
     },
   });
-  const run = (): void => {
-    for (let callback = later.shift(); callback !== undefined; callback = later.shift()) callback();
+  const run = (steps = Infinity): void => {
+    for (let step = 0; step < steps && later.length > 0; step++) later.shift()?.();
   };
-  return { applier, store, run };
+  return { applier, store, run, fetched };
 }
 
 function chosen(log: string, commands: readonly object[]) {
@@ -90,12 +94,44 @@ test('what is chosen while a log is copied is learned again, whether there was a
   expect(store.progress('a')?.next).toBe(2);
 });
 
+test('a log whose values wait behind a long command leaves room for other logs, and asks for no more (R14)', async () => {
+  let isLong = true;
+  const machine: StateMachine = {
+    ...counters(1),
+    *apply() {
+      while (isLong) yield;
+      return new Uint8Array(0);
+    },
+  };
+  const { applier, store, run, fetched } = await rigOf(100, 10_000, machine);
+  const vote = (log: string, first: number, bytes: number): void => {
+    const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
+    for (const acceptor of [0, 1])
+      applier.heard(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
+    run(10);
+  };
+  applier.post(chosen('slow', [{}]));
+  for (let slot = 2; slot < 20; slot++) vote('slow', slot, 1_000);
+  vote('other', 0, 10);
+  expect(store.progress('other')?.next).toBe(1);
+  vote('other', 5, 10);
+  applier.tick();
+  run(10);
+  expect([...fetched]).toEqual(['other']);
+  isLong = false;
+  run();
+  await store.save();
+  applier.tick();
+  run();
+  expect(fetched).toContain('slow');
+});
+
 test('whoever waits for room goes on after a save', async () => {
   const { applier, store, run } = await rigOf(0.001, 10);
   applier.post(chosen('a', [{ add: 'x' }]));
   run();
   let hasRoom = false;
-  const waiting = applier.hasRoom().then(() => (hasRoom = true));
+  const waiting = applier.hasRoom('a').then(() => (hasRoom = true));
   applier.tick();
   run();
   await Promise.resolve();
