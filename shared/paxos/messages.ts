@@ -230,6 +230,8 @@ export interface Held {
   readonly log: string;
   readonly held: number;
   readonly agreed: number;
+  /** The log is stopped at this learner, and no copy can mend it. */
+  readonly isStopped?: true;
 }
 
 /**

@@ -5,17 +5,20 @@
 import type { LearnerStore } from '../../replica/store.ts';
 import type { Acceptors } from './acceptors.ts';
 import type { Agreement } from './agreement.ts';
+import type { StoppedLogs } from './stopped.ts';
 
 export class HeldReports {
   readonly #store: LearnerStore;
   readonly #agreement: Agreement;
   readonly #acceptors: Acceptors;
+  readonly #stopped: StoppedLogs;
   readonly #changed = new Set<string>();
 
-  constructor(store: LearnerStore, agreement: Agreement, acceptors: Acceptors) {
+  constructor(store: LearnerStore, agreement: Agreement, acceptors: Acceptors, stopped: StoppedLogs) {
     this.#store = store;
     this.#agreement = agreement;
     this.#acceptors = acceptors;
+    this.#stopped = stopped;
   }
 
   /** The report for this log is out of date. */
@@ -25,8 +28,9 @@ export class HeldReports {
 
   /** Reports all logs to an acceptor that has just connected. */
   tellAll(acceptor: number): void {
-    const stopped = new Set([...this.#store.stopped()].map(({ log }) => log));
-    for (const { log, held } of this.#store.logs()) if (held > 0 || stopped.has(log)) this.#tell(acceptor, log, held);
+    const logs = new Map(this.#stopped.list().map(({ log }) => [log, 0]));
+    for (const { log, held } of this.#store.logs()) if (held > 0) logs.set(log, held);
+    for (const [log, held] of logs) this.#tell(acceptor, log, held);
   }
 
   /** Call a few times a second. */
@@ -39,6 +43,7 @@ export class HeldReports {
   }
 
   #tell(acceptor: number, log: string, held: number): void {
-    this.#acceptors.send(acceptor, { kind: 'held', log, held, agreed: this.#agreement.agreed(log, held) });
+    const report = { kind: 'held', log, held, agreed: this.#agreement.agreed(log, held) } as const;
+    this.#acceptors.send(acceptor, this.#stopped.mayResume(log) ? report : { ...report, isStopped: true });
   }
 }

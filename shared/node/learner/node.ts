@@ -151,7 +151,7 @@ export class LearnerNode {
     });
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();
-    this.#held = new HeldReports(store, this.agreement, this.acceptors);
+    this.#held = new HeldReports(store, this.agreement, this.acceptors, this.stopped);
     this.copies = new CopySource(store, this.stopped, newHash, limits);
     this.#copying = new Copying({
       store,

@@ -21,6 +21,7 @@ import {
   headOf,
   higherOf,
   holdersWithout,
+  isHeldBack,
   isLedByOther,
   identityAt,
   isFarAbove,
@@ -293,8 +294,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (end > most || accept.watermark > LIMITS.slotsMax) return refuse('ahead', log);
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed, log);
-    // A full journal accepts no new slots, but slots in flight may be completed, and space may be freed.
-    if (!this.#hasRoom && end - 1 > log.highest && log.name !== this.#options.relief) return refuse('space', log);
+    // Without room there are no new slots, but slots in flight may be completed, and space may be freed.
+    if (end - 1 > log.highest && log.name !== this.#options.relief && !this.#mayGrow(log)) return refuse('space', log);
     // Above every vote of the log, none can stand in the way: old ones need not be read from the journal.
     const votes =
       compareBallots(ballot, log.voted) > 0
@@ -325,6 +326,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       message: acceptedAt(log, ballot, first, batch),
     });
     this.#raiseWatermark(log, accept.watermark);
+  }
+
+  /** A log that cannot be trimmed would fill the journal for all logs. It gets no more than can be moved along in it (`#onCompact`). */
+  #mayGrow(log: LogRecord): boolean {
+    return this.#hasRoom && (!isHeldBack(log, this.#options.holders) || bytesToMove(log) < COMPACT_LOG_BYTES / 2);
   }
 
   #vote(log: LogRecord, accept: Accept, from: string): void {
@@ -492,7 +498,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       case 'held': {
         const log = this.#logs.get(message.log);
         if (log === undefined || this.#forgotten.has(event.disk)) return;
-        log.holders.set(event.disk, { held: message.held, agreed: message.agreed });
+        log.holders.set(event.disk, message);
         this.#dirty.add(log.name);
         return;
       }
@@ -634,8 +640,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     let [moved, bytes] = [0, 0];
     for (const log of this.#logs.values()) {
       if (log.rewriting || (log.index.oldest ?? below) >= below || log.index.bytes > COMPACT_LOG_BYTES) continue;
-      if (log.highest + 1 - log.floor > LIMITS.batchValuesMax) continue;
-      if (!this.#takes(log.index.bytes + (log.highest + 1 - log.floor) * RECORD_BYTES)) return;
+      const isSmall = isHeldBack(log, this.#options.holders)
+        ? bytesToMove(log) <= COMPACT_LOG_BYTES
+        : log.highest + 1 - log.floor <= LIMITS.batchValuesMax;
+      if (!isSmall) continue;
+      if (!this.#takes(bytesToMove(log))) return;
       if (moved++ >= COMPACT_LOGS || (bytes += log.index.bytes) > COMPACT_BYTES) return;
       log.rewriting = true;
       this.#handle({ kind: 'rewrite', log: log.name }, undefined);
@@ -799,6 +808,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   *status(names = this.names): IterableIterator<AcceptorLogStatus> {
     for (const name of names) yield* statusOf(this.#logs.get(name));
   }
+}
+
+/** The most that the votes of a log take when they are written again. */
+function bytesToMove(log: LogRecord): number {
+  return log.index.bytes + (log.highest + 1 - log.floor) * RECORD_BYTES;
 }
 
 function ownerKey(owner: Owner): string {

@@ -15,7 +15,7 @@ import {
   type Owner,
 } from '../ballot.ts';
 import { identityOfOne } from '../identity.ts';
-import type { Accept, Accepted, AcceptorRecord, LogState, RejectReason, ToLearner } from '../messages.ts';
+import type { Accept, Accepted, AcceptorRecord, Held, LogState, RejectReason, ToLearner } from '../messages.ts';
 import type { AcceptorLogStatus } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
 
@@ -47,7 +47,7 @@ export interface LogRecord {
   /** Its old votes are being read, to be written again. */
   rewriting: boolean;
   /** By learner disk. */
-  readonly holders: Map<string, { held: number; agreed: number }>;
+  readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'>>;
 }
 
 export function newVotes(): RangeMap<Vote> {
@@ -95,6 +95,13 @@ export function pageOf(
 /** The learner disks, without this one, that hold what the acceptors have dropped. */
 export function holdersWithout(log: LogRecord, disk: string): number {
   return [...log.holders].filter(([other, { held }]) => other !== disk && held >= log.floor).length;
+}
+
+/** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted` (`trim.holders`). */
+export function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
+  let going = 0;
+  for (const { isStopped } of holders.values()) if (isStopped !== true) going++;
+  return going < holders.size && going < wanted;
 }
 
 /** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */

@@ -159,10 +159,15 @@ function writeFromLearner(m: FromLearner): wire.FromLearner {
     case 'wish':
       return { message: { $case: 'wish', value: { values: m.values } } };
     case 'held':
-      return { message: { $case: 'held', value: { log: m.log, held: m.held, agreed: m.agreed, ended: false } } };
+      return {
+        message: {
+          $case: 'held',
+          value: { log: m.log, held: m.held, agreed: m.agreed, ended: false, stopped: m.isStopped === true },
+        },
+      };
     case 'ended':
       // An acceptor of an earlier version reads that nothing of the log is held.
-      return { message: { $case: 'held', value: { log: m.log, held: 0, agreed: 0, ended: true } } };
+      return { message: { $case: 'held', value: { log: m.log, held: 0, agreed: 0, ended: true, stopped: false } } };
     case 'tip?':
       return { message: { $case: 'tipQuestion', value: { log: m.log, id: m.id } } };
     default:
@@ -199,7 +204,7 @@ function readHeld(m: wire.Held): Held | Ended {
   const agreed = whole(m.agreed, 'held.agreed');
   // Digests are compared only for data on disk. A higher number would let acceptors trim what no learner holds.
   notBelow(held, agreed, 'held.held', 'held.agreed');
-  return { kind: 'held', log: logName(m.log), held, agreed };
+  return { kind: 'held', log: logName(m.log), held, agreed, ...(m.stopped ? { isStopped: true } : {}) };
 }
 
 // ── acceptor → learner ────────────────────────────────────────────────────────────────────────────────────────────────

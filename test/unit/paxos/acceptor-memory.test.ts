@@ -434,3 +434,40 @@ describe('small print', () => {
     expect(a.effects).toContainEqual({ kind: 'reply-forget', to: 'x', refused: undefined });
   });
 });
+
+describe('a log that is stopped at a learner', () => {
+  const VALUES = Array.from({ length: 1_000 }, () => 'x').join(' ');
+
+  /** An acceptor that was sent ten batches of that log, and how many of them it took. */
+  function written(others: readonly string[], isStopped = true): { a: AcceptorRig; taken: number } {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(1), 0, 'x'));
+    const message = { kind: 'held', log: LOG, held: 0, agreed: 0, ...(isStopped ? { isStopped } : {}) } as const;
+    a.step({ kind: 'learner', from: 'learner', disk: 'disk-1', message });
+    for (const disk of others) held(a, disk, 1, 0);
+    const answers = Array.from({ length: 10 }, (_, i) => a.answer(accept(classic(1), 1 + i * 1_000, VALUES)));
+    return { a, taken: answers.filter(({ kind }) => kind === 'accepted').length };
+  }
+
+  test('takes few new slots if too few other learners could let them be trimmed, and other logs go on', () => {
+    const { a, taken } = written(['disk-2']);
+    expect(taken).toBe(5);
+    expect(reason(a.answer(accept(classic(1), 5_001, 'x')))).toBe('space');
+    expect(reason(a.answer(accept(classic(2), 5_000, 'x')))).toBe('accepted');
+    expect(reason(a.answer({ ...accept(classic(1), 0, 'x'), log: 'other' }))).toBe('accepted');
+    held(a, 'disk-1', 1, 0);
+    expect(reason(a.answer(accept(classic(2), 5_001, 'x')))).toBe('accepted');
+  });
+
+  test('takes all of them if enough other learners go on, as does a log that is not stopped', () => {
+    expect(written(['disk-2', 'disk-3']).taken).toBe(10);
+    expect(written(['disk-2'], false).taken).toBe(10);
+  });
+
+  test('has its votes written again, so that they do not keep the journal from being trimmed', () => {
+    const moved = ({ a }: { a: AcceptorRig }): number =>
+      a.step({ kind: 'compact', below: 1 }).filter(({ kind }) => kind === 'persist').length;
+    expect(moved(written(['disk-2']))).toBe(6);
+    expect(moved(written(['disk-2'], false))).toBe(0);
+  });
+});

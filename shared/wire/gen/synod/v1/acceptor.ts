@@ -43,7 +43,7 @@ export const RejectReason = {
   REJECT_REASON_LED: 2,
   /** REJECT_REASON_FLOOR - The slots are below `floor`, so they are chosen and trimmed. Read them from a learner. */
   REJECT_REASON_FLOOR: 3,
-  /** REJECT_REASON_SPACE - The journal (`journal.bytes.max`) or its disk is full. */
+  /** REJECT_REASON_SPACE - The journal (`journal.bytes.max`) or its disk is full, or this log has used its part of it while it is stopped at learners. */
   REJECT_REASON_SPACE: 4,
   /** REJECT_REASON_LOGS - The limit on the number of logs is reached. */
   REJECT_REASON_LOGS: 5,
@@ -358,6 +358,8 @@ export interface Held {
   agreed: number;
   /** A command that is chosen ended the log: nobody needs its votes any more, and its name is not to be used again. */
   ended: boolean;
+  /** The log is stopped at this learner, and no copy can mend it: it will hold no more until an operator acts. */
+  stopped: boolean;
 }
 
 /** Asks for the end of a log. It may serve only reads that arrived before it was sent. */
@@ -2339,7 +2341,7 @@ export const Wish: MessageFns<Wish> = {
 };
 
 function createBaseHeld(): Held {
-  return { log: "", held: 0, agreed: 0, ended: false };
+  return { log: "", held: 0, agreed: 0, ended: false, stopped: false };
 }
 
 export const Held: MessageFns<Held> = {
@@ -2355,6 +2357,9 @@ export const Held: MessageFns<Held> = {
     }
     if (message.ended !== false) {
       writer.uint32(32).bool(message.ended);
+    }
+    if (message.stopped !== false) {
+      writer.uint32(40).bool(message.stopped);
     }
     return writer;
   },
@@ -2402,6 +2407,14 @@ export const Held: MessageFns<Held> = {
             }
 
             message.ended = reader.bool();
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.stopped = reader.bool();
             continue;
           }
         }
