@@ -393,17 +393,16 @@ export class LearnerStore {
   // ── copies ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   /**
-   * A copy of a log as it is now, also of one that is damaged. Close it soon. NOT_FOUND for an unknown log, ABORTED while a long command is
-   * being applied, FAILED_PRECONDITION if the log holds what cannot be applied.
+   * A copy of a log as it is now, also of one that is stopped or damaged. Close it soon. NOT_FOUND for an unknown log, ABORTED while a long
+   * command is being applied.
    */
   copyOut(log: string): CopyOut {
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     if (entry === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
-    if (entry.stopped !== undefined && entry.stopped.isDamaged !== true) throw stoppedError(entry.stopped);
     if (entry.isBusy) throw new SynodError('ABORTED', `log "${log}" is in the middle of a long command; try again`);
     // What is damaged has no digest. Its rows are as of the last save, and their reader applies the rest.
-    const digest = entry.stopped === undefined ? this.#of(entry, () => this.#savedDigest(entry)) : NO_DIGEST;
+    const digest = entry.stopped?.isDamaged === true ? NO_DIGEST : this.#of(entry, () => this.#savedDigest(entry));
     return openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot());
   }
 
@@ -573,6 +572,8 @@ export class LearnerStore {
    * The first reason counts, unless a later one concerns a lower slot. `slot`: all slots below can be read. Default: the end of the log.
    */
   #stop(entry: LogEntry, reason: string, slot = entry.next, isDamaged = false): Stopped {
+    // The session table in memory has counted the command that failed. The stored one is as of the end of the log.
+    if (!isDamaged) this.#loaded.drop(entry);
     if (entry.stopped === undefined || slot < entry.stopped.slot)
       entry.stopped = { log: entry.name, slot, reason, isDamaged };
     this.onStopped(entry.stopped);

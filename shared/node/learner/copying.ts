@@ -1,13 +1,15 @@
 /**
- * Copies logs from other learners. A log that is nearly complete arrives as chosen batches, which the machine takes as if they had
- * been voted for. A log that is far behind arrives as rows of the other store: its state and the entries that are kept. Nothing of it can
- * be read before its digest has been checked.
+ * Copies logs from other learners. Missing slots arrive as chosen batches, which the machine takes as if they had been voted for. A log
+ * that is new here, is damaged, or lacks entries that are gone arrives as rows of the other store: its state and the entries that are kept.
+ * Nothing of it can be read before its digest has been checked.
  */
 import { bytesEqual } from '../../base/batch.ts';
 import type { Batch } from '../../base/batch.ts';
 import { joined } from '../../base/bytes.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
+import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { COPY_LAYOUT, inParts } from '../../replica/copies.ts';
 import type { CopiedRow } from '../../replica/copies.ts';
@@ -33,7 +35,7 @@ export interface Copy {
 }
 
 export interface CopyLimits {
-  /** If more slots than this are missing, rows are copied instead of batches. */
+  /** A log with a state machine keeps so many of its latest entries. A learner that has nothing of a longer log gets rows. */
   readonly nearSlots: number;
   /** Chosen batches go to the machine up to this far above the applied slots. The machine's window must be larger. */
   readonly aheadSlots: number;
@@ -47,7 +49,9 @@ const RUNNING_MAX = 4;
 const SERVED_MAX = 8;
 const STALL_MS = 30_000;
 const FAILURES_MAX = 20;
-/** What a learner answers that does not have the log, does not have these slots, or is stopped there. */
+/** A copy of so many parts is taken on a disk that is nearly full, too: it may hold the command that frees the disk. */
+const SMALL_PARTS = 4;
+/** What a learner answers that has no more of the log, or only what is damaged. */
 const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
 
 export interface CopyingPorts {
@@ -75,6 +79,8 @@ export class Copying {
   readonly #failures = new Map<string, { readonly count: number; passed: number }>();
   /** Learners that do not have more of a log than this one, by log. */
   readonly #lacking = new Map<string, Set<number>>();
+  /** The learner that gave the last copy of a log. It keeps the entries that follow, so it is asked next. */
+  readonly #givers = new Map<string, number>();
   #at = 0;
   #isStopped = false;
 
@@ -102,8 +108,9 @@ export class Copying {
     this.#queued.delete(log);
     const { learners, open, store, stopped, onDone } = this.#ports;
     const among = learners();
-    // A different one each time.
-    const learner = among[this.#at++ % among.length];
+    // Otherwise a different one each time.
+    const learner = among.find((each) => each === this.#givers.get(log)) ?? among[this.#at++ % among.length];
+    this.#givers.delete(log);
     if (learner === undefined) return;
     const next = store.progress(log)?.next ?? 0;
     const failed = (error: unknown): void => {
@@ -147,6 +154,7 @@ export class Copying {
     this.#queued.delete(log);
     this.#failures.delete(log);
     this.#lacking.delete(log);
+    this.#givers.delete(log);
   }
 
   stop(): void {
@@ -167,12 +175,10 @@ export class Copying {
     // Its own words decide: what it gives is applied here only later. Rows may mend a log that has the same end.
     if (head.to > next) this.#lacking.get(log)?.delete(learner);
     else if (head.layout === 0) this.#lacks(log, learner);
-    if (head.layout === 0) {
-      await this.#takeChosen(log, parts);
-      return 'chosen';
-    }
-    await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
-    return 'snapshot';
+    if (head.layout === 0) await this.#takeChosen(log, parts);
+    else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
+    if (head.to > next) this.#givers.set(log, learner);
+    return head.layout === 0 ? 'chosen' : 'snapshot';
   }
 
   async #takeChosen(log: string, parts: Parts): Promise<void> {
@@ -189,15 +195,21 @@ export class Copying {
     }
   }
 
-  async #takeRows({ log, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
+  async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
     const { store, stopped } = this.#ports;
     const requireMendable = (): void => {
       if (!stopped.mayResume(log))
         throw new SynodError('FAILED_PRECONDITION', `log "${log}" was stopped meanwhile, and no copy can mend it`);
     };
+    // A first copy may use all the space: the disks of the others may be nearly full with the same log.
+    const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     const copy = store.copyIn({ log, next: to, digest });
     try {
-      for (let rows = await parts.rows(); rows !== undefined; rows = await parts.rows()) await copy.add(rows);
+      for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
+        // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
+        if (isBesideOwn && ++taken > SMALL_PARTS && store.isNearlyFull) throw noSpaceError(log);
+        await copy.add(rows);
+      }
       requireMendable();
       await copy.finish();
       requireMendable();
@@ -206,6 +218,13 @@ export class Copying {
       copy.close();
     }
   }
+}
+
+function noSpaceError(log: string): SynodError {
+  return new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `this learner's disk is nearly full, and a copy of log "${log}" does not fit beside the old one. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`,
+  );
 }
 
 function readChosen(part: CatchUpBatch): { first: number; batch: Batch; ballot: Ballot } {
@@ -296,9 +315,13 @@ export class CopySource {
   readonly #stopped: StoppedLogs;
   readonly #newHash: () => Hash;
   readonly #limits: CopyLimits;
+  readonly #clock: Clock;
+  /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
+  readonly #needed = new Map<{ readonly log: string; readonly slot: number }, number>();
   #served = 0;
 
-  constructor(store: LearnerStore, stopped: StoppedLogs, newHash: () => Hash, limits: CopyLimits) {
+  constructor(store: LearnerStore, stopped: StoppedLogs, newHash: () => Hash, limits: CopyLimits, clock: Clock) {
+    this.#clock = clock;
     this.#store = store;
     this.#stopped = stopped;
     this.#newHash = newHash;
@@ -310,44 +333,71 @@ export class CopySource {
   }
 
   /**
-   * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made,
-   * FAILED_PRECONDITION for a log that is stopped here below `from`, and the errors of `LearnerStore.copyOut` and `readBatches`.
+   * The first slot of each log that a learner which copies it still needs. If what is chosen during a copy were dropped, that learner would
+   * need all rows again, and never catch up under load. Space for this learner's own logs comes first.
+   */
+  needed(): Map<string, number> {
+    const slots = new Map<string, number>();
+    for (const [need, until] of this.#needed)
+      if (until <= this.#clock.now()) this.#needed.delete(need);
+      else slots.set(need.log, Math.min(need.slot, slots.get(need.log) ?? Infinity));
+    if (slots.size > 0 && this.#store.isNearlyFull) slots.clear();
+    return slots;
+  }
+
+  /**
+   * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made, FAILED_PRECONDITION for
+   * a log that is stopped here at `from` or below, UNAVAILABLE if there is more of it that cannot be given now, and the errors of
+   * `LearnerStore.copyOut` and `readBatches`.
    */
   *parts(request: CopyRequest): Generator<CopyPart, void, undefined> {
-    const { log, from, whole } = request;
+    const { log, from } = request;
     // R11: a state that other learners do not share must not spread. What is damaged here may be sound there.
     const stopped = this.#stopped.of(log);
     // The learner that asks has not heard of the end yet, and lacks nothing.
     if (stopped?.isEnded === true) throw new SynodError('UNAVAILABLE', stoppedError(stopped).message);
-    const isUseful = whole && this.#stopped.isOnlyDamaged(log);
-    if (stopped !== undefined && from >= stopped.slot && !isUseful)
-      throw new SynodError('FAILED_PRECONDITION', stoppedError(stopped).message);
+    const areRows = this.#areRowsBetter(request);
+    const { next = 0 } = this.#store.progress(log) ?? {};
+    // A dispute may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
+    if (stopped !== undefined && from >= stopped.slot && !areRows)
+      throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message);
     if (this.#served >= SERVED_MAX)
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
         `${String(this.#served)} logs are being copied from here; the limit is ${String(SERVED_MAX)}`,
       );
+    const need = { log, slot: areRows ? next : from };
     this.#served++;
     try {
-      yield* this.#areRowsBetter(request) ? this.#rows(log, from) : this.#batches(log, from);
+      for (const part of areRows ? this.#rows(log, from) : this.#batches(log, from)) {
+        if (this.#store.hasMachine(log)) this.#needed.set(need, this.#clock.now() + STALL_MS);
+        yield part;
+      }
     } finally {
       this.#served--;
     }
   }
 
-  /** Rows are right where the entries are gone, or applying them would take long. */
+  /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
   #areRowsBetter({ log, from, layout, whole }: CopyRequest): boolean {
     const { first = 0, next = 0 } = this.#store.progress(log) ?? {};
     if (layout < COPY_LAYOUT || next === 0) return false;
+    const stopped = this.#stopped.of(log);
+    // A log that stopped at its end has sound rows, which may be all that is left of its commands.
+    if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next))
+      return whole && this.#stopped.isOnlyDamaged(log);
+    if (whole || from < first) return true;
     // The commands need not lead to these rows any more: a restored cluster has others.
-    if (from === 0 && this.#store.hasMachine(log) && this.#stopped.of(log) === undefined) return true;
-    if (this.#stopped.of(log) !== undefined) return whole && this.#stopped.isOnlyDamaged(log);
-    return whole || from < first || next - from > this.#limits.nearSlots;
+    return (
+      from === 0 && (log.startsWith(MACHINE_LOG_PREFIX) || this.#store.hasMachine(log) || next > this.#limits.nearSlots)
+    );
   }
 
   *#rows(log: string, from: number): Generator<CopyPart, void> {
     const copy = this.#store.copyOut(log);
-    const { next, digest } = copy.header;
+    const { next } = copy.header;
+    // Without the module, the digest leaves out the rows. Their fingerprint is checked in any case.
+    const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;
     const sum = this.#newHash();
     try {
       yield { $case: 'header', value: { log, from, to: next, layout: COPY_LAYOUT, digest } };
@@ -373,6 +423,9 @@ export class CopySource {
     const sum = this.#newHash();
     yield { $case: 'header', value: { log, from, to, layout: 0, digest: NOTHING } };
     for (let at = from; at < to;) {
+      // Rows can take their place, now or when a dispute has ended: the log is not lost.
+      if (at < (this.#store.progress(log)?.first ?? 0) && this.#stopped.of(log)?.isDamaged !== true)
+        throw new SynodError('UNAVAILABLE', `slot ${String(at)} of log "${log}" is gone here; ask again for its rows`);
       const batches = this.#store.readBatches(log, at, to, this.#limits.partBytes);
       for (const { first, batch, ballot } of batches) {
         sum.update(batch.bytes);

@@ -152,7 +152,7 @@ export class LearnerNode {
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();
     this.#held = new HeldReports(store, this.agreement, this.acceptors, this.stopped);
-    this.copies = new CopySource(store, this.stopped, newHash, limits);
+    this.copies = new CopySource(store, this.stopped, newHash, limits, clock);
     this.#copying = new Copying({
       store,
       newHash,
@@ -295,12 +295,13 @@ export class LearnerNode {
 
   /**
    * Drops old entries of logs with a state machine: its rows say all that they said. The latest ones stay for learners that are only a
-   * little behind.
+   * little behind, and for those that are copying the log.
    */
   #dropEntries(): void {
+    const needed = this.copies.needed();
     for (const { log, next, held } of this.store.logs()) {
       if (!this.store.hasMachine(log)) continue;
-      const below = Math.min(next - this.#limits.nearSlots, this.agreement.secured(log, held));
+      const below = Math.min(next - this.#limits.nearSlots, this.agreement.secured(log, held), needed.get(log) ?? next);
       this.#keep(log, { below });
     }
     const ends = new Map<string, number>();

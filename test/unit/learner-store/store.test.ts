@@ -306,6 +306,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
         store,
         batchesOf('x', someLog(10), () => 10),
       );
+      const before = digests(store, 'x');
       const apply = jest.spyOn(Session.prototype, 'record').mockImplementationOnce(() => {
         throw new Error('a fault of ours');
       });
@@ -314,7 +315,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       expect([...store.stopped()]).toEqual([
         { log: 'x', slot: 10, reason: expect.stringContaining('cannot be applied: a fault of ours'), isDamaged: false },
       ]);
-      expect(store.digestAt('x', 10)).toBeUndefined();
+      expect(digests(store, 'x')).toEqual(before);
       await store.close();
       store = await home.open();
       await applyAll(

@@ -1,0 +1,285 @@
+/**
+ * Goal: a learner gets all that others have of a log, in one go and without filling its disk, and is not ready before. Method: learners in
+ * memory that copy from one another, on a clock that the test moves. Acceptors have dropped everything.
+ */
+import { createHash } from 'node:crypto';
+import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
+import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { machineLog } from '../../../shared/machine/machines.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import type { Copy } from '../../../shared/node/learner/copying.ts';
+import { LearnerNode } from '../../../shared/node/learner/node.ts';
+import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
+import { KINDS } from '../../../shared/replica/rows.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { MemoryDisk, openMemoryStore } from '../../support/memory-learner-store.ts';
+import { silentLog } from '../../support/silent-log.ts';
+import { BALLOT, IDENTITY, command, digests, open } from '../learner-store/support.ts';
+
+const LOG = machineLog('rows');
+
+/** Every command adds a row, except that the one in slot `bad` throws. */
+function rowsMachine(bad: number): StateMachine {
+  return {
+    apply: (payload, rows) => {
+      if (payload[1] === bad) throw new Error('a bug');
+      rows.set(payload, payload);
+      return payload;
+    },
+    read: (question) => question,
+  };
+}
+
+class Learners {
+  readonly #clock = new ManualClock();
+  readonly #nodes = new Map<number, LearnerNode>();
+  readonly #bad: number;
+  /** What came of each copy. */
+  readonly copies: string[] = [];
+  readonly warnings: unknown[] = [];
+  /** Runs before a part of a copy is read. */
+  beforePart: (part: number) => Promise<void> | undefined = () => undefined;
+
+  constructor(bad = -1) {
+    this.#bad = bad;
+  }
+
+  async start(id: number, disk = new MemoryDisk(), hasModule = true): Promise<LearnerNode> {
+    const machineOf = (log: string) => (log === LOG && hasModule ? rowsMachine(this.#bad) : undefined);
+    const node = new LearnerNode(
+      {
+        id,
+        quorum: majority(3),
+        acceptors: [1, 2, 3],
+        store: await openMemoryStore(disk, { identity: IDENTITY, machineOf, checkpointSlots: 16 }),
+        newHash: () => createHash('sha256'),
+        ...{ waitingMax: 10, saveMs: 100, checkMs: 1e9, queueBytesMax: 1e9, compareMs: 1e9 },
+        copies: { nearSlots: 20, partBytes: 100 },
+      },
+      {
+        clock: this.#clock,
+        random: { next: () => 0.5 },
+        log: { ...silentLog, warn: (fields: unknown) => this.warnings.push(fields) },
+        soon: queueMicrotask,
+        toAcceptor: () => true,
+        toLearner: () => undefined,
+        learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
+        copy: (other, log, from, whole) => this.#copy(other, log, from, whole),
+        finish: () => undefined,
+        lateBecause: () => '',
+        note: () => undefined,
+        onTransaction: () => undefined,
+        onCopied: (outcome) => this.copies.push(outcome),
+        onFatal: (error) => {
+          throw error;
+        },
+      },
+    );
+    this.#nodes.get(id)?.silence();
+    this.#nodes.set(id, node);
+    node.start();
+    return node;
+  }
+
+  #copy(other: number, log: string, from: number, whole: boolean): Copy {
+    const parts = this.#nodes.get(other)!.copies.parts({ log, from, layout: COPY_LAYOUT, whole });
+    let read = 0;
+    const next = async () => {
+      await this.beforePart(read++);
+      return parts.next();
+    };
+    return { from: `learner ${other}`, parts: { next }, close: () => void parts.return() };
+  }
+
+  async pass(ms: number): Promise<void> {
+    for (let passed = 0; passed < ms; passed += 100) {
+      this.#clock.advance(100);
+      await new Promise(setImmediate);
+    }
+  }
+
+  /** These learners learn the slots below `to`, and have the time to drop old entries. */
+  async choose(nodes: readonly LearnerNode[], to: number, log = LOG): Promise<void> {
+    for (const node of nodes)
+      for (let first = node.store.progress(log)?.next ?? 0; first < to; first++) {
+        const batch = Batch.of([encodeEntry(first === 0 ? open(1) : command(1, 0, first, first - 1))]);
+        node.applier.post({ kind: 'chosen', log, first, batch, ballot: BALLOT });
+      }
+    await this.pass(1_200);
+  }
+
+  /** The learner hears that acceptors have dropped the slots below `floor`. Resolves when one more copy has ended. */
+  async copy(node: LearnerNode, floor: number, log = LOG): Promise<void> {
+    const before = this.copies.length;
+    dropped(node, floor, log);
+    for (let turns = 0; turns < 1_000 && this.copies.length === before; turns++) await this.pass(100);
+    await this.pass(200);
+  }
+}
+
+function dropped(node: LearnerNode, floor: number, log = LOG): void {
+  node.applier.heard(0, { kind: 'head', log, highest: floor - 1, watermark: floor, floor });
+}
+
+const nextOf = ({ store }: LearnerNode, log = LOG): number | undefined => store.progress(log)?.next;
+const firstOf = ({ store }: LearnerNode): number | undefined => store.progress(LOG)?.first;
+const rowsOf = ({ store }: LearnerNode): number => store.view(LOG, (rows) => [...rows.range(Uint8Array.of())].length);
+
+/** Learner 1 has 100 slots of the log, and has dropped the oldest. */
+async function withOne(bad?: number, disk?: MemoryDisk) {
+  const learners = new Learners(bad);
+  const first = await learners.start(1, disk);
+  await learners.choose([first], 100);
+  expect(firstOf(first)).toBe(80);
+  return { learners, first };
+}
+
+describe('a replaced learner', () => {
+  test('takes the rows of a state machine that a command stopped, and stops at the same command', async () => {
+    const { learners, first } = await withOne(100);
+    await learners.choose([first], 101);
+    const second = await learners.start(2);
+    await learners.copy(second, 100);
+    expect([nextOf(second), rowsOf(second), second.toCopy([1]), second.lost([1])]).toEqual([100, 99, 0, []]);
+    await learners.choose([second], 101);
+    expect(second.stopped.list()).toEqual(first.stopped.list());
+    // The command that failed has left no trace in the sessions.
+    expect(digests(second.store, LOG)).toEqual(digests(first.store, LOG));
+    expect(digests(first.store, LOG)).not.toContain('none');
+  });
+
+  test('takes the rows of a log that stopped at a slot with two values (R9)', async () => {
+    const { learners, first } = await withOne();
+    first.stopped.breaks(LOG, 100, 'R9');
+    const second = await learners.start(2);
+    await learners.copy(second, 100);
+    expect(rowsOf(second)).toBe(99);
+  });
+
+  test('takes the rows from a learner that was started without the module', async () => {
+    const disk = new MemoryDisk();
+    const { learners } = await withOne(undefined, disk);
+    await learners.choose([await learners.start(1, disk, false)], 101);
+    const second = await learners.start(2);
+    await learners.copy(second, 100);
+    expect(rowsOf(second)).toBe(99);
+  });
+
+  test.each([0, 96])(
+    'takes no state that is disputed from slot %d on, and is not ready without it (R11)',
+    async (slot) => {
+      const { learners, first } = await withOne();
+      first.stopped.differ([{ log: LOG, slot, reason: 'digests differ' }]);
+      const second = await learners.start(2);
+      await learners.copy(second, 100);
+      expect([nextOf(second), second.toCopy([1]), second.lost([1])]).toEqual([undefined, 1, []]);
+      first.stopped.differ([]);
+      await learners.copy(second, 100);
+      expect([rowsOf(second), second.toCopy([1])]).toEqual([99, 0]);
+    },
+  );
+});
+
+test('a damaged log is mended by a learner at which a command stopped it', async () => {
+  const { learners, first } = await withOne(100);
+  const disk = new MemoryDisk();
+  await learners.choose([await learners.start(2, disk)], 100);
+  await learners.choose([first], 101);
+  disk.damage((key, value) => (key[0] === KINDS.machine ? new Uint8Array(0) : value));
+  const second = await learners.start(2, disk);
+  await learners.copy(second, 100);
+  expect(rowsOf(second)).toBe(99);
+});
+
+describe('under load', () => {
+  test('a third learner copies the rows once, and then what was chosen meanwhile', async () => {
+    const { learners, first } = await withOne();
+    const others = [first, await learners.start(2)];
+    await learners.choose(others, 100);
+    const third = await learners.start(3);
+    let end = 100;
+    learners.beforePart = async (part) => {
+      if (part !== 1 || end === 250) return;
+      await learners.choose(others, (end += 50));
+      dropped(third, end);
+    };
+    await learners.copy(third, 100);
+    await learners.pass(10_000);
+    expect([rowsOf(third), learners.copies]).toEqual([249, ['snapshot', 'chosen', 'chosen', 'chosen']]);
+    await learners.pass(31_000);
+    expect(others.map(firstOf)).toEqual([230, 230]);
+  });
+
+  /** Learner 2 takes the beginning of a copy, and no more. */
+  async function stalled() {
+    const { learners, first } = await withOne();
+    learners.beforePart = (part) => (part === 1 ? new Promise(() => undefined) : undefined);
+    dropped(await learners.start(2), 100);
+    await learners.pass(500);
+    await learners.choose([first], 200);
+    expect(firstOf(first)).toBe(100);
+    return { learners, first };
+  }
+
+  test('entries are not kept for a learner that has stopped reading its copy', async () => {
+    const { learners, first } = await stalled();
+    await learners.pass(31_000);
+    expect(firstOf(first)).toBe(180);
+  });
+
+  test('entries are not kept for a copy on a disk that is nearly full', async () => {
+    const { learners, first } = await stalled();
+    Object.defineProperty(first.store, 'isNearlyFull', { value: true });
+    await learners.pass(1_000);
+    expect(firstOf(first)).toBe(180);
+  });
+
+  test('a log is not lost because its entries were dropped during a copy', async () => {
+    const learners = new Learners();
+    const [first, second] = [await learners.start(1), await learners.start(2)];
+    await learners.choose([first, second], 90, 'plain');
+    await learners.choose([first], 100, 'plain');
+    learners.beforePart = (part) => {
+      if (part === 1) first.store.keep('plain', { below: 96 });
+      return part === 0 && learners.copies.length > 0 ? new Promise(() => undefined) : undefined;
+    };
+    await learners.copy(second, 100, 'plain');
+    expect([learners.copies, second.toCopy([1]), second.lost([1])]).toEqual([['failed'], 1, []]);
+  });
+});
+
+describe('a learner that is far behind', () => {
+  test.each(['plain', LOG])('takes only the slots of log %s that it missed, if the other has them', async (log) => {
+    const learners = new Learners();
+    const [first, second] = [await learners.start(1), await learners.start(2)];
+    first.agreement.setLearners(2, true);
+    await learners.choose([first, second], 100, log);
+    await learners.choose([first], 200, log);
+    await learners.copy(second, 200, log);
+    expect([nextOf(second, log), learners.copies]).toEqual([200, ['chosen']]);
+  });
+
+  test('gives up a copy beside its own log before the disk is full, says why, and goes on once there is space', async () => {
+    const { learners, first } = await withOne();
+    const second = await learners.start(2);
+    await learners.choose([second], 100);
+    await learners.choose([first], 200);
+    Object.defineProperty(second.store, 'isNearlyFull', { value: true, configurable: true });
+    await learners.copy(second, 200);
+    expect([rowsOf(second), second.toCopy([1]), second.lost([1])]).toEqual([99, 1, []]);
+    expect(learners.warnings[0]).toMatchObject({ error: expect.stringContaining('disk is nearly full') as unknown });
+    Object.defineProperty(second.store, 'isNearlyFull', { value: false });
+    await learners.copy(second, 200);
+    expect(rowsOf(second)).toBe(199);
+  });
+
+  test('takes a log of which it has nothing although its disk gets nearly full: so are those of the others', async () => {
+    const { learners } = await withOne();
+    const second = await learners.start(2);
+    Object.defineProperty(second.store, 'isNearlyFull', { value: true });
+    await learners.copy(second, 100);
+    expect(rowsOf(second)).toBe(99);
+  });
+});
