@@ -28,6 +28,7 @@ function rowsMachine(bad: number): StateMachine {
       rows.set(payload, payload);
       return payload;
     },
+    check: (payload) => payload,
     read: (question) => question,
   };
 }
