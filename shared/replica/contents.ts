@@ -26,6 +26,18 @@ export class Contents {
       : `lacks entries before slot ${String(slot)}`;
   }
 
+  /** Takes a damaged entry or digest in the place of the next row. */
+  skip(kind: number): void {
+    (kind === KINDS.batch ? this.#slots : this.#digests).end();
+  }
+
+  /** The slot above the last gap among entries and digests. `block`: slots between two digests. */
+  wholeFrom(block: number): number {
+    // Digest 0 is never stored.
+    const digest = this.#digests.first ?? 0;
+    return Math.max(this.#slots.first ?? 0, digest > 1 ? digest * block : 0);
+  }
+
   /** What is still missing after the last row. `block`: slots between two digests. */
   missing({ first, next, sum }: LogEntry, block: number): string | undefined {
     if (!this.#slots.covers(first, next)) return `lacks entries between slots ${String(first)} and ${String(next)}`;
@@ -35,14 +47,24 @@ export class Contents {
   }
 }
 
-/** Consecutive numbers, as they come. */
+/** The latest consecutive numbers, as they come. */
 class Run {
   #first: number | undefined;
   #next = 0;
 
+  get first(): number | undefined {
+    return this.#first;
+  }
+
+  /** The next number begins a new run. */
+  end(): void {
+    this.#first = undefined;
+  }
+
   /** Adds [from, from + count). False if there is a gap. */
   add(from: number, count: number): boolean {
     const follows = this.#first === undefined || from === this.#next;
+    if (!follows) this.end();
     this.#first ??= from;
     this.#next = from + count;
     return follows;

@@ -7,13 +7,16 @@ export class Damage extends Error {
   override readonly name = 'Damage';
   /** All slots below can be read. Undefined: all that are applied. */
   readonly slot: number | undefined;
+  /** Only entries and digests below this slot are affected. Infinity: other rows may be. */
+  readonly below: number;
 
   /** `what`: for example `has no batch for slot 7`. */
-  constructor(log: string, what: string, slot?: number) {
+  constructor(log: string, what: string, slot?: number, below = Infinity) {
     super(
       `log "${log}" of the learner's store ${what}. The learner takes the log from another learner again, as soon as one has all of it`,
     );
     this.slot = slot;
+    this.below = below;
   }
 }
 

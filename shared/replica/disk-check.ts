@@ -12,17 +12,22 @@ const CHECKED_AT_ONCE = 256 * 1024;
 
 /**
  * Reads every row of the log with this number. Yields now and then, so that the caller can pause. Throws `Damage`, with the name of the
- * row, if one changed, and if entries, digests or rows of the state machine are missing. `block`: slots between two digests.
+ * row, if one changed, and if entries, digests or rows of the state machine are missing. Damage to entries and digests is thrown only
+ * at the end, when it is known whether all above it is sound. `block`: slots between two digests.
  */
 export function* checkLog(rows: RowSnapshot, log: string, number: number, block: number): Generator<void, void> {
   const contents = new Contents();
   let left = CHECKED_AT_ONCE;
+  let gap: string | undefined;
   for (const kind of CONTENT_KINDS)
     for (const { key, value } of rows.range(...keys.ofLog(kind, number))) {
       const rest = partOf(key, PREFIX_BYTES);
-      if (value.length === 0) throw new Damage(log, `has a damaged row: ${nameOfKind(kind)} ${describeKey(rest)}`);
-      const missing = contents.add(kind, { key: rest, value });
-      if (missing !== undefined) throw new Damage(log, missing);
+      if (value.length > 0) gap = contents.add(kind, { key: rest, value }) ?? gap;
+      else {
+        gap = `has a damaged row: ${nameOfKind(kind)} ${describeKey(rest)}`;
+        if (kind !== KINDS.batch && kind !== KINDS.checkpoint) throw new Damage(log, gap);
+        contents.skip(kind);
+      }
       left -= key.length + value.length;
       if (left > 0) continue;
       left = CHECKED_AT_ONCE;
@@ -32,6 +37,9 @@ export function* checkLog(rows: RowSnapshot, log: string, number: number, block:
     const state = readState(number, value);
     if (state === undefined || state.stopped !== undefined) throw new Damage(log, 'has a damaged row: its progress', 0);
     const missing = contents.missing(state, block);
-    if (missing !== undefined) throw new Damage(log, missing);
+    if (missing === undefined) return;
+    const first = Math.max(state.first, contents.wholeFrom(block));
+    const isRestSound = contents.missing({ ...state, first }, block) === undefined;
+    throw new Damage(log, gap ?? missing, undefined, isRestSound ? first : Infinity);
   }
 }

@@ -11,31 +11,40 @@ import { keys, KINDS, numberInKey } from './rows.ts';
 import type { ChosenBatch, ReadLimits, StoredEntry } from './types.ts';
 
 /** The stored batches that contain the slots of [from, upTo), in order and without gaps. Throws `Damage`. */
-export function* storedBatches(
-  rows: RowBuffer,
-  { name, number }: LogEntry,
-  from: number,
-  upTo: number,
-): Iterable<StoredBatch> {
+export function* storedBatches(rows: RowBuffer, entry: LogEntry, from: number, upTo: number): Iterable<StoredBatch> {
   if (from >= upTo) return;
-  const head = rows.lastUpTo(keys.batch(number, 0), keys.batch(number, from));
-  let slot = head === undefined ? 0 : numberInKey(head.key);
+  const { name, number } = entry;
+  let slot = batchAt(rows, entry, from);
   for (const { key, value } of rows.range(keys.batch(number, slot), keys.batch(number, upTo))) {
     if (numberInKey(key) !== slot) break;
-    const stored = decode(name, slot, value);
+    const stored = decode(rows, entry, slot, value);
     slot += stored.batch.count;
     if (slot > from) yield stored;
     if (slot >= upTo) return;
   }
-  throw new Damage(name, `has no batch for slot ${String(slot)}, below its end at ${String(upTo)}`, slot);
+  const what = `has no batch for slot ${String(slot)}, below its end at ${String(upTo)}`;
+  throw new Damage(name, what, slot, batchAfter(rows, entry, slot));
 }
 
-function decode(log: string, slot: number, value: Uint8Array): StoredBatch {
+function decode(rows: RowBuffer, entry: LogEntry, slot: number, value: Uint8Array): StoredBatch {
   try {
     return decodeRecord(slot, value);
   } catch (error) {
-    throw new Damage(log, `holds a damaged record at slot ${String(slot)}: ${messageOf(error)}`, slot);
+    const what = `holds a damaged record at slot ${String(slot)}: ${messageOf(error)}`;
+    throw new Damage(entry.name, what, slot, batchAfter(rows, entry, slot));
   }
+}
+
+/** Where the last batch at or below a slot begins; 0 if there is none. */
+export function batchAt(rows: RowBuffer, { number }: LogEntry, slot: number): number {
+  const head = rows.lastUpTo(keys.batch(number, 0), keys.batch(number, slot));
+  return head === undefined ? 0 : numberInKey(head.key);
+}
+
+/** Where the first batch above a slot begins; Infinity if there is none. */
+export function batchAfter(rows: RowBuffer, { number, next }: LogEntry, slot: number): number {
+  for (const { key } of rows.range(keys.batch(number, slot + 1), keys.batch(number, next))) return numberInKey(key);
+  return Infinity;
 }
 
 /** Entries from a slot on, in order. Throws `Damage`. */

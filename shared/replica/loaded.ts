@@ -94,7 +94,7 @@ export class LoadedLogs {
       newHash,
       block,
       hashed,
-      digest: readDigest(rows, entry, hashed / block),
+      digest: readDigest(rows, entry, hashed / block, block),
     });
     for (const stored of storedBatches(rows, entry, saved, next)) state.replay(name, stored);
     for (const stored of storedBatches(rows, entry, hashed, next)) state.rehash(stored);
@@ -107,10 +107,10 @@ function* sessionRows(rows: RowBuffer, log: number): Iterable<Uint8Array> {
 }
 
 /** The digest over all slots below `k` blocks. Throws `Damage` if it is missing. */
-export function readDigest(rows: RowBuffer, { name, number, next }: LogEntry, k: number): Uint8Array {
+export function readDigest(rows: RowBuffer, { name, number, next }: LogEntry, k: number, block: number): Uint8Array {
   const digest = k === 0 ? DIGEST_OF_NOTHING : rows.get(keys.checkpoint(number, k));
   if (digest?.length === DIGEST_OF_NOTHING.length) return digest;
-  throw new Damage(name, `has no digest of its first ${String(k)} blocks, below its end`, next);
+  throw new Damage(name, `has no digest of its first ${String(k)} blocks, below its end`, next, (k + 1) * block);
 }
 
 /** Updates the session rows. Every change of a session counts as a use, so only sessions used since the last time need to be written. */

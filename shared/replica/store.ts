@@ -26,7 +26,8 @@ import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError } from './damage.ts';
 import type { Hash } from './digest.ts';
 import { checkLog } from './disk-check.ts';
-import { countBytes, readBatches, readEntries, requireKept, slotAfter } from './entries.ts';
+import { Dropping } from './dropping.ts';
+import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readAcceptors, readLogs, writeAcceptor, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { LoadedLogs, readDigest, saveSessions } from './loaded.ts';
@@ -74,6 +75,8 @@ export class LearnerStore {
   onFailed: (error: Error) => void = () => undefined;
   /** Called when a log stops, possibly more than once. One listener. */
   onStopped: (stopped: Stopped) => void = () => undefined;
+  /** Called when damage has cost a state machine its entries below a slot. The log goes on. One listener. */
+  onDropped: (log: string, below: number) => void = () => undefined;
   /** Called with the result of every command of a state machine, once it can be read. One listener. */
   onResult: (log: string, slot: number, command: Command, result: Uint8Array) => void = () => undefined;
 
@@ -85,6 +88,7 @@ export class LearnerStore {
   readonly #sessionLimits: SessionLimits | undefined;
   readonly #logs: Map<string, LogEntry>;
   readonly #loaded: LoadedLogs;
+  readonly #dropping: Dropping;
   readonly #acceptors: Map<number, Remembered>;
   /** Logs with entries below their first slot. */
   readonly #unswept = new Set<LogEntry>();
@@ -124,7 +128,26 @@ export class LearnerStore {
         this.onFailed(error);
       },
     });
+    this.#dropping = this.#makeDropping();
     this.#lastNumber = lastNumberIn(rows);
+  }
+
+  #makeDropping(): Dropping {
+    return new Dropping({
+      rows: this.#buffer,
+      block: this.checkpointSlots,
+      unswept: this.#unswept,
+      saveSessions: (entry) => {
+        this.#saveSessions(entry, this.#loaded.of(entry));
+      },
+      // A restore knows no state machines.
+      hasRows: (entry) =>
+        this.#logs.get(entry.name) === entry &&
+        (this.hasMachine(entry.name) || entry.name.startsWith(MACHINE_LOG_PREFIX)),
+      onDamaged: (log, below) => {
+        this.onDropped(log, below);
+      },
+    });
   }
 
   /**
@@ -366,12 +389,13 @@ export class LearnerStore {
     if (this.missingMachine(log) !== undefined) return undefined;
     try {
       return this.#of(entry, () => {
-        if (slot % this.checkpointSlots === 0) return readDigest(this.#buffer, entry, slot / this.checkpointSlots);
+        if (slot % this.checkpointSlots === 0)
+          return readDigest(this.#buffer, entry, slot / this.checkpointSlots, this.checkpointSlots);
         const state = slot === entry.next ? this.#loaded.of(entry) : undefined;
         return state?.next === slot ? state.digest() : undefined;
       });
     } catch {
-      // The log has just stopped.
+      // Damage was found just now.
       return undefined;
     }
   }
@@ -403,7 +427,8 @@ export class LearnerStore {
     if (entry.isBusy) throw new SynodError('ABORTED', `log "${log}" is in the middle of a long command; try again`);
     // What is damaged has no digest. Its rows are as of the last save, and their reader applies the rest.
     const digest = entry.stopped?.isDamaged === true ? NO_DIGEST : this.#of(entry, () => this.#savedDigest(entry));
-    return openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot());
+    const copy = openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot());
+    return { ...copy, rows: this.#dropping.kept(entry, copy.rows) };
   }
 
   /**
@@ -469,25 +494,13 @@ export class LearnerStore {
    * The last few hundred slots always stay, because the learner needs them to load the log. The rows are removed later, by `sweep`. Throws
    * FAILED_PRECONDITION if the log turns out to be damaged, which stops it. `from`: the slots from here on stay in any case.
    */
-  keep(log: string, { below, slots = Infinity, bytes = Infinity }: Retention, from = Infinity): void {
+  keep(log: string, limits: Retention, from = Infinity): void {
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     if (entry === undefined || entry.stopped !== undefined || entry.isBusy) return;
-    const firstMax = entry.next - (entry.next % this.checkpointSlots);
-    if (firstMax <= entry.first) return;
-    let first = Math.max(below, entry.next - slots);
-    // While dropped entries are still being removed, their bytes are not gone yet.
-    if (entry.bytes > bytes && !this.#unswept.has(entry))
-      first = Math.max(first, slotAfter(this.#buffer, entry, entry.bytes - bytes));
-    first = Math.min(first, firstMax, from);
-    if (first <= entry.first) return;
-    if (first > entry.saved)
-      this.#of(entry, () => {
-        this.#saveSessions(entry, this.#loaded.of(entry));
-      });
-    entry.first = first;
-    this.#buffer.put(keys.state(entry.number), writeState(entry));
-    this.#unswept.add(entry);
+    this.#of(entry, () => {
+      this.#dropping.keep(entry, limits, from);
+    });
   }
 
   /** Removes up to `count` rows, and a few megabytes, that nobody needs any more. Returns false when there are none. Call it again after a save. */
@@ -500,18 +513,19 @@ export class LearnerStore {
   }
 
   /**
-   * Reads everything that is on disk once, log by log, to find damage before somebody needs the data. A log with damage is stopped. Yields
-   * after every few hundred kilobytes.
+   * Reads everything that is on disk once, log by log, to find damage before somebody needs the data. A log with damage is stopped, unless
+   * it can drop what is damaged. Yields after every few hundred kilobytes. `only`: the one log to read.
    */
-  *check(): Generator<void, void> {
-    for (const entry of [...this.#logs.values()]) {
-      if (entry.stopped !== undefined) continue;
+  *check(only?: string): Generator<void, void> {
+    for (const entry of only === undefined ? [...this.#logs.values()] : [this.#logs.get(only)]) {
+      if (entry === undefined || entry.stopped !== undefined) continue;
       const snapshot = this.#rows.snapshot();
       try {
         yield* checkLog(snapshot, entry.name, entry.number, this.checkpointSlots);
       } catch (error) {
         // A copy may have replaced the log since the snapshot was taken.
-        if (this.#logs.get(entry.name) === entry) this.#stopBy(entry, error);
+        if (this.#logs.get(entry.name) === entry && this.#dropping.mend(entry, error) === undefined)
+          this.#stopBy(entry, error);
       } finally {
         snapshot.close();
       }
@@ -553,12 +567,12 @@ export class LearnerStore {
     return this.#loaded.of(entry).digest();
   }
 
-  /** Runs an operation on one log. Any error in it stops that log, and no other. */
+  /** Runs an operation on one log. Any error in it stops that log, and no other, unless the log can drop what is damaged. */
   #of<T>(entry: LogEntry, action: () => T): T {
     try {
       return action();
     } catch (error) {
-      throw stoppedError(this.#stopBy(entry, error));
+      throw this.#dropping.mend(entry, error) ?? stoppedError(this.#stopBy(entry, error));
     }
   }
 

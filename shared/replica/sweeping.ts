@@ -1,8 +1,9 @@
 /** Removes rows that nobody needs any more, a few at a time: those of replaced or unfinished copies, and entries that were dropped. */
 import type { RowBuffer } from './buffer.ts';
+import { batchAt } from './entries.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
-import { CONTENT_KINDS, keys, logInKey, numberInKey, PREFIX_BYTES } from './rows.ts';
+import { CONTENT_KINDS, keys, logInKey, PREFIX_BYTES } from './rows.ts';
 
 export interface Sweeping {
   readonly rows: RowBuffer;
@@ -53,9 +54,7 @@ export function sweep({ rows, dropped, arriving, block }: Sweeping, count: numbe
 /** The batches that end below the first slot of a log, and the digests before it. */
 function sweepEntries(rows: RowBuffer, entry: LogEntry, block: number, budget: Budget): void {
   const { number, first } = entry;
-  const head = rows.lastUpTo(keys.batch(number, 0), keys.batch(number, first));
-  const batches = keys.batch(number, head === undefined ? 0 : numberInKey(head.key));
-  const bytes = remove(rows, [keys.batch(number, 0), batches], budget);
+  const bytes = remove(rows, [keys.batch(number, 0), keys.batch(number, batchAt(rows, entry, first))], budget);
   if (bytes > 0) {
     entry.bytes -= bytes;
     rows.put(keys.state(number), writeState(entry));

@@ -302,9 +302,9 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'entries are dropped that the learner needs to load the log',
-    file: 'shared/replica/store.ts',
-    find: 'const firstMax = entry.next - (entry.next % this.checkpointSlots);',
-    replace: 'const firstMax = entry.next;',
+    file: 'shared/replica/dropping.ts',
+    find: 'return entry.next - (entry.next % this.#ports.block);',
+    replace: 'return entry.next;',
   },
   {
     name: 'a command that is chosen twice is executed twice',

@@ -155,6 +155,8 @@ async function copyLog(source: Source, to: LearnerStore, log: string, end: numbe
 
 /** Takes the rows of a log. Their checksums are checked, and the digest at the end. */
 async function copyRows({ store, ends }: Source, to: LearnerStore, log: string): Promise<void> {
+  // This drops old entries that are damaged.
+  for (const _pause of store.check(log));
   const source = store.copyOut(log);
   const isRetention = log === RETENTION_LOG;
   // What is changed on the way has no digest yet.

@@ -432,6 +432,12 @@ export class LearnerNode {
       this.onCommand(log);
     };
     store.onFailed = this.#ports.onFatal;
+    store.onDropped = (log, below) => {
+      this.#ports.log.error(
+        { log, below },
+        'old entries of a log were damaged on disk and are dropped; the log goes on',
+      );
+    };
     store.onStopped = (stopped) => {
       this.#halt(stopped);
     };
