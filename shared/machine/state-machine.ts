@@ -15,7 +15,7 @@ export interface Row {
 /** The rows of one state machine. The arrays that it returns are copies. */
 export interface ReadableRows {
   get(key: Uint8Array): Uint8Array | undefined;
-  /** Rows with from ≤ key < below, ascending. Without `below`, to the last row. Leave the loop before the next `yield`. */
+  /** Rows with from ≤ key < below, ascending. Without `below`, to the last row. Leave the loop before the next `yield`, unless the rows are those of a command. */
   range(from: Uint8Array, below?: Uint8Array): Iterable<Row>;
   /**
    * Passes over up to `most` rows with from ≤ key < below, ten times as fast as `range`. Only readers have it: commands must not depend on it,

@@ -42,7 +42,7 @@ interface Step {
   readonly run: () => void | Promise<void>;
 }
 
-/** Addresses of modules that users bring along. Promises that they forget harm nobody else. */
+/** Addresses of modules that users bring along. Promises and timers that they forget harm nobody else. */
 export const MODULES = new Set<string>();
 
 export class Lifecycle {
@@ -82,13 +82,12 @@ export class Lifecycle {
     });
     this.#signals.on('uncaughtException', (error: unknown) => {
       if (isRefusedConnection(error)) this.#refusedConnection(error);
-      else this.die('an error that nobody caught', error);
+      else if (!this.#isOfModule(error, 'a module threw an error outside of its methods'))
+        this.die('an error that nobody caught', error);
     });
     this.#signals.on('unhandledRejection', (error: unknown) => {
-      const stack = error instanceof Error ? String(error.stack) : '';
-      const module = [...MODULES].find((file) => stack.includes(file));
-      if (module === undefined) this.die('a rejection that nobody caught', error);
-      else this.#log.error({ module, stack }, 'a module has a promise that was rejected, and does not wait for it');
+      if (!this.#isOfModule(error, 'a module has a promise that was rejected, and does not wait for it'))
+        this.die('a rejection that nobody caught', error);
     });
     if (process.env['SYNOD_SUPERVISED'] === '1') this.#followSupervisor();
   }
@@ -119,6 +118,14 @@ export class Lifecycle {
     this.#log.fatal({ code: EXIT.refused }, reason);
     this.#leave(reason);
     this.#exit(EXIT.refused);
+  }
+
+  /** Whether a module caused an error that nobody caught. If so, logs it. */
+  #isOfModule(error: unknown, message: string): boolean {
+    const stack = error instanceof Error ? String(error.stack) : '';
+    const module = [...MODULES].find((file) => stack.includes(file));
+    if (module !== undefined) this.#log.error({ module, stack }, message);
+    return module !== undefined;
   }
 
   /** Nothing is harmed: who called tries again. Said once in a while, as it may come with every call. */

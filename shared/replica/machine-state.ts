@@ -7,7 +7,7 @@ import { bytesOfMachine, KEY_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Changes } from './changes.ts';
-import { Damage } from './damage.ts';
+import { Damage, StoreDamage } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
 import type { RowSnapshot } from './rows.ts';
@@ -38,8 +38,15 @@ export class MachineState {
   *apply(command: Uint8Array): Generator<void, Uint8Array> {
     const draft = new Draft(this.#rows);
     // A copy: what the module does to its argument is not done to the log.
-    const applied: unknown = this.#machine.apply(copyOf(command), draft);
-    const result = bytesOfMachine(isGenerator(applied) ? yield* applied : applied, 'the result of the command');
+    let applied: unknown = draft.lend(() => this.#machine.apply(copyOf(command), draft));
+    if (isGenerator(applied)) {
+      const run = applied;
+      const next = (): IteratorResult<void, unknown> => run.next();
+      let step = draft.lend(next);
+      for (; step.done !== true; step = draft.lend(next)) yield;
+      applied = step.value;
+    }
+    const result = bytesOfMachine(applied, 'the result of the command');
     // All old values are read first: where one is damaged, the command has changed nothing.
     const difference = new RowSum();
     let left = READ_AT_ONCE;
@@ -58,7 +65,8 @@ export class MachineState {
   }
 
   read(question: Uint8Array): Uint8Array {
-    return bytesOfMachine(this.#machine.read(question, new Draft(this.#rows)), 'the answer of the state machine');
+    const draft = new Draft(this.#rows);
+    return draft.lend(() => bytesOfMachine(this.#machine.read(question, draft), 'the answer of the state machine'));
   }
 }
 
@@ -184,9 +192,63 @@ class Draft implements WritableRows {
   readonly #changes = new Changes();
   /** Rows that were looked up, as they were before the command, by the texts of their keys. */
   readonly #read = new Map<string, Uint8Array | undefined>();
+  /** The ranges of the store that the module has begun and not finished. Each holds one of the few readers of LMDB. */
+  readonly #open = new Set<Iterator<Row>>();
+  #isLent = false;
+  #damage: Error | undefined;
 
   constructor(rows: ReadableRows) {
     this.#rows = rows;
+  }
+
+  /** Runs code of the module up to its end or its next pause, and closes what it left open. Throws damage even if the module caught it. */
+  lend<T>(run: () => T): T {
+    this.#isLent = true;
+    try {
+      const result = run();
+      if (this.#damage === undefined) return result;
+    } catch (error) {
+      if (this.#damage === undefined) throw error;
+    } finally {
+      this.#isLent = false;
+      for (const rows of this.#open) rows.return?.();
+      this.#open.clear();
+    }
+    // R11: other learners can read that row, and come to another result.
+    throw this.#damage;
+  }
+
+  /** Reads the store for the module. */
+  #reading<T>(read: () => T): T {
+    if (!this.#isLent) throw new Error('a state machine used its rows after the call that got them had returned');
+    try {
+      return read();
+    } catch (error) {
+      if (error instanceof Damage || error instanceof StoreDamage) this.#damage ??= error;
+      throw error;
+    }
+  }
+
+  /** The rows as they were before the command. A range that a pause has closed is opened again after its last row. */
+  *#stored(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
+    for (let last: Row | undefined; ;) {
+      const rows = this.#reading(() =>
+        this.#rows.range(last === undefined ? from : after(last.key), below)[Symbol.iterator](),
+      );
+      const next = (): IteratorResult<Row> => rows.next();
+      this.#open.add(rows);
+      try {
+        while (this.#open.has(rows)) {
+          const step = this.#reading(next);
+          if (step.done === true) return;
+          last = step.value;
+          yield last;
+        }
+      } finally {
+        this.#open.delete(rows);
+        rows.return?.();
+      }
+    }
   }
 
   get changes(): Changes['all'] {
@@ -205,13 +267,13 @@ class Draft implements WritableRows {
   get(key: Uint8Array): Uint8Array | undefined {
     const text = textOfBytes(key);
     const change = this.#changes.get(text);
-    const value = change === undefined ? this.before(key, text) : change.value;
+    const value = change === undefined ? this.#reading(() => this.before(key, text)) : change.value;
     return value === undefined ? undefined : copyOf(value);
   }
 
   *range(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
     // The module may change rows while it goes through them, and sees them as they were.
-    for (const { key, value } of this.#changes.over(this.#rows.range(from, below), from, below))
+    for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below))
       yield { key: copyOf(key), value: copyOf(value) };
   }
 

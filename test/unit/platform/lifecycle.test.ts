@@ -88,6 +88,18 @@ describe('a process', () => {
     expect(codes).toEqual([1]);
   });
 
+  test('goes on when a timer of such a module throws, and says which', () => {
+    const { signals, codes, lines } = lifecycle();
+    MODULES.add('file:///machines.mjs');
+    const error = new Error('late');
+    error.stack = 'Error: late\n    at Timeout._onTimeout (file:///machines.mjs:3:9)';
+    signals.emit('uncaughtException', error);
+    MODULES.clear();
+    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^a module threw/)]]);
+    signals.emit('uncaughtException', error);
+    expect(codes).toEqual([1]);
+  });
+
   test('goes on when it has no file left for a connection, and ends at any other error of that kind', () => {
     const { signals, codes, lines } = lifecycle();
     const error = (syscall: string): Error =>

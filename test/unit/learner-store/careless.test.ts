@@ -1,0 +1,132 @@
+/**
+ * Goal: whatever a careless state machine does with its rows, the learner goes on, and never with other rows than its peers. Method: LMDB
+ * itself, which has places for 126 readers.
+ */
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
+import { encodeEntry } from '../../../shared/machine/entry.ts';
+import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
+import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { KINDS } from '../../../shared/replica/rows.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import type { ChosenBatch } from '../../../shared/replica/types.ts';
+import { applyAll, MemoryDisk, openMemoryStore } from '../../support/memory-learner-store.ts';
+import { BALLOT, IDENTITY, clientOf, open } from './support.ts';
+
+const TIMES = 140;
+const A = Buffer.from('a');
+const firstOf = (rows: ReadableRows): unknown => rows.range(A)[Symbol.iterator]().next();
+
+const ends: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const end of ends.splice(0).reverse()) await end();
+});
+
+function commandAt(slot: number, log = 'own'): ChosenBatch {
+  const sent = {
+    client: clientOf(1),
+    session: 0,
+    sequence: slot,
+    acknowledged: slot - 1,
+    payload: Uint8Array.of(slot),
+  };
+  const entry = slot === 0 ? open(1) : { kind: 'command' as const, ...sent };
+  return { log, first: slot, ballot: BALLOT, batch: Batch.of([encodeEntry(entry)]) };
+}
+
+/** Its first command writes the rows a, b and c. */
+function machineWith({ apply = () => A, read = () => A }: Partial<StateMachine>) {
+  const machine: StateMachine = {
+    check: (command) => command,
+    apply(command, rows) {
+      if (command[0] !== 1) return apply(command, rows);
+      for (const key of 'abc') rows.set(Buffer.from(key), A);
+      return A;
+    },
+    read,
+  };
+  return { identity: IDENTITY, machineOf: (log: string) => (log === 'own' ? machine : undefined) };
+}
+
+async function storeWith(methods: Partial<StateMachine>): Promise<LearnerStore> {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-careless-'));
+  const store = await openLearnerStore({ folder, ...machineWith(methods) });
+  ends.push(
+    () => {
+      rmSync(folder, { recursive: true });
+    },
+    () => store.close(),
+  );
+  await applyAll(store, [commandAt(0), commandAt(1)]);
+  return store;
+}
+
+test('ranges that commands and questions leave unfinished keep no readers', async () => {
+  const look = (_: Uint8Array, rows: ReadableRows): Uint8Array => {
+    firstOf(rows);
+    return A;
+  };
+  const store = await storeWith({ apply: look, read: look });
+  for (let slot = 2; slot < TIMES; slot++) {
+    await applyAll(store, [commandAt(slot)]);
+    store.ask('own', A);
+  }
+  expect([[...store.stopped()], store.progress('own')?.held]).toEqual([[], TIMES]);
+});
+
+test('a long command keeps no readers while it pauses, and its ranges go on where they were', async () => {
+  const seen: string[] = [];
+  const store = await storeWith({
+    *apply(_command, rows) {
+      for (const { key } of rows.range(A)) {
+        seen.push(Buffer.from(key).toString());
+        rows.delete(Buffer.from('c'));
+        for (let i = 0; i < TIMES / 3; i++) {
+          firstOf(rows);
+          yield;
+        }
+      }
+      return A;
+    },
+  });
+  let slot = 0;
+  for (const _ of store.apply(commandAt(2))) await applyAll(store, [commandAt(slot++, 'other')]);
+  expect([[...store.stopped()], seen]).toEqual([[], ['a', 'b', 'c']]);
+});
+
+test('rows that a machine has kept open no reader after its call', async () => {
+  const kept: ReadableRows[] = [];
+  const store = await storeWith({
+    read(_question, rows) {
+      kept.push(rows);
+      return A;
+    },
+  });
+  store.ask('own', A);
+  expect(() => firstOf(kept[0]!)).toThrow(/after the call/);
+});
+
+test.each<[string, (rows: ReadableRows) => unknown]>([
+  ['get', (rows) => rows.get(A)],
+  ['range', firstOf],
+])('a machine that catches every error of %s does not go on past a damaged row (R11)', async (_, look) => {
+  const swallow = (_bytes: Uint8Array, rows: ReadableRows): Uint8Array => {
+    try {
+      look(rows);
+    } catch {
+      // It takes the row for missing.
+    }
+    return A;
+  };
+  const [disk, options] = [new MemoryDisk(), machineWith({ apply: swallow, read: swallow })];
+  await applyAll(await openMemoryStore(disk, options), [commandAt(0), commandAt(1)]);
+  disk.damage((key, value) => (key[0] === KINDS.machine ? Buffer.alloc(0) : value));
+  const asked = await openMemoryStore(disk, options);
+  expect(() => asked.ask('own', A)).toThrow(/damaged row "a"/);
+  const store = await openMemoryStore(disk, options);
+  await applyAll(store, [commandAt(2)]);
+  expect([...store.stopped()]).toMatchObject([{ log: 'own', slot: 2, isDamaged: true }]);
+});
