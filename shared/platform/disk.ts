@@ -7,7 +7,7 @@ import { diskErrorCode } from '../ports/disk.ts';
 import type { Disk, DiskFile, OpenMode } from '../ports/disk.ts';
 import { explained, folderError } from './disk-error.ts';
 import { makeFolder } from './make-folder.ts';
-import { noFile } from './whole-file.ts';
+import { requireFile } from './whole-file.ts';
 
 /** A write and its fdatasync are the hot path of an acceptor, and calls with a descriptor cost less than those of a `FileHandle`. */
 const calls = {
@@ -102,15 +102,12 @@ class FolderDisk implements Disk {
   async open(name: string, mode: OpenMode): Promise<DiskFile> {
     if (mode !== 'read') await this.#openNames();
     const path = join(this.#folder, name);
-    let fd: number;
     try {
-      fd = await calls.open(path, FLAGS[mode], 0o600);
+      requireFile(path);
+      return new FolderFile(await calls.open(path, FLAGS[mode], 0o600), this.#folder);
     } catch (error) {
-      throw diskErrorCode(error) === 'EISDIR' ? noFile(path) : explained(error, this.#folder);
+      throw explained(error, this.#folder);
     }
-    if (fs.fstatSync(fd).isFile()) return new FolderFile(fd, this.#folder);
-    fs.closeSync(fd);
-    throw noFile(path);
   }
 
   rename(from: string, to: string): Promise<void> {

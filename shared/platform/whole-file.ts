@@ -1,18 +1,34 @@
 /** Small files that are there whole, or not at all, whatever happens to the power. */
-import { closeSync, fsyncSync, openSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  fsyncSync,
+  lstatSync,
+  openSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { dirname } from 'node:path';
 import { SynodError } from '../base/errors.ts';
 
-/** Throws FAILED_PRECONDITION for what is not a file: a pipe would be waited for, and the whole process with it. */
+/** Errors as `requireFile`. */
 export function readWhole(file: string): Buffer {
-  if (statSync(file).isFile()) return readFileSync(file);
-  throw noFile(file);
+  requireFile(file);
+  return readFileSync(file);
 }
 
-export function noFile(path: string): SynodError {
-  return new SynodError(
+/**
+ * Throws FAILED_PRECONDITION if something other than a file has this name; a free name passes. A pipe would be waited for, and the whole
+ * process with it. A link that leads nowhere would be taken for a file that is yet to be made.
+ */
+export function requireFile(path: string): void {
+  const options = { throwIfNoEntry: false };
+  if (statSync(path, options)?.isFile() ?? lstatSync(path, options)?.isSymbolicLink() !== true) return;
+  throw new SynodError(
     'FAILED_PRECONDITION',
-    `${path} is not a file: a folder, a pipe or a device has its name. Move it away, and bring the file back if there was one`,
+    `${path} is not a file: a folder, a pipe, a device or a broken link has its name. Move it away, and bring the file back if there was one`,
   );
 }
 

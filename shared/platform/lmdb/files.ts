@@ -6,6 +6,7 @@ import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { StoreDamage } from '../../replica/damage.ts';
+import { requireFile } from '../whole-file.ts';
 
 const MAGIC = 0xbeefc0de;
 /** Where the fields of a head stand in the first bytes of its page: numbers of this machine's order and 64 bits (`MDB_meta`). */
@@ -23,6 +24,7 @@ const PAGE_BYTES_MAX = 65_536;
  */
 export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
   if (!existsSync(folder)) return;
+  requireLmdbFiles(folder);
   const open: number[] = [];
   const tryOpen = (name: string, mode: 'r' | 'r+'): number => {
     const file = join(folder, name);
@@ -40,6 +42,11 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
   } finally {
     for (const fd of open) closeSync(fd);
   }
+}
+
+/** Throws FAILED_PRECONDITION if something other than a file has the name of one of LMDB's. */
+export function requireLmdbFiles(folder: string): void {
+  for (const name of ['lock.mdb', 'data.mdb']) requireFile(join(folder, name));
 }
 
 /** What is wrong with the store's file; undefined where nothing is found, and for an empty one, which LMDB begins anew. */

@@ -8,6 +8,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
+import { requireLmdbFiles } from './files.ts';
 
 /** Has a byte for every start since all of the store was last known to be readable. */
 const FILE = 'unread';
@@ -41,6 +42,8 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
   }
   const before = found?.size ?? 0;
   if (before >= ENDS) {
+    // The other process would end at these, too, and a sound store would count as damaged.
+    requireLmdbFiles(folder);
     log.warn(
       { ends: before },
       'the process ended without a word, more than once: its store is read first, for a minute at most',

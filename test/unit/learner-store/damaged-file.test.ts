@@ -2,6 +2,7 @@
  * Goal: a learner's store whose files are not whole, or cannot be opened, is refused with the reason. Method: LMDB itself, which would
  * end this process; each store is opened as it was first, as a control.
  */
+import { execFileSync } from 'node:child_process';
 import {
   copyFileSync,
   mkdirSync,
@@ -9,6 +10,7 @@ import {
   readFileSync,
   rmSync,
   statSync,
+  symlinkSync,
   truncateSync,
   writeFileSync,
 } from 'node:fs';
@@ -183,12 +185,27 @@ test('a folder in the place of the count of starts stops nothing', async () => {
   }).not.toThrow();
 });
 
-test('a table of readers that cannot be opened is told as that', async () => {
-  const folder = copy('locked');
-  mkdirSync(join(folder, 'lock.mdb'));
-  await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toMatchObject({
-    code: 'FAILED_PRECONDITION',
-    message: expect.stringMatching(/cannot be opened: .*EISDIR.*lock\.mdb/) as unknown,
+describe.each(['lock.mdb', 'data.mdb'])('in the place of %s', (name) => {
+  test.each<[string, (file: string) => unknown]>([
+    ['a folder', (file) => mkdirSync(file, { recursive: true })],
+    ['a pipe', (file) => execFileSync('mkfifo', [file])],
+    [
+      'a link that leads nowhere',
+      (file) => {
+        symlinkSync(join(root, 'nowhere', name), file);
+      },
+    ],
+  ])('%s is named, and is not taken for damage', async (what, make) => {
+    const folder = copy(`${name} is ${what}`);
+    rmSync(join(folder, name), { force: true });
+    make(join(folder, name));
+    const refused = {
+      code: 'FAILED_PRECONDITION',
+      message: expect.stringContaining(`/${name} is not a file`) as unknown,
+    };
+    await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toMatchObject(refused);
+    writeFileSync(join(folder, 'unread'), '..');
+    await expect(tryStore(folder, silentLog)).rejects.toMatchObject(refused);
   });
 });
 

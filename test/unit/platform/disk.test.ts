@@ -1,6 +1,6 @@
 /** Goal: what stands in place of a file of a role's folder is named, and nothing waits for it. Method: a folder and a pipe on disk. */
 import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
@@ -14,6 +14,7 @@ let disk: Disk;
 beforeAll(async () => {
   mkdirSync(join(folder, 'folder'));
   execFileSync('mkfifo', [join(folder, 'pipe')]);
+  symlinkSync(join(folder, 'nowhere'), join(folder, 'link'));
   writeFileSync(join(folder, 'file'), 'x');
   disk = await openFolder(folder);
 });
@@ -21,7 +22,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true });
 });
 
-test.each(['folder', 'pipe'])(
+test.each(['folder', 'pipe', 'link'])(
   'a %s in place of a file is refused by its name, to be read and to be written',
   async (name) => {
     for (const mode of ['read', 'write', 'create'] as const)
