@@ -7,7 +7,7 @@ import { RowSum } from '../machine/row-sum.ts';
 import type { Remembered } from '../paxos/membership/introduction.ts';
 import { Damage } from './damage.ts';
 import type { LogProgress, Stopped, StoreIdentity } from './types.ts';
-import { keys, logInKey, numberInKey } from './rows.ts';
+import { keys, lastNumberIn, logInKey, numberInKey } from './rows.ts';
 import type { Change, Rows } from './rows.ts';
 
 /** What is kept in memory for every log. `saved` and `expired` describe the session rows. */
@@ -50,14 +50,22 @@ const FORMAT = 2;
 
 /** The identity on disk. If there is none, writes `wanted` durably. FAILED_PRECONDITION if the store belongs to someone else. */
 export async function openIdentity(rows: Rows, wanted: StoreIdentity): Promise<StoreIdentity> {
-  const row = rows.get(keys.identity());
+  if (wanted === LOST_IDENTITY) return wanted;
+  const row = identityRow(rows);
   if (row === undefined) {
     const text = JSON.stringify({ format: FORMAT, ...wanted });
     await rows.commit([{ key: keys.identity(), value: new TextEncoder().encode(text) }]);
     await rows.flush();
     return wanted;
   }
-  const { format, identity } = parseIdentity(row);
+  const parsed = parseIdentity(row);
+  if (parsed === undefined)
+    throw new SynodError(
+      'DATA_LOSS',
+      "the identity of the learner's store is damaged. Move the folder away, and the learner takes everything anew from another one. " +
+        'If no other learner has the logs, use synodctl cluster restore, which can still read them',
+    );
+  const { format, identity } = parsed;
   if (format !== 1 && format !== FORMAT)
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -72,24 +80,29 @@ export async function openIdentity(rows: Rows, wanted: StoreIdentity): Promise<S
   return identity;
 }
 
-/** The identity on disk, undefined if there is none. DATA_LOSS if it cannot be read. */
+/** Stands for an identity that is damaged. Only a restore can do without it: it gives the logs a new one. */
+export const LOST_IDENTITY: StoreIdentity = { cluster: '', learner: '', disk: '' };
+
+/** The identity on disk, undefined if there is none, `LOST_IDENTITY` if it is damaged. */
 export function readIdentity(rows: Rows): StoreIdentity | undefined {
-  const row = rows.get(keys.identity());
-  return row === undefined ? undefined : parseIdentity(row).identity;
+  const row = identityRow(rows);
+  return row === undefined ? undefined : (parseIdentity(row)?.identity ?? LOST_IDENTITY);
 }
 
-function parseIdentity(row: Uint8Array): { format: unknown; identity: StoreIdentity } {
+/** The identity is written first, so a store with logs and without it is damaged, not new. */
+function identityRow(rows: Rows): Uint8Array | undefined {
+  return rows.get(keys.identity()) ?? (lastNumberIn(rows) > 0 ? new Uint8Array(0) : undefined);
+}
+
+/** Undefined if the row is damaged. */
+function parseIdentity(row: Uint8Array): { format: unknown; identity: StoreIdentity } | undefined {
   try {
     const { format, cluster, learner, disk } = JSON.parse(decodeText(row)) as Record<string, unknown>;
-    return { format, identity: { cluster: text(cluster), learner: text(learner), disk: text(disk) } };
-  } catch (error) {
-    throw new SynodError('DATA_LOSS', `the identity of the learner's store is damaged: ${messageOf(error)}`);
+    const isWhole = typeof cluster === 'string' && typeof learner === 'string' && typeof disk === 'string';
+    return isWhole ? { format, identity: { cluster, learner, disk } } : undefined;
+  } catch {
+    return undefined;
   }
-}
-
-function text(value: unknown): string {
-  if (typeof value !== 'string') throw new Error(`${JSON.stringify(value)} stands where a text belongs`);
-  return value;
 }
 
 /** Slots that can no longer be read are neither applied nor held, even if they were reported before the damage. */

@@ -13,6 +13,7 @@ import { run } from '../../services/cli/program.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { tombstoneOf } from '../../shared/base/tombstone.ts';
 import { readRoster, readStamp, verifyJournal } from '../../shared/journal/index.ts';
+import { counters } from '../../shared/machine/counters.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
 import { retention } from '../../shared/machine/retention.ts';
 import { CLASSIC, type Ballot } from '../../shared/paxos/ballot.ts';
@@ -20,6 +21,7 @@ import { readFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import type { FolderLock } from '../../shared/platform/journal-lock.ts';
 import { openLearnerStore, readLearnerStore } from '../../shared/platform/lmdb/open.ts';
+import { keys } from '../../shared/replica/rows.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../support/memory-learner-store.ts';
 import { sessionTable } from '../support/session-table.ts';
@@ -362,6 +364,47 @@ describe('a restore', () => {
     expect(await restore([...whole(), '--without', 'orders'])).toMatchObject({ code: 0 });
     const store = await readLearnerStore(join(into, 'learner-2'));
     expect([...store.logs()].map(({ log }) => log)).toEqual(['synod.probe.1']);
+    await store.close();
+  });
+
+  test('takes the rows of a state machine whose old entries are damaged', async () => {
+    const [log, identity] = [machineLog('counters'), { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) }];
+    const machineOf = (name: string) => (name === log ? counters() : undefined);
+    const store = await openLearnerStore({ folder: source, identity, machineOf, saveSlots: 1 });
+    const adds = Array.from({ length: 300 }, (_, i) => command(0, i + 1, `{"add":"${i === 17 ? 'early' : 'a'}"}`, i));
+    const batches = [open(), ...adds].map((entry, first) => ({ log, first, ballot: BALLOT, batch: Batch.of([entry]) }));
+    await applyAll(store, batches);
+    await store.close();
+    const file = join(source, 'data.mdb');
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('"early"', '"EARLY"'), 'latin1');
+    expect(await restore([source, '--dry-run'])).toMatchObject({ code: 0 });
+    expect(await restore(whole())).toMatchObject({ code: 0, err: '' });
+    const folder = join(into, 'learner-2');
+    const restored = await openLearnerStore({ folder, identity: { ...identity, cluster: 'new-cluster' }, machineOf });
+    expect(restored.progress(log)).toMatchObject({ first: 19, next: 301 });
+    expect(Buffer.from(restored.ask(log, Buffer.from('{"get":"early"}'))).toString()).toContain('"value":1');
+    await restored.close();
+  });
+
+  test.each([
+    ['damaged', Buffer.from('lost')],
+    ['damaged so that it looks like one without checksums', Buffer.from('lost}')],
+    ['missing', undefined],
+  ])('takes a store whose identity is %s, under an id that it draws', async (_, value) => {
+    const db = openRows();
+    await (value === undefined ? db.remove(keys.identity()) : db.put(keys.identity(), value));
+    await db.close();
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    await expect(openLearnerStore({ folder: source, identity })).rejects.toThrow(/identity .* is damaged/);
+    expect(await restore([source, '--dry-run'])).toMatchObject({
+      code: 0,
+      out: expect.stringContaining('its identity is damaged') as unknown,
+    });
+    // R7: nobody can tell whether this is the id of the old cluster.
+    expect(await restore(whole())).toMatchObject({ code: 1, err: expect.stringContaining('--cluster new') as unknown });
+    expect(await restore([source, '--into', into, '--cluster', 'new', '--yes'])).toMatchObject({ code: 0 });
+    const store = await readLearnerStore(join(into, 'learner-1'));
+    expect(store.progress('orders')?.next).toBe(SLOTS);
     await store.close();
   });
 

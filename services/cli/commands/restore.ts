@@ -5,6 +5,7 @@ import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DEFAULT_STORE, isStoreLog } from '../../../shared/machine/stores.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { LOST_IDENTITY } from '../../../shared/replica/head.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { EXIT, UsageError } from '../exit.ts';
 import type { Io } from '../io.ts';
@@ -42,8 +43,8 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
           io.out(line);
       return damaged.length === 0 ? EXIT.ok : EXIT.refused;
     }
-    const learner = plan.learner ?? Number(identity.learner);
-    refuseSame(plan, identity);
+    const learner = plan.learner ?? (identity === LOST_IDENTITY ? 1 : Number(identity.learner));
+    refuseSame(options, identity);
     refuseUnlisted(source);
     requireEmpty(plan, learner);
     if (!isJson) for (const line of [...holdings(folder, identity, source), '', ...missing(plan)]) io.out(line);
@@ -65,7 +66,12 @@ function damagedIn({ store, ends }: Source): string[] {
 }
 
 /** R7: members of two clusters with one id would take one another for their own. */
-function refuseSame({ cluster }: Plan, identity: StoreIdentity): void {
+function refuseSame({ cluster }: RestoreOptions, identity: StoreIdentity): void {
+  if (identity === LOST_IDENTITY && cluster !== 'new')
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      "the identity of the learner's store is damaged, so any id could be that of the old cluster. Give --cluster new",
+    );
   if (cluster === identity.cluster)
     throw new SynodError(
       'FAILED_PRECONDITION',
@@ -84,7 +90,8 @@ function refuseUnlisted({ ends }: Source): void {
   );
 }
 
-function holdings(folder: string, { learner, cluster, disk }: StoreIdentity, { ends }: Source): string[] {
+function holdings(folder: string, identity: StoreIdentity, { ends }: Source): string[] {
+  const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
   const own = ends.size - logs.length;
   const stores = [...ends]
@@ -93,7 +100,9 @@ function holdings(folder: string, { learner, cluster, disk }: StoreIdentity, { e
   const shown = [...stores, ...logs.slice(0, LOGS_SHOWN).map(([log, end]) => [showName(log), String(end)])];
   const more = logs.length - (shown.length - stores.length);
   return [
-    `${folder}: learner ${learner} of cluster ${cluster}, disk ${disk}`,
+    identity === LOST_IDENTITY
+      ? `${folder}: its identity is damaged, so make sure that it is a learner of the right cluster`
+      : `${folder}: learner ${learner} of cluster ${cluster}, disk ${disk}`,
     ...(shown.length === 0 ? ['It holds no log.'] : table(['log', 'it holds all slots below'], shown)),
     ...(more === 0 ? [] : [`and ${String(more)} logs more (--json lists all)`]),
     ...(own === stores.length ? [] : [`and ${String(own - stores.length)} of Synod's own`]),

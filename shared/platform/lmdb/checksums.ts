@@ -2,6 +2,7 @@
 import { crc32 } from 'node:zlib';
 import { briefCopy, INLINE_BYTES_MAX, partOf, uint32At } from '../../base/bytes.ts';
 import { decodeText } from '../../base/text.ts';
+import type { Row } from '../../machine/state-machine.ts';
 import { keys, KINDS } from '../../replica/rows.ts';
 
 /** What the checksums of a file cover. A file keeps the kind with which it was created. */
@@ -9,12 +10,16 @@ export type Covered = 'nothing' | 'values' | 'keys and values';
 
 const SUM_BYTES = 4;
 
-/** `identity`: that row as it is on disk; undefined in a new file. */
-export function coveredBy(identity: Uint8Array | undefined): Covered {
-  if (identity === undefined) return 'keys and values';
-  const json = unsealed(keys.identity(), identity, 'values');
-  // Bare JSON ends in a brace. Anything else is damage, which the reader of the identity reports.
-  if (json === undefined) return identity.at(-1) === 0x7d ? 'nothing' : 'values';
+/** `identity`: that row as it is on disk; undefined in a new file. `others`: a few rows as they are on disk, in case it is damaged. */
+export function coveredBy(identity: Uint8Array | undefined, others: () => readonly Row[]): Covered {
+  const json = identity === undefined ? undefined : unsealed(keys.identity(), identity, 'values');
+  if (json === undefined) {
+    const rows = others();
+    for (const covered of ['keys and values', 'values'] as const)
+      if (rows.some(({ key, value }) => unsealed(key, value, covered) !== undefined)) return covered;
+    // Bare JSON ends in a brace. Anything else is damage, which the reader of the identity reports.
+    return identity?.at(-1) === 0x7d ? 'nothing' : 'keys and values';
+  }
   return decodeText(json).startsWith('{"format":1,') ? 'values' : 'keys and values';
 }
 

@@ -43,6 +43,7 @@ function requireOwnNumbers(rows: LmdbRows, folder: string): void {
 /**
  * Opens the store of a learner that does not run, to be read: nothing in the folder changes. The caller holds the folder's lock.
  * `without`: logs that may be damaged; `#7` for log number 7, if its name cannot be read.
+ * A damaged identity is no obstacle: the store then has `LOST_IDENTITY`.
  * NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
  */
 export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {

@@ -39,6 +39,7 @@ const LEFT_PART = 4;
 /** LMDB makes a folder and two files when it opens a new store, and ends the process if it cannot. */
 const STORE_FILES = 3;
 const AGAIN_MS = 500;
+const SAMPLE_ROWS = 8;
 const DAMAGED = new Uint8Array(0);
 
 export class LmdbRows implements Rows {
@@ -73,7 +74,16 @@ export class LmdbRows implements Rows {
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
       throw new SynodError(code, `the learner's store in ${folder} cannot be opened: ${why}`, 'none', error);
     }
-    this.#covered = coveredBy(this.#stored(keys.identity()));
+    this.#covered = coveredBy(this.#stored(keys.identity()), () => this.#sample());
+  }
+
+  /** The first few rows, with their checksums. */
+  #sample(): Row[] {
+    try {
+      return [...(this.#db.getRange({ start: keys.states()[0], limit: SAMPLE_ROWS }) as Iterable<Row>)];
+    } catch (error) {
+      throw this.#readError(error);
+    }
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
