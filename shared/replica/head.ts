@@ -115,15 +115,23 @@ export function progressOf({ name, first, bytes, next, held, stopped }: LogEntry
  * All logs on disk, which are durable once opening the store has synced them. A log whose row is damaged is stopped. If not even its name
  * can be read, the log is unknown here, `onUnnamed` is told, and the log is copied from the other learners again.
  */
-export function readLogs(rows: Rows, onUnnamed: (number: number) => void = () => undefined): Map<string, LogEntry> {
+export function readLogs(
+  rows: Rows,
+  onUnnamed: (number: number) => void = () => undefined,
+): { logs: Map<string, LogEntry>; unnamed: number[] } {
   const logs = new Map<string, LogEntry>();
+  const unnamed = new Set<number>();
   for (const { key, value } of rows.range(...keys.states())) {
     const number = logInKey(key);
     const entry = readState(number, value);
-    if (entry === undefined) onUnnamed(number);
-    else logs.set(entry.name, entry);
+    if (entry === undefined) {
+      unnamed.add(number);
+      onUnnamed(number);
+    } else logs.set(entry.name, entry);
   }
-  return logs;
+  // A key that changed on disk may have the number of a sound log.
+  for (const { number } of logs.values()) unnamed.delete(number);
+  return { logs, unnamed: [...unnamed] };
 }
 
 /** A log by its row; undefined if even its name is damaged. */

@@ -37,7 +37,7 @@ import type { LogSnapshot } from './machine-state.ts';
 import { keys, lastNumberIn } from './rows.ts';
 import type { Rows } from './rows.ts';
 import { Saver } from './saver.ts';
-import { sweep } from './sweeping.ts';
+import { discard, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
 import { CHECKPOINT_SLOTS } from './types.ts';
 import type { ChosenBatch, LogProgress, ReadLimits, Stopped, StoredEntry, StoreIdentity } from './types.ts';
@@ -94,6 +94,8 @@ export class LearnerStore {
   readonly #unswept = new Set<LogEntry>();
   /** The numbers of logs that are being copied from other learners. */
   readonly #arriving = new Set<number>();
+  /** The numbers of logs whose names could not be read at the start. */
+  readonly #unnamed: number[];
   #lastNumber: number;
 
   private constructor(rows: Rows, options: StoreOptions, identity: StoreIdentity) {
@@ -105,7 +107,7 @@ export class LearnerStore {
     this.#machineOf = machineOf;
     this.#saveSlots = options.saveSlots ?? 4096;
     this.#sessionLimits = sessions;
-    this.#logs = readLogs(rows, options.onUnnamed);
+    ({ logs: this.#logs, unnamed: this.#unnamed } = readLogs(rows, options.onUnnamed));
     for (const entry of this.#logs.values()) {
       if (entry.first > 0) this.#unswept.add(entry);
       countBytes(this.#buffer, entry);
@@ -197,8 +199,7 @@ export class LearnerStore {
   }
 
   #discard(entry: LogEntry): void {
-    this.#buffer.put(keys.state(entry.number), undefined);
-    this.#buffer.put(keys.leftover(entry.number), Uint8Array.of(1));
+    discard(this.#buffer, entry.number);
     // All of its rows go now. Sweeping only its dropped entries would write its progress again.
     this.#unswept.delete(entry);
     this.#loaded.drop(entry);
@@ -501,6 +502,11 @@ export class LearnerStore {
     this.#of(entry, () => {
       this.#dropping.keep(entry, limits, from);
     });
+  }
+
+  /** Gives up the rows of logs whose names are damaged. Call it only when no log lacks anything: until then, they may be all that is left. */
+  discardUnnamed(): void {
+    for (const number of this.#unnamed.splice(0)) discard(this.#buffer, number);
   }
 
   /** Removes up to `count` rows, and a few megabytes, that nobody needs any more. Returns false when there are none. Call it again after a save. */

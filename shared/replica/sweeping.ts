@@ -32,6 +32,12 @@ class Budget {
   }
 }
 
+/** Gives up all rows of the log with this number. */
+export function discard(rows: RowBuffer, number: number): void {
+  rows.put(keys.state(number), undefined);
+  rows.put(keys.leftover(number), Uint8Array.of(1));
+}
+
 /** Removes up to `count` rows. Returns false when none are left. */
 export function sweep({ rows, dropped, arriving, block }: Sweeping, count: number): boolean {
   const budget = new Budget(count);

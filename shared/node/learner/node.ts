@@ -87,6 +87,8 @@ export interface LearnerNodePorts {
 const SWEPT_ROWS = 1_000;
 const SWEEP_MS = 100;
 const DROP_MS = 1_000;
+/** Acceptors name all their logs when a stream begins. After so many ticks of `DROP_MS`, they have done so. */
+const WHOLE_TICKS = 60;
 const LIMITS_MS = 5_000;
 const CHECK_STEP_MS = 10;
 const TICK_MS = 20;
@@ -124,6 +126,8 @@ export class LearnerNode {
   #maySweep = true;
   /** What is kept of logs, by name. Undefined: to be read, which takes long where there are very many. */
   #retention: Map<string, Retention> | undefined;
+  /** Ticks in a row at which no log was known to lack anything. */
+  #wholeTicks = 0;
   /** Ends the check of the disk that is under way. */
   #stopCheck: (() => void) | undefined;
 
@@ -263,6 +267,7 @@ export class LearnerNode {
     every(DROP_MS, () => {
       this.ended.tick();
       this.#dropEntries();
+      this.#discardUnnamed();
       for (const { log, isDamaged } of this.stopped.list()) if (isDamaged === true) this.#copying.ask(log);
     });
     every(this.#options.checkMs, () => {
@@ -272,6 +277,18 @@ export class LearnerNode {
     this.ended.dropAll();
     // What ended it before may have been damage.
     this.#check();
+  }
+
+  /**
+   * Nobody knows which log lost its name. So its rows stay until no log lacks anything that acceptors have dropped: a person may need
+   * them, and a restore warns of them.
+   */
+  #discardUnnamed(): void {
+    if (this.#wholeTicks === WHOLE_TICKS) return;
+    const isHeard = this.#options.quorum.isPhase1(this.acceptors.connected);
+    const isWhole = isHeard && this.stopped.length === 0 && this.#lacking().length === 0;
+    this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
+    if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
   }
 
   /** Reads everything on disk, a little at a time, unless that is under way. */
