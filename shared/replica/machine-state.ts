@@ -1,5 +1,5 @@
 /** The rows of one log's state machine: in the learner's store, with a fingerprint that every command updates (R16). */
-import { after, textOfBytes } from '../base/bytes.ts';
+import { after, briefCopy, textOfBytes } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { RowSum } from '../machine/row-sum.ts';
@@ -230,7 +230,9 @@ class Draft implements WritableRows {
   }
 
   /** The rows as they were before the command. A range that a pause has closed is opened again after its last row. */
-  *#stored(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
+  *#stored(givenFrom: Uint8Array, givenBelow?: Uint8Array): Iterable<Row> {
+    // The module may use its arrays again before then.
+    const [from, below] = [briefCopy(givenFrom), givenBelow === undefined ? undefined : briefCopy(givenBelow)];
     for (let last: Row | undefined; ;) {
       const rows = this.#reading(() =>
         this.#rows.range(last === undefined ? from : after(last.key), below)[Symbol.iterator](),
