@@ -24,7 +24,7 @@ export function readWhole(file: string): Buffer {
  * process with it. A link that leads nowhere would be taken for a file that is yet to be made.
  */
 export function requireFile(path: string): void {
-  const options = { throwIfNoEntry: false };
+  const options = { throwIfNoEntry: false } as const;
   if (statSync(path, options)?.isFile() ?? lstatSync(path, options)?.isSymbolicLink() !== true) return;
   throw new SynodError(
     'FAILED_PRECONDITION',
