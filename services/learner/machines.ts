@@ -89,7 +89,9 @@ export class Machines {
       throw error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
     }
     const result = results.take(log, slot);
-    if (ended !== undefined) await this.#node.ended.over(ended, leftMs() - Math.min(50, leftMs() / 5));
+    // A command that came too late has ended nothing.
+    if (ended !== undefined && this.#node.ended.has(ended))
+      await this.#node.ended.over(ended, leftMs() - Math.min(50, leftMs() / 5));
     if (result === undefined)
       throw new SynodError(
         'ABORTED',

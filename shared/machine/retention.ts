@@ -5,6 +5,8 @@
  *   {"keep":"orders","slots":100000,"bytes":1048576}     only the latest ones; without limits, everything from now on
  *   {"end":"orders"}                                     the whole log is gone for good, and its name is not used again
  *
+ * Each command may name the state that its sender saw (`seen.ts`).
+ *
  * What it says takes effect in the background (`shared/node/learner/node.ts`, `ended.ts`). Of an ended log, a row with its tombstone stays.
  */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
@@ -25,13 +27,17 @@ import {
   textOrNone,
   wholeNumber,
 } from './json.ts';
+import { countWith, forLog, lateness, seenIn } from './seen.ts';
+import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
 import { STORE_LOG_PREFIX } from './stores.ts';
 
-export type RetentionCommand =
-  | { readonly trim: string; readonly below: number }
-  | { readonly keep: string; readonly slots?: number; readonly bytes?: number }
-  | { readonly end: string };
+export type RetentionCommand = Seen &
+  (
+    | { readonly trim: string; readonly below: number }
+    | { readonly keep: string; readonly slots?: number; readonly bytes?: number }
+    | { readonly end: string }
+  );
 
 /** What is kept of a log: the slots from `below` on, and of these the latest so many slots and bytes. */
 export interface Retention {
@@ -40,7 +46,12 @@ export interface Retention {
   readonly bytes?: number;
   /** Nothing is kept. */
   readonly ended?: boolean;
+  /** The count of changes after the last command for this log. */
+  readonly changed?: number | undefined;
 }
+
+/** What is kept of the log now, also after a command that was refused. */
+export type RetentionResult = Retention & Partial<Late>;
 
 /** A question is {"after":"name"} or {}. */
 export interface RetentionList {
@@ -48,16 +59,20 @@ export interface RetentionList {
   readonly more: boolean;
   /** How many logs were ended. */
   readonly ended: number;
+  /** For "seen". */
+  readonly changes: number;
 }
 
 const LIST_MAX = 1_000;
+const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
-  version: 3,
+  // Version 4 knows "seen".
+  version: 4,
 
   check(bytes, version) {
     const command = readCommand(bytes);
-    requireFields(bytes, ['end'], ['trim', 'below'], ['keep', 'slots', 'bytes']);
+    requireFields(bytes, ['end', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
     requireSound('end' in command ? command.end : 'trim' in command ? command.trim : command.keep);
     // Version 3 ends the logs of stores, too.
     if ('end' in command && version < (command.end.startsWith(STORE_LOG_PREFIX) ? 3 : 2))
@@ -65,22 +80,29 @@ export const retention: StateMachine = {
         'UNAVAILABLE',
         'logs cannot be ended yet: a learner runs an earlier version of Synod, or was not heard since this learner started. Update and start all learners first',
       );
-    return encodeJson(command);
+    return encodeJson(forLog(command, version >= 4));
   },
 
   apply(bytes, rows) {
     const command = readCommand(bytes);
-    if ('end' in command) endLog(command.end, rows);
     const log = 'end' in command ? command.end : 'trim' in command ? command.trim : command.keep;
-    if ('end' in command || rows.get(endedKey(log)) !== undefined)
-      return encodeJson({ below: 0, ended: true } satisfies Retention);
+    if (rows.get(endedKey(log)) !== undefined) return encodeJson(ENDED);
     const key = encodeText(log);
     const row = rows.get(key);
     const before: Retention = row === undefined ? { below: 0 } : (decodeJson(row) as Retention);
+    const late = lateness(command, before.changed, `the limits of log "${log}" were changed`);
+    if (late !== undefined) return encodeJson({ ...before, ...late } satisfies RetentionResult);
+    if ('end' in command) {
+      endLog(log, rows);
+      return encodeJson(ENDED);
+    }
+    const counts = countsIn(rows);
+    const changed = countWith(command, counts.changes);
+    if (changed !== undefined) rows.set(COUNT_KEY, encodeJson({ ...counts, changes: changed }));
     const after: Retention =
       'trim' in command
-        ? { ...before, below: Math.max(before.below, command.below) }
-        : { below: before.below, ...limitsOf(command) };
+        ? { ...before, below: Math.max(before.below, command.below), changed }
+        : { below: before.below, ...limitsOf(command), changed };
     rows.set(key, encodeJson(after));
     return encodeJson(after);
   },
@@ -91,10 +113,12 @@ export const retention: StateMachine = {
     // Ended logs come after all others.
     const kept = page.filter(({ key }) => isLimit(key));
     const logs = kept.map(({ key, value }) => ({ log: decodeText(key), ...(decodeJson(value) as Retention) }));
+    const { ended, changes = 0 } = countsIn(rows);
     return encodeJson({
       logs,
       more: more && kept.length === page.length,
-      ended: endedIn(rows),
+      ended,
+      changes,
     } satisfies RetentionList);
   },
 };
@@ -116,7 +140,7 @@ export function tombstoneIn(key: Uint8Array): string | undefined {
   return key[0] === ENDED_BYTE && key.length > COUNT_KEY.length ? toHex(key.subarray(1)) : undefined;
 }
 
-/** Whether a row says how much is kept of a log. The others are about ended logs. */
+/** Whether a row says how much is kept of a log. The others are tombstones and counts. */
 export function isLimit(key: Uint8Array): boolean {
   return key[0] !== ENDED_BYTE;
 }
@@ -127,12 +151,17 @@ export function hasLimits(rows: ReadableRows): boolean {
   return false;
 }
 
-function endedIn(rows: ReadableRows): number {
-  const row = rows.get(COUNT_KEY);
-  return row === undefined ? 0 : (decodeJson(row) as { ended: number }).ended;
+interface Counts {
+  readonly ended: number;
+  readonly changes?: number;
 }
 
-/** The log that a command ends, if it is one that does. */
+function countsIn(rows: ReadableRows): Counts {
+  const row = rows.get(COUNT_KEY);
+  return row === undefined ? { ended: 0 } : (decodeJson(row) as Counts);
+}
+
+/** The log that a command asks to end, if it is one that does. It may have come too late. */
 export function endedBy(command: Uint8Array): string | undefined {
   return textOrNone(parseObject(command)['end']);
 }
@@ -144,24 +173,29 @@ export function changeOf(command: Uint8Array, result: Uint8Array): { readonly lo
 }
 
 function endLog(log: string, rows: WritableRows): void {
-  const tombstone = endedKey(log);
-  if (rows.get(tombstone) !== undefined) return;
+  const counts = countsIn(rows);
   rows.delete(encodeText(log));
-  rows.set(tombstone, Uint8Array.of(1));
-  rows.set(COUNT_KEY, encodeJson({ ended: endedIn(rows) + 1 }));
+  rows.set(endedKey(log), Uint8Array.of(1));
+  rows.set(COUNT_KEY, encodeJson({ ...counts, ended: counts.ended + 1 }));
 }
 
 function readCommand(bytes: Uint8Array): RetentionCommand {
-  const { trim, below, keep, slots, bytes: size, end } = parseObject(bytes);
+  const given = parseObject(bytes);
+  const { trim, below, keep, slots, bytes: size, end } = given;
+  const seen = seenIn(given);
   // Learners end the log of a store that was deleted; they refuse that to clients.
-  if (typeof end === 'string') return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end) };
+  if (typeof end === 'string') return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end), ...seen };
   if (typeof trim === 'string') {
     const slot = wholeNumber(below, 0);
     if (slot === undefined) throw refusal(bytes, '"trim" needs a slot in "below"');
-    return { trim: checkLog(trim), below: slot };
+    return { trim: checkLog(trim), below: slot, ...seen };
   }
   if (typeof keep === 'string')
-    return { keep: checkLog(keep), ...limitsOf({ slots: wholeNumber(slots, 1), bytes: wholeNumber(size, 1) }) };
+    return {
+      keep: checkLog(keep),
+      ...limitsOf({ slots: wholeNumber(slots, 1), bytes: wholeNumber(size, 1) }),
+      ...seen,
+    };
   throw refusal(bytes, 'a command has a field "trim", "keep" or "end"');
 }
 

@@ -5,12 +5,16 @@
  *   {"set":"orders","keepRevisions":1000}     its limits; those that are not named are the settings of the learners
  *   {"delete":"orders"}                       its keys are gone for good
  *
+ * Each command may name the state that its sender saw (`seen.ts`).
+ *
  * A store has a number, which names its log and is never used again, and a port. A store that comes after a deleted one begins above the
  * revisions of that one: clients that watched the old store hear so, instead of waiting for revisions that were long ago.
  */
 import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
 import { decodeJson, encodeJson, encodeText, parseObject, refusal, requireFields, wholeNumber } from './json.ts';
+import { countWith, forLog, lateness, seenIn } from './seen.ts';
+import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
 
 /** No state machine of a user has a dot in its name. */
@@ -39,23 +43,29 @@ export interface StoreEntry extends StoreLimits {
   readonly port: number;
   /** Its first revision. */
   readonly from: number;
+  /** The count of changes when it was created, or its limits were set. */
+  readonly changed?: number | undefined;
 }
 
 /**
  * Settled by the learner that proposes the command: `used`, the last number that a store may have had, where that is not the last one known
  * here; `revision`, beyond which the store did not get.
  */
-export type StoresCommand =
-  | ({ readonly create: string; readonly used?: number } & StoreLimits)
-  | ({ readonly set: string } & StoreLimits)
-  | { readonly delete: string; readonly revision?: number };
+export type StoresCommand = Seen &
+  (
+    | ({ readonly create: string; readonly used?: number } & StoreLimits)
+    | ({ readonly set: string } & StoreLimits)
+    | { readonly delete: string; readonly revision?: number }
+  );
 
-export type StoresResult = { readonly store: StoreEntry } | { readonly refused: string };
+export type StoresResult = { readonly store: StoreEntry } | { readonly refused: string } | Late;
 
 /** The answer to the only question, {}. `last`: the greatest number that a store ever had. */
 export interface StoresList {
   readonly stores: readonly StoreEntry[];
   readonly last: number;
+  /** For "seen". */
+  readonly changes: number;
 }
 
 /** Between the ports of two stores, so that learners on one host can have adjacent ones. */
@@ -64,51 +74,61 @@ const STORES_MAX = 1_000;
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;
 
-/** What is kept of deleted stores, under a key that is no name. */
+/** What is kept of deleted stores and earlier commands, under a key that is no name. */
 interface Past {
   /** The greatest number of a store. */
   readonly last: number;
   /** No deleted store had a greater revision. */
   readonly revision: number;
+  /** The count of changes, and what it was when a store was last deleted. */
+  readonly changes?: number | undefined;
+  readonly deleted?: number | undefined;
 }
 const PAST_KEY = encodeText('~');
 
 export const stores: StateMachine = {
-  // Learners without it count as ones that understand version 1.
-  version: 2,
+  // Learners without it count as ones that understand version 1. Version 3 knows "seen".
+  version: 3,
 
   check(bytes, version) {
-    requireFields(bytes, ['create', ...LIMIT_FIELDS], ['set', ...LIMIT_FIELDS], ['delete']);
+    requireFields(bytes, ['create', ...LIMIT_FIELDS, 'seen'], ['set', ...LIMIT_FIELDS, 'seen'], ['delete', 'seen']);
     const command = readCommand(bytes);
     if (version < 2)
       throw new SynodError(
         'UNAVAILABLE',
         'stores cannot be changed yet: a learner runs an earlier version of Synod, or was not heard since this learner started. Update and start all learners first',
       );
-    return encodeJson(command);
+    return encodeJson(forLog(command, version >= 3));
   },
 
   apply(bytes, rows) {
     const command = readCommand(bytes);
-    const past = pastIn(rows);
+    const before = pastIn(rows);
+    const changes = countWith(command, before.changes);
+    const past = { ...before, changes };
     if ('create' in command) return encodeJson(create(command, rows, past));
     const name = 'set' in command ? command.set : command.delete;
     const store = entryIn(rows, name);
     if (name === DEFAULT_STORE.name)
       return refuse('the default store cannot be deleted, and its limits are the settings of the learners');
     if (store === undefined) return refuse(`there is no store "${name}"`);
+    const late = lateness(command, store.changed, `store "${name}" was created or changed`);
+    if (late !== undefined) return encodeJson(late);
     if ('set' in command) {
       const { number, port, from } = store;
-      return encodeJson(write(rows, { name, number, port, from, ...limitsOf(command) }));
+      if (changes !== undefined) rows.set(PAST_KEY, encodeJson(past));
+      return encodeJson(write(rows, { name, number, port, from, ...limitsOf(command), changed: changes }));
     }
     rows.delete(encodeText(name));
-    rows.set(PAST_KEY, encodeJson({ ...past, revision: Math.max(past.revision, command.revision ?? 0) }));
+    const revision = Math.max(past.revision, command.revision ?? 0);
+    rows.set(PAST_KEY, encodeJson({ ...past, revision, deleted: changes }));
     return encodeJson({ store } satisfies StoresResult);
   },
 
   read(bytes, rows) {
     requireFields(bytes);
-    return encodeJson({ stores: [...entriesIn(rows)], last: pastIn(rows).last } satisfies StoresList);
+    const { last, changes = 0 } = pastIn(rows);
+    return encodeJson({ stores: [...entriesIn(rows)], last, changes } satisfies StoresList);
   },
 };
 
@@ -116,6 +136,9 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   const { create: name, used = 0 } = command;
   if (name === DEFAULT_STORE.name || entryIn(rows, name) !== undefined)
     return { refused: `there is a store "${name}" already` };
+  // The names of deleted stores are not kept, so any of them may have been this one.
+  const late = lateness(command, past.deleted, 'a store was deleted');
+  if (late !== undefined) return late;
   const ports = new Set([...entriesIn(rows)].map(({ port }) => port));
   if (ports.size >= STORES_MAX)
     return { refused: `there are ${String(STORES_MAX)} stores (the limit): delete one first` };
@@ -123,7 +146,7 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   while (ports.has(port)) port += PORT_STEP;
   const number = Math.max(past.last, used) + 1;
   rows.set(PAST_KEY, encodeJson({ ...past, last: number }));
-  return write(rows, { name, number, port, from: past.revision + 1, ...limitsOf(command) });
+  return write(rows, { name, number, port, from: past.revision + 1, ...limitsOf(command), changed: past.changes });
 }
 
 function write(rows: WritableRows, store: StoreEntry): StoresResult {
@@ -151,15 +174,16 @@ function pastIn(rows: ReadableRows): Past {
 
 function readCommand(bytes: Uint8Array): StoresCommand {
   const given = parseObject(bytes);
+  const seen = seenIn(given);
   const { create: created, set, delete: deleted, revision } = given;
   if (typeof created === 'string') {
     const used = wholeNumber(given['used'], 0);
-    return { create: checkName(created), ...(used === undefined ? {} : { used }), ...limitsOf(given) };
+    return { create: checkName(created), ...(used === undefined ? {} : { used }), ...limitsOf(given), ...seen };
   }
-  if (typeof set === 'string') return { set: checkName(set), ...limitsOf(given) };
+  if (typeof set === 'string') return { set: checkName(set), ...limitsOf(given), ...seen };
   if (typeof deleted !== 'string') throw refusal(bytes, 'a command has a field "create", "set" or "delete"');
   const reached = wholeNumber(revision, 0);
-  return { delete: checkName(deleted), ...(reached === undefined ? {} : { revision: reached }) };
+  return { delete: checkName(deleted), ...(reached === undefined ? {} : { revision: reached }), ...seen };
 }
 
 function limitsOf(given: Readonly<Record<string, unknown>> | StoreLimits): StoreLimits {

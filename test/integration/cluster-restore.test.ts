@@ -285,7 +285,7 @@ describe('a restore', () => {
       machineOf,
     });
     const kept = JSON.parse(Buffer.from(restored.ask(machineLog('retention'), Buffer.from('{}'))).toString()) as object;
-    expect(kept).toEqual({ logs: [{ log: 'orders', below: SLOTS }], more: false, ended: 1 });
+    expect(kept).toEqual({ logs: [{ log: 'orders', below: SLOTS }], more: false, ended: 1, changes: 0 });
     // The name of an ended log stays taken in the new cluster.
     expect([...restored.tombstones()]).toEqual([tombstoneOf('old')]);
     await restored.close();

@@ -159,6 +159,18 @@ test('a learner that is behind in the log of limits drops nothing by a limit tha
   expect(store.progress('x')?.first).toBe(0);
 });
 
+test('a log stays if the command that was to end it is refused as late', async () => {
+  const { store } = learner;
+  cluster.vote('x', 0, [open(), noOp()]);
+  await until(() => store.progress('x')?.next === 2);
+  const commands = [{ keep: 'x' }, { end: 'x' }].map((each, at) =>
+    command(0, at + 1, JSON.stringify({ ...each, seen: 0 })),
+  );
+  cluster.vote(RETENTION_LOG, 0, [open(), ...commands]);
+  await until(() => store.progress(RETENTION_LOG)?.next === 3);
+  expect(store.progress('x')?.next).toBe(2);
+});
+
 const TOMBSTONE = Buffer.from(endedKey('log2')).toString('latin1');
 
 test.each([

@@ -1,5 +1,6 @@
 /** `synodctl execute` and `synodctl ask`: commands and questions to state machines on the learners. */
 import type { Executed } from '../../../shared/client/index.ts';
+import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { jsonValue, parseValue, showValue } from '../values.ts';
@@ -35,6 +36,20 @@ export async function ask(
 export function executeBytes(machine: string, command: Uint8Array, context: Context): Promise<Executed> {
   context.io.changing?.();
   return withClient(context, ['learner'], (client) => client.execute(machine, command));
+}
+
+/**
+ * Has a command applied that names the present state, so that it undoes nothing if it arrives late (`shared/machine/seen.ts`). Only the sender
+ * can name it: a paused learner does not know how long a call has waited. Returns the result.
+ */
+export function executeAsSeen(machine: string, command: object, context: Context): Promise<unknown> {
+  return withClient(context, ['learner'], async (client) => {
+    // A learner of an earlier version has no count, and would refuse the field.
+    const { changes } = decodeJson(await client.ask(machine, encodeJson({}))) as { readonly changes?: number };
+    context.io.changing?.();
+    const { result } = await client.execute(machine, encodeJson({ ...command, seen: changes }));
+    return decodeJson(result);
+  });
 }
 
 export function askBytes(machine: string, question: Uint8Array, context: Context): Promise<Uint8Array> {

@@ -1,13 +1,14 @@
 /** `synodctl log trim`, `log keep` and `log end`: how much of a log the learners keep. */
+import { ClientError } from '../../../shared/client/index.ts';
 import { sizeText } from '../../../shared/platform/config/values.ts';
-import type { Retention, RetentionCommand, RetentionList } from '../../../shared/machine/retention.ts';
+import type { Retention, RetentionCommand, RetentionList, RetentionResult } from '../../../shared/machine/retention.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
 import { OK, parseNumber, parseSize } from '../context.ts';
 import type { Context } from '../context.ts';
 import { UsageError } from '../exit.ts';
 import { showName } from '../text.ts';
-import { askBytes, executeBytes } from './machine.ts';
+import { askBytes, executeAsSeen } from './machine.ts';
 
 export interface RetentionOptions {
   readonly below?: string;
@@ -45,8 +46,9 @@ export async function showRetention(context: Context): Promise<number> {
 }
 
 async function change(command: RetentionCommand, log: string, context: Context): Promise<number> {
-  const { result } = await executeBytes(MACHINE, encodeJson(command), context);
-  print(log, decodeJson(result) as Retention, context);
+  const result = (await executeAsSeen(MACHINE, command, context)) as RetentionResult;
+  if (result.refused !== undefined) throw new ClientError('FAILED_PRECONDITION', result.refused, 'none');
+  print(log, result, context);
   return OK;
 }
 

@@ -14,7 +14,7 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import { ask, OK, parseDuration, parseNumber, parseSize } from '../context.ts';
 import type { Context } from '../context.ts';
 import { ageText, table } from '../table.ts';
-import { askBytes, executeBytes } from './machine.ts';
+import { askBytes, executeAsSeen } from './machine.ts';
 
 export interface StoreOptions {
   readonly quota?: string;
@@ -52,8 +52,9 @@ export async function listStores(context: Context): Promise<number> {
 }
 
 async function change(command: StoresCommand, context: Context): Promise<number> {
-  const { result } = await executeBytes(MACHINE, encodeJson(command), context);
-  const answer = decodeJson(result) as StoresResult;
+  const answer = (await executeAsSeen(MACHINE, command, context)) as StoresResult;
+  // The deletion of any other store makes it late, and to create one destroys nothing.
+  if ('late' in answer && 'create' in command) return change(command, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
   const urls = 'delete' in command ? [] : await defaultUrls(context);

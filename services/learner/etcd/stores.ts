@@ -91,7 +91,7 @@ export class Stores {
     try {
       // While the log that says which stores there are is stopped here, the known ones go on.
       const isKnown = stopped.of(STORES_LOG) === undefined;
-      const list: StoresList = isKnown
+      const list: Omit<StoresList, 'changes'> = isKnown
         ? (decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList)
         : { stores: [...this.#servers.values()].map(({ entry }) => entry), last: 0 };
       const wanted = new Map([DEFAULT_STORE, ...list.stores].map((entry) => [storeLog(entry.number), entry]));

@@ -371,7 +371,7 @@ describe('a log that was ended', () => {
     const ended = { below: 0, ended: true };
     expect(results).toEqual([{ below: 1 }, ended, ended, ended, { below: 0, slots: 9 }]);
     const list = JSON.parse(Buffer.from(store.ask(RETENTION_LOG, Buffer.from('{}'))).toString()) as unknown;
-    expect(list).toEqual({ logs: [{ log: 'y', below: 0, slots: 9 }], more: false, ended: 1 });
+    expect(list).toEqual({ logs: [{ log: 'y', below: 0, slots: 9 }], more: false, ended: 1, changes: 0 });
     expect(['x', 'y'].map((log) => store.isEnded(log))).toEqual([true, false]);
   });
 
@@ -458,6 +458,7 @@ describe('the stores', () => {
     expect(JSON.parse(Buffer.from(store.ask('stores', Buffer.from('{}'))).toString())).toEqual({
       stores: [again, other],
       last: 4,
+      changes: 0,
     });
   });
 

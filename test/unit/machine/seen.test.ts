@@ -1,0 +1,129 @@
+/**
+ * Goal: a command of an operator that arrives late does not undo what was done since. Method: the state machines on a store in memory, with
+ * commands that are held back between `check` and the log.
+ */
+import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
+import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
+import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { retention } from '../../../shared/machine/retention.ts';
+import type { StateMachine } from '../../../shared/machine/state-machine.ts';
+import { stores } from '../../../shared/machine/stores.ts';
+import { applyAll, MemoryDisk, openMemoryStore } from '../../support/memory-learner-store.ts';
+import { BALLOT, clientOf, IDENTITY, open } from '../learner-store/support.ts';
+
+const LATE = { refused: expect.stringContaining('since this command was sent') as unknown, late: true };
+
+async function start(machine: StateMachine) {
+  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => machine });
+  const log = RETENTION_LOG;
+  let next = 0;
+  let result: unknown;
+  store.onResult = (_log, _slot, _command, bytes) => (result = decodeJson(bytes));
+  const append = (entry: Uint8Array): Promise<unknown> =>
+    applyAll(store, [{ log, first: next++, ballot: BALLOT, batch: Batch.of([entry]) }]);
+  await append(encodeEntry(open(1)));
+  const list = (): { changes: number } => decodeJson(store.ask(log, encodeJson({}))) as { changes: number };
+  const execute = async (command: object, version = machine.version ?? 1): Promise<unknown> => {
+    const payload = machine.check(encodeJson(command), version);
+    const sender = { client: clientOf(1), session: 0, sequence: next, acknowledged: 0 };
+    await append(encodeEntry({ kind: 'command', ...sender, payload }));
+    return result;
+  };
+  /** Reads the state now; the returned function delivers the command. */
+  const send = (command: object): (() => Promise<unknown>) => {
+    const seen = list().changes;
+    return () => execute({ ...command, seen });
+  };
+  return { store, list, execute, send };
+}
+
+describe('a late command for a store', () => {
+  test.each([{ delete: 'a' }, { set: 'a', keepRevisions: 1 }])(
+    '%j leaves a new store of that name alone',
+    async (command) => {
+      const { send, list } = await start(stores);
+      await send({ create: 'a' })();
+      const late = send(command);
+      await send({ delete: 'a' })();
+      await send({ create: 'a' })();
+      const before = list();
+      expect(await late()).toEqual(LATE);
+      expect(list()).toEqual(before);
+    },
+  );
+
+  test('does not bring back a store that was created and deleted since', async () => {
+    const { send, list } = await start(stores);
+    const late = send({ create: 'a' });
+    await send({ create: 'a' })();
+    await send({ delete: 'a' })();
+    expect(await late()).toEqual(LATE);
+    expect(list()).toMatchObject({ stores: [] });
+  });
+
+  test('is refused after the limits were set again, even to what they were', async () => {
+    const { send } = await start(stores);
+    await send({ create: 'a' })();
+    const late = send({ set: 'a', keepRevisions: 1 });
+    await send({ set: 'a' })();
+    expect(await late()).toEqual(LATE);
+  });
+
+  test('takes effect if only other stores have changed', async () => {
+    const { send } = await start(stores);
+    await send({ create: 'a' })();
+    const late = send({ delete: 'a' });
+    await send({ create: 'b' })();
+    await send({ delete: 'b' })();
+    expect(await late()).toMatchObject({ store: { name: 'a' } });
+  });
+});
+
+describe.each([{ keep: 'x', slots: 1 }, { trim: 'x', below: 5 }, { end: 'x' }])('a late %j', (command) => {
+  test('is refused after the limits of the log were lifted, although it had none', async () => {
+    const { send, list, store } = await start(retention);
+    const late = send(command);
+    await send({ keep: 'x' })();
+    const before = list();
+    expect(await late()).toMatchObject(LATE);
+    expect([list(), store.isEnded('x')]).toEqual([before, false]);
+  });
+
+  test('is refused after a command that names no state, too', async () => {
+    const { send, execute } = await start(retention);
+    const late = send(command);
+    await execute({ keep: 'x' });
+    expect(await late()).toMatchObject(LATE);
+  });
+
+  test('is refused after a command of a learner that has not heard of all others yet', async () => {
+    const { send, execute } = await start(retention);
+    await send({ keep: 'y' })();
+    const late = send(command);
+    await execute({ keep: 'x' }, 1);
+    expect(await late()).toMatchObject(LATE);
+  });
+
+  test('takes effect if only other logs have changed', async () => {
+    const { send } = await start(retention);
+    const late = send(command);
+    await send({ keep: 'y' })();
+    await send({ end: 'z' })();
+    expect(await late()).not.toHaveProperty('refused');
+  });
+});
+
+test.each([
+  [stores, { create: 'a' }, 2, { store: { name: 'a', number: 2, port: 10, from: 1 } }],
+  [retention, { keep: 'x', slots: 1 }, 3, { below: 0, slots: 1 }],
+])(
+  'while a learner runs the earlier version, commands and rows stay as it knows them',
+  async (machine, command, version, result) => {
+    expect(decodeJson(machine.check(encodeJson({ ...command, seen: 0 }), version))).toEqual(command);
+    const { execute, list } = await start(machine);
+    expect(await execute({ ...command, seen: 0 }, version)).toEqual(result);
+    expect(list().changes).toBe(0);
+  },
+);
