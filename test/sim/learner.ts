@@ -259,6 +259,7 @@ export class SimLearner extends SimNode {
       learner: node,
       clock,
       setup,
+      others: () => world.learners.map(({ id }) => id).filter((id) => id !== this.id),
       propose: (log, command, timeoutMs) =>
         new Promise((resolve, reject) => {
           const cancel = clock.after(timeoutMs, () => {

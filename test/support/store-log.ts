@@ -24,7 +24,9 @@ export class StoreLog {
   /** Until a proposal is chosen, and until each learner applies it. Milliseconds; 0: at once. */
   readonly delayMs: () => number;
   readonly entries: Uint8Array[] = [];
-  readonly #learners: StoreLearner[] = [];
+  readonly learners: StoreLearner[] = [];
+  /** The ids of learners that answer, and do no work for the store. */
+  idle: readonly number[] = [];
 
   constructor(clock: Clock, delayMs = (): number => 0) {
     this.clock = clock;
@@ -35,18 +37,18 @@ export class StoreLog {
   async join(id: number): Promise<StoreLearner> {
     const identity = { cluster: 'test', learner: String(id), disk: 'ab' };
     const store = await openMemoryStore(new MemoryDisk(), { identity, machineOf: withStores(() => undefined) });
-    const client = this.#learners.length.toString(16).padStart(32, '0');
+    const client = this.learners.length.toString(16).padStart(32, '0');
     const session = this.entries.length;
     this.entries.push(encodeEntry({ kind: 'open-session', client }));
     const learner = new StoreLearner(this, id, store, { client, session });
-    this.#learners.push(learner);
-    for (const each of this.#learners) each.apply();
+    this.learners.push(learner);
+    for (const each of this.learners) each.apply();
     return learner;
   }
 
   append(entry: Uint8Array): number {
     const slot = this.entries.push(entry) - 1;
-    for (const learner of this.#learners)
+    for (const learner of this.learners)
       this.later(() => {
         learner.apply(slot + 1);
       });
@@ -61,6 +63,7 @@ export class StoreLog {
 }
 
 export class StoreLearner {
+  readonly id: number;
   readonly store: LearnerStore;
   readonly results = new Results();
   readonly waiting: Waiting;
@@ -71,6 +74,7 @@ export class StoreLearner {
   #sequence = 0;
 
   constructor(log: StoreLog, id: number, store: LearnerStore, session: { client: string; session: number }) {
+    this.id = id;
     this.store = store;
     this.#log = log;
     this.#session = session;
@@ -84,6 +88,7 @@ export class StoreLearner {
         setImmediate(callback);
       },
       propose: (_log, command) => this.#propose(command),
+      others: () => [...log.idle, ...log.learners.map((each) => each.id)].filter((other) => other !== id),
       learner: this,
     });
     store.onResult = (_log, slot, { client }, result) => {

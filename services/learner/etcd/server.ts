@@ -52,7 +52,7 @@ export class StoreServer {
   #stopCompacting = (): void => undefined;
 
   constructor(config: LearnerConfig, ports: StorePorts, entry: StoreEntry) {
-    const { host, node, propose } = ports;
+    const { host, node, propose, others } = ports;
     this.#config = config;
     this.#ports = ports;
     this.#entry = entry;
@@ -63,6 +63,7 @@ export class StoreServer {
         setImmediate(callback);
       },
       propose,
+      others,
       version: () => ports.versionOf(STORE_MACHINE),
     });
     this.#store = new ServedStore(

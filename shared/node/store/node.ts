@@ -35,6 +35,8 @@ export interface StoreNodePorts {
   readonly soon: (callback: () => void) => void;
   /** The version of commands that all learners understand. */
   readonly version: () => number;
+  /** The ids of the other learners that answer. */
+  readonly others: () => readonly number[];
   /** Resolves once the command is chosen. */
   readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
 }
@@ -54,6 +56,8 @@ const COMMAND_MS = 7_000;
 const TICK_MS = 100;
 /** Learners do the store's own work one after the other, so that mostly the first does it. */
 const TURN_MS = 100;
+/** Those before it may do no work for this store. A learner that waited longer would lose time: the clock counts only `stepMax` at once. */
+const TURNS_MAX = 3;
 const SWEPT_EVENTS = 1_000;
 /** Pauses of a read before it goes on with a snapshot, others having their turn. */
 const PAUSES_AT_ONCE = 1;
@@ -79,8 +83,7 @@ export class StoreNode {
   readonly #ports: StoreNodePorts;
   readonly #time = new Timekeeper();
   readonly #proposals: Proposals;
-  /** Learners before this one. */
-  readonly #turn: number;
+  readonly #id: number;
   /** When the next lease may end, on the clock of the store. */
   #due: number | undefined;
   #head: Head | undefined;
@@ -104,7 +107,7 @@ export class StoreNode {
     const { clock, soon } = ports;
     this.log = log;
     this.#ports = ports;
-    this.#turn = id - 1;
+    this.#id = id;
     this.#proposals = new Proposals({
       clock,
       soon,
@@ -332,15 +335,17 @@ export class StoreNode {
 
   /** Moves the clock when a lease may be over, or before too much time has passed to be counted; and sweeps. */
   #work(): void {
-    const { learner, clock } = this.#ports;
+    const { learner, clock, others } = this.#ports;
     const head = this.#head;
     if (this.#isWorking || head === undefined || learner.stopped.of(this.log) !== undefined) return;
-    const elapsed = this.#time.elapsed(clock.now()) - this.#turn * TURN_MS;
+    const before = others().filter((id) => id < this.#id).length;
+    const turnMs = Math.min(before, TURNS_MAX) * TURN_MS;
+    const elapsed = this.#time.elapsed(clock.now()) - turnMs;
     const isTime =
       this.#due !== undefined &&
       this.#time.isDue(clock.now()) &&
       elapsed >= Math.min(head.stepMax / 2, this.#due - head.clock);
-    const isSweepTime = !isSwept(head) && clock.now() - this.#swept.at >= this.#turn * TURN_MS;
+    const isSweepTime = !isSwept(head) && clock.now() - this.#swept.at >= turnMs;
     if (!isTime && !isSweepTime) return;
     this.#isWorking = true;
     const sweep = { $case: 'sweep', value: { events: SWEPT_EVENTS } } as const;

@@ -40,6 +40,7 @@ export interface SimStorePorts {
   readonly clock: Clock;
   readonly setup: StoreSetup;
   readonly propose: StoreNodePorts['propose'];
+  readonly others: StoreNodePorts['others'];
 }
 
 export class SimStore {
@@ -47,7 +48,7 @@ export class SimStore {
   readonly #learner: LearnerNode;
   readonly #clock: Clock;
 
-  constructor({ id, learner, clock, setup, propose }: SimStorePorts) {
+  constructor({ id, learner, clock, setup, propose, others }: SimStorePorts) {
     this.#learner = learner;
     this.#clock = clock;
     const node = new StoreNode(STORE, id, {
@@ -57,6 +58,7 @@ export class SimStore {
         clock.after(0, callback);
       },
       propose,
+      others,
       // As during an update: one learner has not heard that all know the newest version.
       version: () => (id === 1 ? 1 : STORE_VERSION),
     });

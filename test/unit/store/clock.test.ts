@@ -163,8 +163,24 @@ test('all learners end a lease at the same place of the log, and have the same r
   expect(first).toBeDefined();
 });
 
+test.each([0, 50])(
+  'a lease ends in time at learners 51 and 52, beside %i that do no work for the store',
+  async (length) => {
+    const world = new World(1);
+    world.log.idle = Array.from({ length }, (_, i) => i + 1);
+    const learners = [await world.start(51), await world.start(52)];
+    await world.pass(500);
+    void world.grant(learners[1]!, 5);
+    await world.pass(200);
+    const lived = 200 + (await world.lifetime(60_000));
+    expect(lived).toBeGreaterThanOrEqual(5_000);
+    expect(lived).toBeLessThan(7_500);
+  },
+);
+
 test('what was compacted is swept while others write without a pause, also by learners that are not the first', async () => {
   const world = new World(1);
+  world.log.idle = [1];
   const learners = [await world.start(2), await world.start(3)];
   await world.pass(500);
   const put = (): void => {

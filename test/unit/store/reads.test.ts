@@ -63,6 +63,7 @@ test('long reads of many stores together have fewer snapshots than LMDB has read
     clock: realClock,
     soon: setImmediate,
     version: () => 1,
+    others: () => [],
     propose: () => Promise.resolve({ slot: 0 }),
   };
   const nodes = Array.from({ length: 10 }, (_, i) => new StoreNode(storeLog(i + 1), 1, ports));
