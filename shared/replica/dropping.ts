@@ -35,7 +35,7 @@ export class Dropping {
   keep(entry: LogEntry, { below, slots = Infinity, bytes = Infinity }: Retention, from: number): void {
     const { rows, unswept } = this.#ports;
     const firstMax = this.#firstMax(entry);
-    if (firstMax <= entry.first) return;
+    if (Math.min(firstMax, from) <= entry.first) return;
     let first = Math.max(below, entry.next - slots);
     // While dropped entries are still being removed, their bytes are not gone yet.
     if (entry.bytes > bytes && !unswept.has(entry))

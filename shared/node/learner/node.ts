@@ -52,6 +52,8 @@ export interface LearnerNodeOptions {
   readonly queueBytesMax: number;
   /** `compare.interval`, milliseconds. */
   readonly compareMs: number;
+  /** Default: `KEPT_BYTES_MAX`. */
+  readonly keptBytesMax?: number;
   readonly machine?: Partial<LearnerOptions>;
   readonly copies?: Partial<CopyLimits>;
 }
@@ -89,6 +91,8 @@ const SWEEP_MS = 100;
 const DROP_MS = 1_000;
 /** Acceptors name all their logs when a stream begins. After so many ticks of `DROP_MS`, they have done so. */
 const WHOLE_TICKS = 60;
+/** Of the entries of each log with a state machine. No quota counts them, and commands that were refused are among them. */
+const KEPT_BYTES_MAX = 128 * 1024 * 1024;
 const LIMITS_MS = 5_000;
 const CHECK_STEP_MS = 10;
 const TICK_MS = 20;
@@ -318,8 +322,8 @@ export class LearnerNode {
     const needed = this.copies.needed();
     for (const { log, next, held } of this.store.logs()) {
       if (!this.store.hasMachine(log)) continue;
-      const below = Math.min(next - this.#limits.nearSlots, this.agreement.secured(log, held), needed.get(log) ?? next);
-      this.#keep(log, { below });
+      const latest = { below: next - this.#limits.nearSlots, bytes: this.#options.keptBytesMax ?? KEPT_BYTES_MAX };
+      this.#keep(log, latest, Math.min(this.agreement.secured(log, held), needed.get(log) ?? next));
     }
     const ends = new Map<string, number>();
     for (const [log, { below, slots = Infinity, bytes = Infinity }] of this.#retained()) {
