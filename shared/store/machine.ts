@@ -125,35 +125,28 @@ function* perform(state: State, { request, user, authRevision }: Request): Steps
   // To find out what another user may do can take long.
   if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
   state.permits = permits;
+  admit(head, request, permits);
   switch (request?.$case) {
     case 'put':
     case 'deleteRange':
     case 'txn':
-      return yield* changeKeys(state, request, permits);
+      return yield* changeKeys(state, request);
     case 'leaseGrant': {
       const { ID, TTL } = request.value;
-      permits.identify();
-      requireSpace(head);
       grant(rows, clock, ID, TTL);
       return { $case: 'leaseGrant', value: { header: undefined, ID, TTL, error: '' } };
     }
     case 'leaseRevoke':
-      permits.identify();
-      permits.useLease(request.value.ID);
       yield* revoke(rows, head, request.value.ID, state.answers);
       return undefined;
     case 'leaseKeepAlive': {
       const { ID } = request.value;
-      permits.identify();
-      permits.useLease(ID);
       return { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL: BigInt(renew(rows, clock, ID)) } };
     }
     case 'sweep':
       sweep(rows, head, request.value.events);
       return undefined;
     case 'alarm':
-      if (request.value.action === AlarmRequest_AlarmAction.GET) permits.identify();
-      else permits.manage();
       if (request.value.action === AlarmRequest_AlarmAction.ACTIVATE && alarmsOf(rows).length >= ALARMS_MAX)
         throw new Refusal('too many requests');
       return { $case: 'alarm', value: { header: undefined, alarms: alarm(rows, head, request.value) } };
@@ -169,13 +162,48 @@ function* perform(state: State, { request, user, authRevision }: Request): Steps
       rows.set(rowKeys.member(request.value.ID), Member.encode(request.value).finish());
       return undefined;
     default:
-      permits.manage();
       // It may be about rights.
       state.permits = undefined;
       manage(rows, head, request);
       // Some look at all users.
       yield;
       return undefined;
+  }
+}
+
+/** Throws a Refusal if the caller may not ask for this, or the store is too full for it. It only reads, so learners also ask before they propose. */
+export function admit(head: Head, request: Change | undefined, permits: Permits): void {
+  switch (request?.$case) {
+    case 'put':
+      permits.put(request.value);
+      return requireSpace(head);
+    case 'deleteRange': {
+      const { key, rangeEnd, prevKv } = request.value;
+      permits.write(key, rangeEnd);
+      if (prevKv) permits.read(key, rangeEnd);
+      return;
+    }
+    case 'txn':
+      permits.txn(request.value);
+      if (mayPut(request.value)) requireSpace(head);
+      return;
+    case 'leaseGrant':
+      permits.identify();
+      return requireSpace(head);
+    case 'leaseRevoke':
+    case 'leaseKeepAlive':
+      permits.identify();
+      return permits.useLease(request.value.ID);
+    case 'alarm':
+      return request.value.action === AlarmRequest_AlarmAction.GET ? permits.identify() : permits.manage();
+    // Only learners ask for these.
+    case 'sweep':
+    case 'noSpace':
+    case 'begin':
+    case 'publish':
+      return;
+    default:
+      return permits.manage();
   }
 }
 
@@ -188,26 +216,20 @@ function begin(head: Head, revision: number): void {
 }
 
 /** Whoever finds a reason to refuse does so before the first change. */
-function* changeKeys({ rows, head, answers }: State, request: KeyChange, permits: Permits): Steps<Response> {
+function* changeKeys({ rows, head, answers }: State, request: KeyChange): Steps<Response> {
   // A long deletion keeps the whole log waiting, at every learner.
   const looked = request.$case === 'deleteRange' ? answers.counted(rows) : rows;
   const writing = new Writing(looked, head);
   let response: Response;
   if (request.$case === 'put') {
-    permits.put(request.value);
-    requireSpace(head);
     answers.take(yield* sizeOf(rows, head.revision, [{ request: { $case: 'requestPut', value: request.value } }]));
     response = { $case: 'put', value: put(writing, request.value) };
   } else if (request.$case === 'deleteRange') {
-    const { key, rangeEnd, prevKv } = request.value;
-    permits.write(key, rangeEnd);
-    if (prevKv) permits.read(key, rangeEnd);
+    const { rangeEnd, prevKv } = request.value;
     const op = { request: { $case: 'requestDeleteRange', value: request.value } } as const;
     if (prevKv || rangeEnd.length > 0) answers.take(yield* sizeOf(looked, head.revision, [op]));
     response = { $case: 'deleteRange', value: yield* deleteRange(writing, request.value) };
   } else {
-    permits.txn(request.value);
-    if (mayPut(request.value)) requireSpace(head);
     response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers }) };
   }
   writing.end();

@@ -17,9 +17,11 @@ export class LocalStore {
   readonly address: string;
   readonly node: StoreNode;
   readonly served: ServedStore;
+  readonly log: StoreLog;
   readonly #server: RunningServer;
 
-  private constructor(server: RunningServer, served: ServedStore) {
+  private constructor(server: RunningServer, served: ServedStore, log: StoreLog) {
+    this.log = log;
     this.address = server.address;
     this.node = served.node;
     this.served = served;
@@ -29,7 +31,8 @@ export class LocalStore {
   static #started = 0;
 
   static async start(settings: Partial<StoreSettings> = {}): Promise<LocalStore> {
-    const learner = await new StoreLog(realClock).join(1);
+    const log = new StoreLog(realClock);
+    const learner = await log.join(1);
     const { node } = learner;
     node.start();
     const served = new ServedStore(
@@ -45,7 +48,7 @@ export class LocalStore {
       facing: 'clients',
       log: silentLog,
     });
-    return new LocalStore(server, served);
+    return new LocalStore(server, served, log);
   }
 
   async stop(graceMs = 100): Promise<void> {

@@ -451,6 +451,23 @@ describe('with users', () => {
     expect(await client.call(AuthService.authenticate, { name: 'root', password: '' })).toMatchObject({ code: 3 });
   });
 
+  test('what a caller may not do neither enters the log nor raises the alarm', async () => {
+    await enable();
+    const { length } = store.log.entries;
+    const large = 'x'.repeat(200_000);
+    const compare = [{ key: utf8(large) }];
+    const success = [{ request: { $case: 'requestDeleteRange', value: { key: utf8('a') } } }] as const;
+    expect(await put('a', large)).toEqual(nobody);
+    expect(await client.call(KVService.deleteRange, DeleteRangeRequest.fromPartial({ key: utf8(large) }))).toEqual(
+      nobody,
+    );
+    expect(await client.call(KVService.txn, TxnRequest.fromPartial({ compare, success: [...success] }))).toEqual(
+      nobody,
+    );
+    expect(await client.call(AuthService.roleAdd, { name: 'r' })).toEqual(nobody);
+    expect(store.log.entries).toHaveLength(length);
+  });
+
   test('a store that is full says so to them, too', async () => {
     client.token = await enable();
     await put('a', 'x'.repeat(99_999));
@@ -475,6 +492,47 @@ test('a store takes nothing that would fill it, and no more then, until the alar
     alarms: { memberID: string }[];
   };
   expect(alarms.alarms).toMatchObject([{ alarm: 1 }]);
+});
+
+describe('a full store', () => {
+  const full = { code: 8, text: 'etcdserver: mvcc: database space exceeded' };
+
+  test('keeps the puts that it refuses out of the log', async () => {
+    for (const key of ['a', 'b']) expect(await put(key, 'x'.repeat(200_000))).toEqual(full);
+    expect(Buffer.concat(store.log.entries).length).toBeLessThan(1_000);
+  });
+
+  test('takes a put at a learner that has not heard yet that the alarm is off', async () => {
+    await put('a', 'x'.repeat(200_000));
+    const other = await store.log.join(2);
+    // The served learner gets nothing until it asks for it.
+    const [learner] = store.log.learners;
+    const held = jest.spyOn(learner!, 'apply').mockReturnValue();
+    await other.node.submit({
+      request: { $case: 'alarm', value: { action: 2, memberID: store.served.identity.member, alarm: 1 } },
+    });
+    held.mockRestore();
+    const { linearizable } = learner!.barrier;
+    learner!.barrier.linearizable = () => {
+      learner!.apply();
+      return linearizable();
+    };
+    expect(store.node.head.full).toBe(1);
+    expect(await put('a')).toMatchObject({ header: { revision: '2' } });
+  });
+
+  const again = PutRequest.fromPartial({ key: utf8('a'), ignoreValue: true });
+  const within = TxnRequest.fromPartial({ success: [{ request: { $case: 'requestPut', value: again } }] });
+
+  test.each([
+    ['put', () => client.call(KVService.put, again)],
+    ['transaction', () => client.call(KVService.txn, within)],
+  ])('counts the value that a %s with ignore_value writes again', async (_, call) => {
+    await put('a', 'x'.repeat(40_000));
+    expect(await call()).toMatchObject({ header: { revision: '3' } });
+    expect(await call()).toEqual(full);
+    expect(store.node.head.bytes).toBeLessThan(100_000);
+  });
 });
 
 test('a store on a disk that is nearly full takes no more, and still deletes', async () => {

@@ -10,6 +10,8 @@ import { Slices } from '../../../shared/platform/shared-work.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import { readHead } from '../../../shared/store/head.ts';
 import type { Head } from '../../../shared/store/head.ts';
+import { admit } from '../../../shared/store/machine.ts';
+import { stateOf } from '../../../shared/store/reading.ts';
 import type { AnswerRows } from '../../../shared/store/reading.ts';
 import { Permits, readRights, userOf } from '../../../shared/store/rights.ts';
 import type { Asker } from '../../../shared/store/rights.ts';
@@ -145,9 +147,26 @@ export class ServedStore {
   /** Changes something as the caller. */
   async change(call: CallContext, request: Change): Promise<Result> {
     await this.node.ready();
-    await this.#requireSpace(growthBy(request));
+    // First, so that only those who may write raise the alarm.
+    if (this.node.view(readRights).isOn) await this.#admit(call, request);
+    await this.#requireSpace(this.node.view((rows) => growthBy(rows, request)));
+    if (this.node.head.full > 0) await this.#admit(call, request);
     const { user, revision } = this.node.view((rows) => askerOf(rows, call));
     return this.node.submit({ user, authRevision: BigInt(revision), request }, call.source);
+  }
+
+  /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
+  async #admit(call: CallContext, request: Change): Promise<void> {
+    const check = (_rows: ReadableRows, head: Head, permits: Permits): void => {
+      admit(head, request, permits);
+    };
+    try {
+      await this.look(call, true, check);
+    } catch (error) {
+      if (!(error instanceof Refusal)) throw error;
+      // This learner may be behind. A refusal changes nothing, so a linearizable read can decide it (R13).
+      await this.look(call, false, check);
+    }
   }
 
   /**
@@ -195,15 +214,18 @@ function* whileWanted<T>(call: CallContext, steps: Steps<T>): Steps<T> {
 }
 
 /** Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do inner transactions. */
-function growthBy(request: Change): number {
+function growthBy(rows: ReadableRows, request: Change): number {
   switch (request.$case) {
-    case 'put':
-      return request.value.key.length + request.value.value.length;
+    case 'put': {
+      const { key, value, ignoreValue } = request.value;
+      // The new revision has a copy of the value.
+      return key.length + (ignoreValue ? (stateOf(rows, key)?.size ?? 0) : value.length);
+    }
     case 'leaseGrant':
       return LEASE_BYTES;
     case 'txn': {
       const { success, failure } = request.value;
-      const sizes = [success, failure].map((ops) => ops.reduce((sum, op) => sum + growthByOp(op), 0));
+      const sizes = [success, failure].map((ops) => ops.reduce((sum, op) => sum + growthByOp(rows, op), 0));
       return Math.max(...sizes);
     }
     default:
@@ -211,9 +233,9 @@ function growthBy(request: Change): number {
   }
 }
 
-function growthByOp({ request: op }: RequestOp): number {
-  if (op?.$case === 'requestPut') return growthBy({ $case: 'put', value: op.value });
-  return op?.$case === 'requestTxn' ? growthBy({ $case: 'txn', value: op.value }) : 0;
+function growthByOp(rows: ReadableRows, { request: op }: RequestOp): number {
+  if (op?.$case === 'requestPut') return growthBy(rows, { $case: 'put', value: op.value });
+  return op?.$case === 'requestTxn' ? growthBy(rows, { $case: 'txn', value: op.value }) : 0;
 }
 
 export function timeoutOf({ timeoutMs }: CallContext): number {
