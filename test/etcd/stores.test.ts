@@ -4,6 +4,7 @@
  */
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { STORES_LOG } from '../../shared/machine/machines.ts';
 import { KVService, PutRequest, RangeRequest, WatchCreateRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { built, eventually, Harness, synodctl } from '../e2e/cluster.ts';
 import { utf8 } from '../support/store.ts';
@@ -115,4 +116,18 @@ test('what cannot be done changes nothing, and says why', async () => {
     });
   const end = await synodctl(harness.cluster.portBase, ['log', 'end', 'synod.machine.store.1']);
   expect(end).toMatchObject({ code: 1, err: expect.stringContaining('synodctl store delete') as unknown });
+});
+
+test('a deletion by synodctl that arrives again, as at a learner that was paused, leaves a new store of that name alone', async () => {
+  const run = async (...args: string[]): Promise<string> => (await synodctl(harness.cluster.portBase, args)).out;
+  await ctl('create', 'late');
+  await ctl('delete', 'late');
+  await ctl('create', 'late');
+  const commands = (await run('log', '--log', STORES_LOG, '--json')).trim().split('\n');
+  const { value } = JSON.parse(commands.at(-2) ?? '') as { value: string };
+  // The learner has added the revision.
+  const sent = { ...(JSON.parse(value) as object), revision: undefined };
+  expect(sent).toMatchObject({ delete: 'late' });
+  expect(await run('execute', 'stores', JSON.stringify(sent))).toContain('since this command was sent');
+  await ctl('delete', 'late');
 });
