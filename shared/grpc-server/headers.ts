@@ -41,6 +41,8 @@ export function kindOf(name: string): Kind {
 
 /** Bytes that a field counts for beyond its text (RFC 7541, section 4.1). */
 const FIELD_BYTES = 32;
+/** Headers are texts and objects on the heap, which has far less room than there is for buffers. */
+const MEMORY_FACTOR = 4;
 
 /** A header field. Those of the tables are shared, so a request that names them by number costs no text. */
 export class Field {
@@ -50,6 +52,8 @@ export class Field {
   /** What the name alone means: another field may take it from the table, with another value. */
   readonly nameKind: Kind;
   readonly bytes: number;
+  /** A binary field may have several values, with commas between them. Each becomes a buffer, so each counts as a field. */
+  readonly values: number;
   /** Of `grpc-timeout`: milliseconds, NaN if it is none. */
   readonly timeoutMs: number;
 
@@ -59,6 +63,7 @@ export class Field {
     this.nameKind = kind;
     this.kind = LINE_END.test(value) || (name === 'te' && value !== 'trailers') ? KIND.forbidden : kind;
     this.bytes = name.length + value.length + FIELD_BYTES;
+    this.values = name.endsWith('-bin') ? value.split(',').length : 1;
     this.timeoutMs = kind === KIND.timeout ? timeoutOf(value) : NaN;
   }
 }
@@ -107,13 +112,18 @@ export class RequestHeaders {
     return this.#bytes;
   }
 
+  /** What they count against limits for memory. */
+  get memoryBytes(): number {
+    return MEMORY_FACTOR * this.#bytes;
+  }
+
   get isEmpty(): boolean {
     return this.#fields === 0;
   }
 
   add(field: Field): void {
-    this.#bytes += field.bytes;
-    this.#fields++;
+    this.#bytes += field.bytes + FIELD_BYTES * (field.values - 1);
+    this.#fields += field.values;
     if (this.#bytes > this.#limits.bytesMax || this.#fields > this.#limits.fieldsMax) {
       this.fault ??= this.#fields > this.#limits.fieldsMax ? 'headers.max' : 'headers.size.max';
       return;

@@ -3,12 +3,15 @@ import { Backlog } from './backlog.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
 import type { Held, RequestHub } from './requests.ts';
+import { Turns } from './turns.ts';
 
 /** What callers hold of the memory at all servers that share this: their limits count for all ports together. */
 export class Room implements Held, Iterable<Connection> {
   unfinishedBytes = 0;
   answerBytes = 0;
+  socketBytes = 0;
   readonly backlog = new Backlog();
+  readonly turns = new Turns();
   /** Bytes of answers by HTTP/1 that wait to be taken, and how often there was no room for another one. */
   http1Bytes = 0;
   http1Refusals = 0;
@@ -22,11 +25,13 @@ export class Room implements Held, Iterable<Connection> {
 
 /**
  * Refuses unfinished requests until they are within their limit: again and again the largest one of the connection that holds most, so that one
- * caller cannot crowd out the others.
+ * caller cannot crowd out the others. Trusted callers come last: thousands of connections may each hold less than they do.
  */
 export function relieve(connections: Iterable<Connection>, hub: RequestHub): void {
   while (hub.room.unfinishedBytes > hub.limits.unfinishedBytesMax) {
-    const heaviest = mostOf(connections, ({ heldBytes }) => heldBytes);
+    const heaviest =
+      mostOf(connections, ({ heldBytes, isTrusted }) => (isTrusted ? 0 : heldBytes)) ??
+      mostOf(connections, ({ heldBytes }) => heldBytes);
     if (heaviest === undefined) return;
     heaviest.shed();
   }

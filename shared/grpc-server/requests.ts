@@ -15,10 +15,12 @@ import type { Sending } from './sending.ts';
 
 /** What callers hold of the memory. */
 export interface Held {
-  /** Bytes of requests that are not complete. */
+  /** Bytes of requests that are not complete, and of calls whose end waits to be sent. */
   unfinishedBytes: number;
   /** Bytes of whole answers that wait to be taken. */
   answerBytes: number;
+  /** Bytes that were written to sockets, and that the system has not taken. */
+  socketBytes: number;
 }
 
 /** What the requests of all connections share. */
@@ -33,8 +35,11 @@ export interface RequestHub {
   readonly refused: (refusal: Refusal, peer?: string, why?: string) => void;
   /** Unfinished requests are beyond their limit. */
   readonly relieve: () => void;
-  /** Throws ConnectionError for the first call of a connection that was taken although all places were. */
-  readonly admitGuest: (peer: string, headers: RequestHeaders) => void;
+  /**
+   * Whether the first call of a connection shows that its caller always has a place. If not, throws ConnectionError for a connection that was
+   * taken although all places were.
+   */
+  readonly admit: (peer: string, headers: RequestHeaders) => boolean;
 }
 
 export interface RequestPorts {
@@ -50,11 +55,11 @@ export interface RequestPorts {
   readonly onGone: () => void;
 }
 
-/** What a call counts until a handler has it, beside its headers; and how many calls with short headers a connection gets for free. */
+/** What a call counts while no handler has it, beside its headers; and how many calls with short headers a connection gets for free. */
 const CALL_BYTES = 8 * 1024;
 const FREE = { calls: 8, headerBytes: 1024 };
-/** Headers are texts and objects on the heap, which has far less room than there is for buffers. */
-const HEADER_FACTOR = 4;
+/** Characters of a caller's text that a refusal repeats: a field from the table costs the caller one byte, however long it is. */
+const QUOTED_MAX = 128;
 
 const GRPC = /^application\/grpc($|[+;])/;
 /** Of a call that is refused at once. */
@@ -68,6 +73,8 @@ export class Requests {
   now = 0;
   /** False once no more calls are taken. */
   isTaking = true;
+  /** What `admit` said. */
+  isTrusted = false;
   /** Bytes of requests that are not complete. */
   heldBytes = 0;
   readonly #ports: RequestPorts;
@@ -118,7 +125,7 @@ export class Requests {
   /** The first call may show that there is a place for its connection. If there is none, the caller hears that the call was not begun. */
   #admit(stream: number, headers: RequestHeaders): void {
     try {
-      this.#hub.admitGuest(this.#ports.carrier.peer, headers);
+      this.isTrusted = this.#hub.admit(this.#ports.carrier.peer, headers);
     } catch (error) {
       this.#ports.output.reset(stream, CODE.refused);
       throw error;
@@ -148,8 +155,7 @@ export class Requests {
     if (call.route.kind === 'stream') {
       call.isHandled = true;
       call.listener = call.route.open(call);
-    } else if (this.calls.size > FREE.calls || headers.bytes > FREE.headerBytes)
-      this.#hold(call, CALL_BYTES + HEADER_FACTOR * headers.bytes);
+    } else this.#holdCall(call);
     if (hasEnded) this.#onEnd(call);
     this.#relieve(call);
   }
@@ -206,7 +212,28 @@ export class Requests {
   }
 
   #relieve(call: Call): void {
-    if (call.heldBytes > 0 && this.#hub.room.unfinishedBytes > this.#hub.limits.unfinishedBytesMax) this.#hub.relieve();
+    if (call.heldBytes > 0 && this.#isOverLimit) this.#hub.relieve();
+  }
+
+  /** The same for calls that linger. Not within `linger`: the handler that ends one call does not expect others to end meanwhile. */
+  relieve(): void {
+    if (this.heldBytes > 0 && this.#isOverLimit) this.#hub.relieve();
+  }
+
+  get #isOverLimit(): boolean {
+    return this.#hub.room.unfinishedBytes > this.#hub.limits.unfinishedBytesMax;
+  }
+
+  /** The end of a call is decided. If it waits to be sent, the call counts again: the limits of its handler no longer cover it. */
+  linger(call: Call): void {
+    if (call.isLingering || !this.calls.has(call.stream)) return;
+    call.isLingering = true;
+    this.#holdCall(call);
+  }
+
+  #holdCall(call: Call): void {
+    if (this.calls.size > FREE.calls || call.headers.bytes > FREE.headerBytes)
+      this.#hold(call, CALL_BYTES + call.headers.memoryBytes);
   }
 
   /** Refuses the largest request that waits here, and frees its memory at once. */
@@ -217,10 +244,12 @@ export class Requests {
     const { room, limits } = this.#hub;
     this.#hub.refused('requests.size.max');
     const message = `${room.unfinishedBytes} bytes of requests wait here; requests.size.max is ${limits.unfinishedBytesMax}`;
-    this.#refuse(largest, { code: STATUS.resourceExhausted, message });
+    // What was asked for may have been done, and then this is no refusal.
+    const isServed = largest.isHandled && !largest.isOpen;
+    this.#refuse(largest, { code: isServed ? STATUS.unavailable : STATUS.resourceExhausted, message });
     if (largest.heldBytes === 0) return;
-    // Its caller takes no answers, so the status waits. The request must not.
-    this.reset(largest.stream, CODE.refused);
+    // Its caller takes no answers, so the status waits. The request must not. Clients repeat a call that is `refused` without asking.
+    this.reset(largest.stream, largest.isHandled ? CODE.calm : CODE.refused);
     this.cancel(largest);
   }
 
@@ -347,8 +376,9 @@ function refusalOf(headers: RequestHeaders, route: Route | undefined): CallStatu
       message: 'the request has more header fields than headers.max allows, or larger ones than headers.size.max',
     };
   if (Number.isNaN(headers.timeoutMs)) return { code: STATUS.internal, message: 'grpc-timeout is no time' };
-  if (route === undefined) return { code: STATUS.unimplemented, message: `there is no method ${headers.path}` };
+  if (route === undefined)
+    return { code: STATUS.unimplemented, message: `there is no method ${headers.path.slice(0, QUOTED_MAX)}` };
   if (headers.encoding === 'identity') return undefined;
-  const message = `messages compressed with ${headers.encoding} are not taken; send them with grpc-encoding identity`;
+  const message = `messages compressed with ${headers.encoding.slice(0, QUOTED_MAX)} are not taken; send them with grpc-encoding identity`;
   return { code: STATUS.unimplemented, message, fields: [['grpc-accept-encoding', 'identity']] };
 }

@@ -7,10 +7,11 @@ import { runInNewContext } from 'node:vm';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { Call } from '../../../shared/grpc-server/call.ts';
 import type { Route } from '../../../shared/grpc-server/call.ts';
-import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
+import { CODE, FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
+import { ResponseHeaders } from '../../../shared/grpc-server/response-headers.ts';
 import { FakeCaller, makeHub, turn } from './fake-caller.ts';
-import { call, frame, request, uint32 } from './raw-client.ts';
-import { ECHO } from './routes.ts';
+import { call, field, frame, request, uint32 } from './raw-client.ts';
+import { ECHO, ECHOES } from './routes.ts';
 
 const MIB = 1024 * 1024;
 
@@ -113,4 +114,116 @@ test('a window that grows by one byte lets one call send, and the server looks a
 test('a frame with many settings does not make the server look at all calls for each', () => {
   const settings = Array.from({ length: 200 }, (_, i) => callWindow(100_000 + i));
   expect(looks(100, frame(FRAME.settings, 0, 0, Buffer.concat(settings)))).toBeLessThan(10 * 100);
+});
+
+/** Headers of 10 KB. */
+const LARGE = Array.from({ length: 80 }, () => field('x-large', 'x'.repeat(100)));
+const echoes = new Map([
+  ['/t/Echo', ECHO],
+  ['/t/Echoes', ECHOES],
+]);
+
+test.each(['/t/Echo', '/t/Echoes'])(
+  'calls of %s still count while their answers wait, and give way to others',
+  (path) => {
+    const hub = makeHub(echoes, { unfinishedBytesMax: MIB });
+    const greedy = FakeCaller.greeted(hub);
+    greedy.send(frame(FRAME.settings, 0, 0, callWindow(0)));
+    for (let stream = 1; stream < 400; stream += 2)
+      greedy.send(call(stream, path, ...LARGE), request(stream, Buffer.alloc(1)));
+    expect(greedy.connection.calls.size).toBeLessThan(25);
+    const other = FakeCaller.greeted(hub);
+    other.send(call(1, '/t/Echo', ...LARGE), request(1, Buffer.alloc(1)));
+    expect(other.received(FRAME.data)).toHaveLength(1);
+    greedy.send(frame(FRAME.settings, 0, 0, callWindow(100)));
+    expect([greedy.connection.calls.size, hub.room.unfinishedBytes, hub.room.answerBytes]).toEqual([0, 0, 0]);
+  },
+);
+
+/** A caller that takes nothing, and for which so much waits that not even a status can be sent. */
+function clogged(hub: ReturnType<typeof makeHub>): FakeCaller {
+  const caller = FakeCaller.greeted(hub);
+  caller.socket.isTaking = false;
+  caller.send(frame(FRAME.settings, 0, 0, callWindow(2 ** 30)), frame(FRAME.window, 0, 0, uint32(2 ** 30)));
+  caller.send(call(1, '/t/Large'), request(1, Buffer.alloc(1)));
+  return caller;
+}
+
+test('refused calls count while their statuses wait', () => {
+  const caller = clogged(makeHub(routes, { unfinishedBytesMax: MIB }));
+  caller.send(...Array.from({ length: 200 }, (_, i) => call(2 * i + 3, '/t/Unknown', ...LARGE)));
+  expect(caller.connection.calls.size).toBeLessThan(25);
+});
+
+test('a call that was served and then gives way is not told that it had no effect', async () => {
+  const hub = makeHub(new Map([...routes, ...echoes]), { unfinishedBytesMax: 10_000 });
+  const caller = clogged(hub);
+  caller.send(call(3, '/t/Echoes', ...LARGE), request(3, Buffer.alloc(1)));
+  caller.socket.isTaking = true;
+  caller.socket.takeOne();
+  await turn();
+  expect(caller.received(FRAME.reset).map(({ stream, payload }) => [stream, payload.readUInt32BE(0)])).toEqual([
+    [3, CODE.calm],
+  ]);
+});
+
+test('small frames that wait for their caller take little more memory than they have bytes', async () => {
+  const caller = FakeCaller.greeted(makeHub(routes));
+  caller.socket.isTaking = false;
+  const bytes = await kept(() => {
+    for (let i = 0; i < 2_000; i++) caller.send(frame(FRAME.ping, 0, 0, Buffer.alloc(8)));
+  });
+  expect(bytes).toBeLessThan(4 * MIB);
+  caller.socket.isTaking = true;
+  caller.socket.takeOne();
+  await turn();
+  expect(caller.received(FRAME.ping)).toHaveLength(2_000);
+});
+
+test('what waits in all sockets together has a limit, and callers that read go on', async () => {
+  const hub = makeHub(routes, { unfinishedBytesMax: 2 * MIB });
+  // Messages of streams, since whole answers have a limit of their own.
+  const stream: Route = { kind: 'single', handle: (_, each) => each.write(Buffer.alloc(2 * MIB)) };
+  const callers = Array.from({ length: 20 }, () => clogged({ ...hub, routes: new Map([['/t/Large', stream]]) }));
+  expect(callers.reduce((sum, { socket }) => sum + socket.writableLength, 0)).toBeLessThan(5 * MIB);
+  const last = callers.at(-1)!;
+  last.socket.isTaking = true;
+  last.socket.takeOne();
+  await turn();
+  expect(last.received(FRAME.data).reduce((sum, { payload }) => sum + payload.length, 0)).toBe(2 * MIB + 5);
+  for (const { socket } of callers) socket.destroy();
+  await turn();
+  expect(hub.room.socketBytes).toBe(0);
+});
+
+test('each value in a binary field counts as a field', () => {
+  const hub = makeHub(echoes);
+  const caller = FakeCaller.greeted(hub);
+  caller.send(call(1, '/t/Echo', field('x-bin', 'YQ,YQ'), field('x', ','.repeat(120))), request(1, Buffer.alloc(1)));
+  expect([caller.received(FRAME.data).length, hub.refusals]).toEqual([1, []]);
+  caller.send(call(3, '/t/Echo', field('x-bin', ','.repeat(120))), request(3, Buffer.alloc(1)));
+  expect([caller.received(FRAME.data).length, hub.refusals]).toEqual([1, ['headers.max']]);
+});
+
+test.each([':path', 'grpc-encoding'])('a refusal repeats little of a long %s', (name) => {
+  // 4,000 characters, each of which takes six in a status.
+  const long = Buffer.concat([field(name, '').subarray(0, -1), Buffer.of(0x7f, 0xa1, 0x1e), Buffer.alloc(4_000, 0xe4)]);
+  const fields = name === ':path' ? [long] : [field(':path', '/t/Echo'), long];
+  const block = Buffer.concat([Buffer.of(0x83, 0x86), ...fields, field('content-type', 'application/grpc')]);
+  const caller = FakeCaller.greeted(makeHub(echoes));
+  caller.send(frame(FRAME.headers, FLAG.endHeaders, 1, block));
+  const status = caller.received(FRAME.headers)[0]?.payload.toString('latin1');
+  expect(status).toContain('%C3%A4');
+  expect(status?.length).toBeLessThan(1_000);
+});
+
+test.each(['a', '%', 'ä', '€', '😀'])('a long status of %s is cut between two characters', (character) => {
+  for (const lead of ['', 'x', 'xx', 'xxxx', 'xxxxxxx']) {
+    const message = lead + character.repeat(10_000);
+    const block = Buffer.from(new ResponseHeaders().end({ code: 3, message }, false)).toString('latin1');
+    // Three bytes say how long the text is.
+    const sent = block.slice(block.indexOf('grpc-message') + 'grpc-message'.length + 3);
+    expect(message.startsWith(decodeURIComponent(sent))).toBe(true);
+    expect([sent.length > 8_180, sent.length <= 8_192]).toEqual([true, true]);
+  }
 });

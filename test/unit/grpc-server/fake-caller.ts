@@ -41,7 +41,8 @@ export function makeHub(routes: ReadonlyMap<string, Route>, limits: Partial<Serv
     relieve() {
       relieve(open, this);
     },
-    admitGuest: () => undefined,
+    admit: () => false,
+    inTurn: (_, work) => work(Infinity),
   };
 }
 

@@ -1,0 +1,110 @@
+/** Goal: no connection keeps the server to itself, however much one read brings. Method: each call takes a millisecond of a clock that the test moves. */
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import type { Route } from '../../../shared/grpc-server/call.ts';
+import { FRAME } from '../../../shared/grpc-server/frames.ts';
+import { GrpcServer } from '../../../shared/grpc-server/server.ts';
+import { Turns } from '../../../shared/grpc-server/turns.ts';
+import { until } from '../../support/until.ts';
+import { FakeCaller, makeHub, turn } from './fake-caller.ts';
+import type { FakeHub } from './fake-caller.ts';
+import { call, field, frame, RawClient, request, uint32 } from './raw-client.ts';
+
+let now: number;
+/** The requests, in the order in which they were served. */
+let served: string[];
+let hub: FakeHub;
+
+const slow: Route = {
+  kind: 'single',
+  handle: (message, each) => {
+    now++;
+    served.push(message.toString());
+    each.respond(message);
+  },
+};
+const routes = new Map([['/t/Slow', slow]]);
+
+beforeEach(() => {
+  [now, served] = [0, []];
+  jest.spyOn(performance, 'now').mockImplementation(() => now);
+  const turns = new Turns();
+  hub = { ...makeHub(routes), inTurn: (_, work) => turns.do(work) };
+});
+afterEach(() => {
+  jest.restoreAllMocks();
+});
+
+const calls = (count: number, text: string, ...fields: Buffer[]): Buffer[] =>
+  Array.from({ length: count }, (_, i) => [
+    call(2 * i + 1, '/t/Slow', ...fields),
+    request(2 * i + 1, Buffer.from(text)),
+  ]).flat();
+
+test('a flood of calls is read over several turns, and another caller is served in between', async () => {
+  const [greedy, other] = [FakeCaller.greeted(hub), FakeCaller.greeted(hub)];
+  greedy.send(...calls(200, 'greedy'));
+  expect([served.length, greedy.socket.isPaused()]).toEqual([20, true]);
+  other.send(...calls(1, 'other'));
+  await turn();
+  expect([served.length, served.indexOf('other')]).toEqual([40, 21]);
+  await until(() => served.length === 201);
+  expect([greedy.received(FRAME.data).length, greedy.socket.isPaused()]).toEqual([200, false]);
+});
+
+test('a caller that ends its side while its calls wait for their turns gets all answers', async () => {
+  const caller = FakeCaller.greeted(hub);
+  await turn();
+  caller.socket.pause();
+  caller.socket.push(Buffer.concat(calls(200, 'x')));
+  caller.socket.push(null);
+  caller.socket.resume();
+  await until(() => caller.socket.writableEnded);
+  expect(caller.received(FRAME.data)).toHaveLength(200);
+});
+
+test('what waits for its turn is dropped with its connection', async () => {
+  const caller = FakeCaller.greeted(hub);
+  caller.send(...calls(200, 'x'));
+  caller.socket.destroy();
+  await turn();
+  await turn();
+  expect(served).toHaveLength(20);
+});
+
+test('a trusted caller does not wait for turns', async () => {
+  const server = new GrpcServer({
+    routes,
+    hasPlace: (by) => 'headers' in by && by.headers.metadata.some(({ name }) => name === 'secret'),
+  });
+  const port = await server.listen('127.0.0.1', 0);
+  /** How many calls of one read are served before anything else happens. */
+  const atOnce = async (...fields: Buffer[]): Promise<number> => {
+    const client = new RawClient(port);
+    const [head, body, ...rest] = calls(101, 'x', ...fields);
+    client.send(head!, body!);
+    await client.next(FRAME.data);
+    served = [];
+    client.send(...rest);
+    while (served.length === 0) await turn();
+    const count = served.length;
+    await until(() => served.length === 100);
+    client.socket.destroy();
+    return count;
+  };
+  const counts = [await atOnce(field('secret', 'x')), await atOnce()];
+  await server.close(0);
+  expect([counts[0], counts[1]! < 100]).toEqual([100, true]);
+});
+
+test('the requests of a trusted caller are the last to give way', () => {
+  const small = { ...makeHub(routes, { unfinishedBytesMax: 10_000 }), admit: () => small.open.size === 1 };
+  const half = (bytes: number): FakeCaller => {
+    const caller = FakeCaller.greeted(small);
+    caller.send(
+      call(1, '/t/Slow'),
+      frame(FRAME.data, 0, 1, Buffer.concat([Buffer.of(0), uint32(20_000), Buffer.alloc(bytes)])),
+    );
+    return caller;
+  };
+  expect([half(8_000), half(3_000)].map(({ connection }) => connection.calls.size)).toEqual([1, 0]);
+});
