@@ -41,6 +41,8 @@ export interface CallHead {
   readonly metadata: Metadata;
   /** What our own server found out about the connection when it was made. */
   readonly identity?: unknown;
+  /** The memory that our own server keeps for the headers. */
+  readonly headerBytes?: number;
 }
 
 export interface GuardOptions {
@@ -316,6 +318,7 @@ export class Guard {
       const place = isMember ? undefined : sourceOf(call, caller);
       memory = new RequestMemory(this.#memory, place);
       memory.take(bytes);
+      memory.take(call.headerBytes ?? 0);
       if (place !== undefined) this.#places[what].take(place);
       return { caller, place, memory };
     } catch (error) {

@@ -64,7 +64,8 @@ export class Health {
           return;
         }
         this.#watches.add(watch);
-        watch.once('cancelled', () => this.#watches.delete(watch));
+        // The server may end it, too, if its caller does not read.
+        watch.once('close', () => this.#watches.delete(watch));
         watch.write(this.#said);
       },
     });

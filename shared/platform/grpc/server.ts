@@ -1,8 +1,5 @@
 /** A gRPC server as every role runs one: guarded handlers, limits, health, reflection on request, and an end in order. */
-import { readFileSync } from 'node:fs';
 import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
-import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
-import { ReflectionService } from '@grpc/reflection';
 import type { InvariantError } from '../../base/assert.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import type { Route } from '../../grpc-server/call.ts';
@@ -14,6 +11,7 @@ import type { GuardOptions } from './guard.ts';
 import { Health } from './health.ts';
 import type { BidiHandler, ServedService, ServerStreamHandler, UnaryHandler } from './methods.ts';
 import { grpcJsTransport } from './grpc-js-transport.ts';
+import { addReflection } from './reflection.ts';
 import { ownTransport } from './transport.ts';
 import type { LimitSettings, SecuredServer, Transport, TransportCounts, TransportOptions } from './transport.ts';
 
@@ -163,16 +161,6 @@ function guarded(guard: Guard, served: ServedService): UntypedServiceImplementat
  */
 const MEMBER_WINDOWS = { streamWindowBytes: 16 * 1024 * 1024, connectionWindowBytes: 16 * 1024 * 1024 };
 const CLIENT_WINDOWS = { streamWindowBytes: 1024 * 1024, connectionWindowBytes: 4 * 1024 * 1024 };
-
-function addReflection(server: Transport, file: string): void {
-  let bytes: Buffer;
-  try {
-    bytes = readFileSync(file);
-  } catch (error) {
-    throw new SynodError('FAILED_PRECONDITION', `reflection: the descriptor file cannot be read: ${messageOf(error)}`);
-  }
-  new ReflectionService(loadFileDescriptorSetFromBuffer(bytes)).addToServer(server);
-}
 
 async function bind(server: Transport, address: string, setting: string): Promise<number> {
   const at = address.lastIndexOf(':');

@@ -1,0 +1,85 @@
+/** Goal: what anybody may call keeps little, and gives its places back. Method: frames by hand, over real sockets. */
+import { join } from 'node:path';
+import { afterEach, expect, test } from '@jest/globals';
+import { FRAME } from '../../../shared/grpc-server/frames.ts';
+import { Room } from '../../../shared/grpc-server/relief.ts';
+import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import { serve } from '../../../shared/platform/grpc/server.ts';
+import type { RunningServer, ServeOptions } from '../../../shared/platform/grpc/server.ts';
+import { silentLog } from '../../support/silent-log.ts';
+import { until } from '../../support/until.ts';
+import { PROTO } from '../../wire/reflect.ts';
+import { call, field, frame, RawClient, request, uint32 } from '../grpc-server/raw-client.ts';
+
+const WATCH = '/grpc.health.v1.Health/Watch';
+const REFLECT = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
+const NOTHING = Buffer.alloc(0);
+
+let server: RunningServer;
+afterEach(() => server.close(0));
+
+const same = (bytes: Buffer): Buffer => bytes;
+const ask = {
+  ...{ path: '/t/Ask', requestStream: false, responseStream: false },
+  ...{ requestSerialize: same, requestDeserialize: same, responseSerialize: same, responseDeserialize: same },
+};
+
+/** `/t/Ask` answers with the field `token`. */
+async function start(options: Partial<ServeOptions> = {}): Promise<RawClient> {
+  const handlers = { ask: (_: Buffer, context: CallContext) => Buffer.from(context.metadata('token') ?? '') };
+  server = await serve({
+    services: [{ definition: { ask }, handlers }],
+    address: '127.0.0.1:0',
+    facing: 'clients',
+    log: silentLog,
+    reflectionFile: join(PROTO, 'baseline.binpb'),
+    ...options,
+  });
+  return new RawClient(server.port);
+}
+
+/** The first message on a stream, or its status if it has none. */
+async function answerOn(client: RawClient, stream: number): Promise<string> {
+  const first = () =>
+    client.frames.find(
+      (each) => each.stream === stream && (each.type === FRAME.data || each.payload.includes('grpc-message')),
+    );
+  await until(() => first() !== undefined);
+  return first()!.payload.toString('latin1');
+}
+
+test('fields that are no metadata are left out, and the call is served', async () => {
+  const client = await start();
+  client.send(call(1, '/t/Ask', field('a!', 'x'), field('b', '\t'), field('token', 'mine')), request(1, NOTHING));
+  expect(await answerOn(client, 1)).toContain('mine');
+});
+
+test('large headers count among the requests in progress', async () => {
+  const client = await start({ requestBytesMax: 20_000 });
+  const large = Array.from({ length: 80 }, () => field('x', 'x'.repeat(100)));
+  client.send(call(1, '/t/Ask', ...large), request(1, NOTHING));
+  expect(await answerOn(client, 1)).toContain('requests in progress hold');
+});
+
+test('watches of the health that the server has ended give their places back', async () => {
+  const room = new Room();
+  const client = await start({ room, limits: { 'requests.size.max': 500_000 } });
+  // With a window of zero, their first messages wait, and half of them find no room.
+  client.send(frame(FRAME.settings, 0, 0, Buffer.concat([Buffer.of(0, 4), uint32(0)])));
+  for (let stream = 1; stream < 2_000; stream += 2) client.send(call(stream, WATCH), request(stream, NOTHING));
+  await client.next(FRAME.headers, ({ stream }) => stream === 1_999);
+  const other = new RawClient(server.port);
+  other.send(call(1, WATCH), request(1, NOTHING));
+  expect(await answerOn(other, 1)).not.toContain('callers watch the health');
+});
+
+test('reflection has a few places, gives them back, and reads no long request', async () => {
+  const client = await start();
+  for (let stream = 1; stream <= 201; stream += 2) client.send(call(stream, REFLECT));
+  expect(await answerOn(client, 201)).toContain('100 callers use the reflection');
+  client.send(request(1, Buffer.alloc(2_000)));
+  expect(await answerOn(client, 1)).toContain('the limit is 1024');
+  // Field 7: list the services.
+  client.send(call(203, REFLECT), request(203, Buffer.of(0x3a, 0)));
+  expect(await answerOn(client, 203)).toContain('synod.v1.');
+});
