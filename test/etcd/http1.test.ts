@@ -18,10 +18,10 @@ const callers: Socket[] = [];
 
 beforeEach(async () => {
   http1 = new Http1(
-    (_request, response, _identity, room) => {
+    (request, response, _identity, room) => {
       unread = room;
       answers.push(response);
-      response.end(Buffer.alloc(ANSWER_BYTES / answers.length));
+      if (request.url !== '/endless') response.end(Buffer.alloc(ANSWER_BYTES / answers.length));
     },
     { requestMsMax: 60_000, stallMsMax: 20_000, answerBytesMax: 100 },
   );
@@ -72,4 +72,18 @@ test('while there is no room for the answers of others, who has let most of them
   expect(areOpen()).toEqual([false, true]);
   unread.release(90);
   expect(unread.hold(20)).toBeUndefined();
+});
+
+test('a request that cannot arrive, because it waits behind an answer without an end, is cut off after a time', async () => {
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+  callers.push(socket);
+  socket.write('GET /endless HTTP/1.1\r\nhost: x\r\n\r\n');
+  socket.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: 500000\r\n\r\n${' '.repeat(500_000)}`);
+  await until(() => answers[0]?.socket?.isPaused() === true);
+  const now = performance.now();
+  http1.look(now);
+  http1.look(now + 59_000);
+  expect(areOpen()).toEqual([true]);
+  http1.look(now + 61_000);
+  expect(areOpen()).toEqual([false]);
 });

@@ -19,7 +19,8 @@ import { peerOf } from '../../grpc-server/connection.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
-import { endsAhead, oncePerTurn } from '../shared-work.ts';
+import { BOUNDED, inOrder } from '../http-server.ts';
+import { oncePerTurn } from '../shared-work.ts';
 import type { EventLoop } from '../telemetry/event-loop.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
 import { VERSION } from '../version.ts';
@@ -86,21 +87,20 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     })),
   };
   const { secured } = options;
-  const times = { headersTimeout: 5_000, requestTimeout: 5_000, keepAliveTimeout: 5_000 };
-  const onRequest = (request: IncomingMessage, response: ServerResponse): void => {
-    if (endsAhead(request, response)) return;
+  const limits = { ...BOUNDED, headersTimeout: 5_000, requestTimeout: 5_000, keepAliveTimeout: 5_000 };
+  const onRequest = inOrder((request, response) => {
     const { socket } = request;
     const whyNot =
       secured === undefined ? undefined : socket instanceof TLSSocket ? secured.whyNot(socket) : 'it uses no TLS';
     answer(request, response, pages, whyNot).catch((error: unknown) => {
-      options.log.error({ url: request.url, error: messageOf(error) }, 'an admin page failed');
+      options.log.error({ url: request.url?.split('?', 1)[0], error: messageOf(error) }, 'an admin page failed');
       send(response, request, text(500, 'an unexpected error; the log says more\n'));
     });
-  };
+  });
   const server =
     secured === undefined
-      ? createServer(times, onRequest)
-      : createTlsServer({ ...times, handshakeTimeout: 5_000, ...secured.tls() }, onRequest);
+      ? createServer(limits, onRequest)
+      : createTlsServer({ ...limits, handshakeTimeout: 5_000, ...secured.tls() }, onRequest);
   makeRoom(server);
   const port = await listen(server, options.address);
   return {

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
 import { Pulse } from '../../grpc-server/pulse.ts';
 import { Room } from '../../grpc-server/relief.ts';
-import { endsAhead } from '../shared-work.ts';
+import { BOUNDED, inOrder } from '../http-server.ts';
 
 /** `identity`: what the connection says of its caller. */
 export type Http1Listener = (
@@ -71,6 +71,8 @@ interface Reader {
   readonly pulse: Pulse;
   /** Since when something waits for it; undefined if nothing does. */
   since: number | undefined;
+  /** Since when a request waits behind another, so that the socket is not read, and nobody would notice that the caller has left. */
+  pausedSince: number | undefined;
 }
 
 export class Http1 {
@@ -89,17 +91,18 @@ export class Http1 {
   constructor(listener: Http1Listener, limits: Http1Limits, room?: Room) {
     this.#limits = limits;
     this.#unread = new Unread(limits.answerBytesMax, room);
-    this.#server = createServer({ keepAliveTimeout: KEPT_MS }, (request, response) => {
-      if (endsAhead(request, response)) return;
+    const onRequest = inOrder((request, response) => {
       const { socket } = request;
       request.once('end', () => {
-        this.#forget(socket);
+        // A request that nobody has read ends after its answer, when the wait for the next one has begun.
+        if (!response.writableFinished) this.#forget(socket);
       });
       response.once('finish', () => {
         this.#await(socket);
       });
       listener(request, response, this.#identities.get(socket), this.#unread);
     });
+    this.#server = createServer({ ...BOUNDED, keepAliveTimeout: KEPT_MS }, onRequest);
   }
 
   take(socket: Socket, identity: unknown): void {
@@ -109,7 +112,11 @@ export class Http1 {
     }, LOOK_MS).unref();
     const limits = { ...SERVER_LIMITS, stallMsMax: this.#limits.stallMsMax };
     this.#identities.set(socket, identity);
-    this.#readers.set(socket, { pulse: new Pulse(socket, limits, performance.now()), since: undefined });
+    this.#readers.set(socket, {
+      pulse: new Pulse(socket, limits, performance.now()),
+      since: undefined,
+      pausedSince: undefined,
+    });
     this.#await(socket);
     socket.once('close', () => {
       this.#forget(socket);
@@ -124,7 +131,9 @@ export class Http1 {
     for (const [socket, reader] of this.#readers) {
       const { writableLength } = socket;
       reader.since = writableLength === 0 ? undefined : (reader.since ?? now);
-      if (reader.pulse.look(now) === 'stalled') socket.destroy();
+      reader.pausedSince = socket.isPaused() ? (reader.pausedSince ?? now) : undefined;
+      const isLate = now - (reader.pausedSince ?? now) > this.#limits.requestMsMax;
+      if (isLate || reader.pulse.look(now) === 'stalled') socket.destroy();
       else if (now - (reader.since ?? now) > PATIENCE_MS && writableLength > (heaviest?.writableLength ?? 0))
         heaviest = socket;
     }

@@ -1,0 +1,83 @@
+/** What Node's server for HTTP/1 needs, so that a few bytes from a caller do not cost much memory or time. */
+import { IncomingMessage, ServerResponse } from 'node:http';
+import type { RequestListener } from 'node:http';
+import type { Socket } from 'node:net';
+
+/** Requests that a connection may send before it has their answers. Clients wait for each, but hear of its end before this side does. */
+const AHEAD_MAX = 10;
+const unanswered = new WeakMap<Socket, number>();
+
+/** A body may come in so many pieces, which is one for each message of a stream; and in one more for every so many bytes. */
+const PIECES = { free: 1_100, bytes: 256 };
+
+interface Parsed {
+  readonly parser?: { onIncoming: () => number } | null;
+}
+/** Tells Node's parser that what follows is no HTTP. */
+const UPGRADE = 2;
+
+/** Ends a connection. Node would still make requests of everything that came with the last read, which may be thousands. */
+function cutOff(socket: Socket): void {
+  const { parser } = socket as Parsed;
+  if (parser !== undefined && parser !== null) parser.onIncoming = () => UPGRADE;
+  socket.destroy();
+}
+
+/** Ends a connection whose body comes in very many tiny pieces: each is a buffer, and a call from the parser. */
+class BoundedRequest extends IncomingMessage {
+  #piecesLeft = PIECES.free;
+
+  override push(piece: Buffer | null): boolean {
+    this.#piecesLeft += (piece?.length ?? 0) / PIECES.bytes - 1;
+    if (this.#piecesLeft >= 0) return super.push(piece);
+    cutOff(this.socket);
+    return false;
+  }
+
+  /** Node calls this for a body that nobody has read, and would then drop its pieces uncounted. */
+  _dump(): void {
+    this.resume();
+  }
+}
+
+/** Ends a connection that sends many requests at once. They are counted here because Node answers some without asking the listener. */
+class BoundedResponse<Request extends IncomingMessage = IncomingMessage> extends ServerResponse<Request> {
+  // Node passes options as well.
+  constructor(...given: [Request]) {
+    super(...given);
+    const { socket } = this.req;
+    const count = (unanswered.get(socket) ?? 0) + 1;
+    unanswered.set(socket, count);
+    if (count > AHEAD_MAX) cutOff(socket);
+    this.once('close', () => {
+      unanswered.set(socket, (unanswered.get(socket) ?? 1) - 1);
+    });
+  }
+}
+
+/** Options for `createServer`. */
+export const BOUNDED: {
+  readonly IncomingMessage: typeof IncomingMessage;
+  readonly ServerResponse: typeof ServerResponse;
+} = {
+  IncomingMessage: BoundedRequest,
+  ServerResponse: BoundedResponse,
+};
+
+/**
+ * Serves a request once those before it on its connection have their answers. Node never closes a response that still waits behind another
+ * when the connection ends, so whatever was begun for it would never be given back.
+ */
+export function inOrder(listener: RequestListener): RequestListener {
+  return (request, response) => {
+    const serve = (): void => {
+      if (!request.socket.destroyed) listener(request, response);
+    };
+    if (response.socket !== null) serve();
+    else
+      response.once('socket', () => {
+        // Node has yet to finish handing the socket over.
+        queueMicrotask(serve);
+      });
+  };
+}

@@ -1,0 +1,80 @@
+/** Goal: a caller by HTTP/1 makes Node do little for the bytes that it sends. Method: real sockets; work is counted, never timed. */
+import { createServer } from 'node:http';
+import type { Server, ServerResponse } from 'node:http';
+import { connect } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
+import { until } from '../../support/until.ts';
+
+let server: Server;
+let caller: Socket;
+let received: string;
+/** Requests that Node has read, and the answers of those that reached the listener. */
+let parsed: number;
+let answers: ServerResponse[];
+
+beforeEach(async () => {
+  [received, parsed, answers] = ['', 0, []];
+  class Counted extends BOUNDED.IncomingMessage {
+    readonly number = ++parsed;
+  }
+  server = createServer(
+    { ...BOUNDED, IncomingMessage: Counted },
+    inOrder((request, response) => {
+      answers.push(response);
+      if (request.url === '/refused') response.end();
+      else if (request.url === '/read') request.resume().on('end', () => response.end('all read'));
+    }),
+  );
+  await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
+  caller = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+  caller.on('data', (bytes) => (received += bytes.toString()));
+});
+afterEach(() => {
+  caller.destroy();
+  server.close();
+});
+
+const GET = 'GET / HTTP/1.1\r\nhost: x\r\n\r\n';
+
+test('a request is served once the one before it has its answer', async () => {
+  caller.write(GET + GET);
+  await until(() => parsed === 2);
+  expect(answers).toHaveLength(1);
+  answers[0]?.end('first');
+  await until(() => answers.length === 2);
+  answers[1]?.end('second');
+  await until(() => received.includes('second'));
+  expect(received).toContain('first');
+});
+
+test.each([
+  ['plain requests', GET],
+  ['requests without a host', 'GET / HTTP/1.1\r\n\r\n'],
+  ['requests that expect something unknown', 'GET / HTTP/1.1\r\nhost: x\r\nexpect: x\r\n\r\n'],
+])('a thousand %s at once end their connection, and few of them are read', async (_, request) => {
+  caller.write(GET + request.repeat(1_000));
+  await until(() => parsed > 10);
+  expect(parsed).toBeLessThan(20);
+  await until(() => caller.closed);
+});
+
+/** A request whose body comes byte by byte, and one behind it. */
+const crumbs = (path: string, count: number): string =>
+  `POST ${path} HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n${'1\r\nx\r\n'.repeat(count)}0\r\n\r\n${GET}`;
+
+test('a body may come in a thousand pieces', async () => {
+  caller.write(crumbs('/read', 1_000));
+  await until(() => answers.length === 2);
+  expect(caller.closed).toBe(false);
+});
+
+test.each(['/read', '/refused'])('a body in very many tiny pieces ends its connection (%s)', async (path) => {
+  const [head = '', ...rest] = crumbs(path, 50_000).split(/(?<=chunked\r\n\r\n)/);
+  caller.write(head);
+  await until(() => answers.length === 1 && (path === '/read' || received !== ''));
+  caller.write(rest.join(''));
+  await until(() => caller.closed || answers.length === 2);
+  expect(answers).toHaveLength(1);
+});
