@@ -1,18 +1,25 @@
 /** Goal: no request takes much more memory or time than its size lets expect. Method: a store on a log in memory, called over real sockets. */
+import { connect } from 'node:net';
 import { Metadata } from '@grpc/grpc-js';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { METHODS } from '../../services/learner/etcd/json-methods.ts';
+import { pagesOf } from '../../services/learner/etcd/pages.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import { KVService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
+import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
 
 let store: LocalStore;
 beforeEach(async () => {
   store = await LocalStore.start({ answerBytesMax: 32_000_000 });
 });
-afterEach(() => store.stop());
+afterEach(() => {
+  jest.restoreAllMocks();
+  return store.stop();
+});
 
 test('a request with very many fields is not decoded to its end, and the fields of others are counted', () => {
   const decode = (count: number): TxnRequest =>
@@ -25,6 +32,51 @@ test('JSON with very many fields is not read', async () => {
   const body = `{"compare":[${'{},'.repeat(20_000)}{}]}`;
   const response = await fetch(`http://${store.address}/v3/kv/txn`, { method: 'POST', body });
   expect(await response.text()).toContain('too many fields');
+});
+
+async function post(path: string, body: string): Promise<string> {
+  return (await fetch(`http://${store.address}${path}`, { method: 'POST', body })).text();
+}
+
+test.each([
+  ['objects', '{"aB":', '}'],
+  ['lists', '{"aB":[', ']}'],
+])('JSON with camel-case names does not grow with the depth of its %s', async (_, open, close) => {
+  const read = jest.spyOn(METHODS.get('/v3/kv/range')!, 'read');
+  const body = `${open.repeat(12)}1${close.repeat(12)}`;
+  await post('/v3/kv/range', body);
+  expect(JSON.stringify(read.mock.calls[0]?.[0]).length).toBeLessThan(2 * body.length);
+});
+
+test('JSON has transactions as deep as a store takes them, and is not read if it is far deeper', async () => {
+  const nested = (depth: number): string =>
+    `${'{"success":[{"requestTxn":'.repeat(depth - 1)}{}${'}]}'.repeat(depth - 1)}`;
+  expect(await post('/v3/kv/txn', nested(40))).toContain('"succeeded":true');
+  expect(await post('/v3/kv/txn', nested(500))).toContain('nested more than 100 deep');
+});
+
+test('an object with a length does not become so many bytes', async () => {
+  expect(await post('/v3/kv/range', '{"key":{"length":1000}}')).toContain('no field is called length');
+});
+
+test('an error repeats little of a body', async () => {
+  const body = JSON.stringify({ revision: new Array<string>(1_000).fill('9'.repeat(90)) });
+  expect((await post('/v3/kv/range', body)).length).toBeLessThan(3_000);
+});
+
+test('requests that wait behind a watch keep nothing once their connection has ended', async () => {
+  const requestOf = (path: string, body: string): string =>
+    `POST ${path} HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n${body}`;
+  const watch = requestOf('/v3/watch', '{"create_request":{"key":"YQ=="}}');
+  const socket = connect(Number(store.address.split(':')[1]), '127.0.0.1');
+  socket.write(watch + watch + requestOf('/v3/maintenance/snapshot', '{}'));
+  await new Promise((resolve) => socket.once('data', resolve));
+  // By its answer, everything that came before is under way.
+  await post('/v3/kv/range', '{"key":"YQ=="}');
+  const open = store.streams;
+  socket.destroy();
+  await until(() => store.streams < open);
+  expect([store.streams, store.served.snapshots.taken]).toEqual([0, 0]);
 });
 
 const callOf = (source: string): CallContext =>
@@ -68,4 +120,14 @@ test('a question to a state machine with very many fields is refused, and a long
   expect(() => parseObject(encodeJson({ get: new Array(2_000).fill({}) }))).toThrow('too many fields');
   const command = { clear: '{",'.repeat(2_000) };
   expect(parseObject(encodeJson(command))).toEqual(command);
+});
+
+test('monitors that ask at the same time share one look at the cluster', async () => {
+  const look = jest.spyOn(store.node, 'look');
+  const pages = pagesOf(store.served, { contentType: '', scrape: () => Promise.resolve('') });
+  const ask = async (): Promise<unknown> => (await pages['/readyz']?.(new URLSearchParams()))?.code;
+  expect(await Promise.all([ask(), ask(), ask()])).toEqual([200, 200, 200]);
+  expect(look).toHaveBeenCalledTimes(1);
+  await ask();
+  expect(look).toHaveBeenCalledTimes(2);
 });

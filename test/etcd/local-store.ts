@@ -51,6 +51,11 @@ export class LocalStore {
     return new LocalStore(server, served, log);
   }
 
+  /** Streams that are open. */
+  get streams(): number {
+    return this.#server.streams;
+  }
+
   async stop(graceMs = 100): Promise<void> {
     this.node.stop();
     await this.#server.close(graceMs);

@@ -2,7 +2,7 @@
  * HTTP/1 at the port of a store: every method of etcd's services as JSON, and a few pages. A call passes through the same handlers as one by
  * gRPC, so it has the same rights and limits.
  */
-import type { IncomingMessage } from 'node:http';
+import type { IncomingMessage, ServerResponse } from 'node:http';
 import { Metadata } from '@grpc/grpc-js';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { Shares } from '../../../shared/base/shares.ts';
@@ -13,7 +13,7 @@ import type { CallHead } from '../../../shared/platform/grpc/guard.ts';
 import { codeNumber } from '../../../shared/wire/status.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import type { Route } from '../../../shared/grpc-server/call.ts';
-import type { Http1Listener } from '../../../shared/platform/grpc/http1.ts';
+import type { Http1Listener, Unread } from '../../../shared/platform/grpc/http1.ts';
 import { HttpCall, refuse } from './http-call.ts';
 import { METHODS } from './json-methods.ts';
 import type { JsonMethod } from './json-methods.ts';
@@ -30,15 +30,24 @@ export type Pages = Readonly<Record<string, (query: URLSearchParams) => Promise<
 /** For monitors, without a certificate. */
 const OPEN_PAGES = /^\/(?:version|health|(?:livez|readyz)(?:\/\w+)?)$/;
 
+const FREE_PAGE_BYTES = 4_096;
+
 /** Of one body, which may hold a request of 1.5 MiB in base64, and of all that are not complete (R14). */
 const BODY_BYTES_MAX = 2.25 * 1024 * 1024;
 const BODIES_BYTES_MAX = 64 * 1024 * 1024;
 /** The bodies that are being read, of all stores, and their sizes. The one whose last bytes came first is the first to be ended when there is no room. */
 const bodies = new Map<IncomingMessage, number>();
+let bodiesBytes = 0;
+/** What each piece of a body counts beyond its bytes: it is a buffer of its own. */
+const PIECE_BYTES = 256;
 /** Of one body. */
 const MESSAGES_MAX = 1_000;
 /** Texts, commas and brackets of one body: each takes far longer to read than its few bytes take to send. */
 const MARKS_MAX = 30_000;
+/** Objects within objects: enough for every transaction that a store takes. The bytes of a message are copied once for each. */
+const DEPTH_MAX = 100;
+/** No field has a longer name. */
+const NAME_LENGTH_MAX = 100;
 /** Whole bodies are read in turns with everything else. */
 const slices = new Slices();
 const waiting = new Shares(BODIES_BYTES_MAX);
@@ -77,8 +86,7 @@ export function gateway(
     const page = pages[path];
     if (page !== undefined) {
       if (!OPEN_PAGES.test(path) && !isAdmitted(MaintenanceService.status.path)) return;
-      const { type, body, code = 200 } = await page(new URLSearchParams(query));
-      response.writeHead(code, { 'content-type': type }).end(body);
+      sendPage(response, await page(new URLSearchParams(query)), unread);
       return;
     }
     const method = METHODS.get(path.replace(/^\/v3beta\//, '/v3/'));
@@ -95,6 +103,22 @@ export function gateway(
     const messages = await readInTurn(method, await bodyOf(request), peer);
     startCall(route, method, messages, [request, response, identity, unread]);
   }
+}
+
+/** A long page counts until its caller has taken it, as answers do. Monitors get their short ones whatever others leave unread. */
+function sendPage(response: ServerResponse, { type, body, code = 200 }: Page, unread: Unread): void {
+  if (response.destroyed) return;
+  if (body.length > FREE_PAGE_BYTES) {
+    const full = unread.hold(body.length);
+    if (full !== undefined) {
+      refuse(response, 503, codeNumber('UNAVAILABLE'), full);
+      return;
+    }
+    response.once('close', () => {
+      unread.release(body.length);
+    });
+  }
+  response.writeHead(code, { 'content-type': type }).end(body);
 }
 
 /** Hands the messages of a body to their handler; undefined: there was no room for them. */
@@ -151,6 +175,7 @@ function valuesIn(body: string): string[] {
     if (++marks > MARKS_MAX) throw new Error('the body has too many fields');
     if (found === '{') depth++;
     else if (found === '}') depth--;
+    if (depth > DEPTH_MAX) throw new Error(`the body has objects that are nested more than ${String(DEPTH_MAX)} deep`);
     if (found !== '}' || depth !== 0) continue;
     values.push(body.slice(begin, index + 1));
     begin = index + 1;
@@ -164,11 +189,21 @@ function valuesIn(body: string): string[] {
 /** A field may be written as in the `.proto` file, `range_end`, or as JSON names it, `rangeEnd`. */
 function withProtoNames(_name: string, value: unknown): unknown {
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  const fields = Object.entries(value).map(([name, field]): [string, unknown] => [
-    name.replace(/(?<=[a-z])[A-Z]/g, (letter) => `_${letter.toLowerCase()}`),
-    field,
-  ]);
-  return { ...Object.fromEntries(fields), ...value };
+  // Where bytes are expected, Node would make as many as it says.
+  if ('length' in value) throw new Error('no field is called length');
+  const fields: [string, unknown][] = [];
+  for (const [name, field] of Object.entries(value)) {
+    if (name.length > NAME_LENGTH_MAX) continue;
+    const protoName = name.replace(/(?<=[a-z])[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
+    if (!Object.hasOwn(value, protoName)) fields.push([protoName, field]);
+    // Some fields have capitals in the `.proto` file, such as `peerURLs`. None holds objects, which two names would double at every level.
+    if (protoName === name || !holdsObjects(field)) fields.push([name, field]);
+  }
+  return Object.fromEntries(fields);
+}
+
+function holdsObjects(field: unknown): boolean {
+  return (Array.isArray(field) ? field : [field]).some((each) => typeof each === 'object' && each !== null);
 }
 
 async function bodyOf(request: IncomingMessage): Promise<string> {
@@ -179,18 +214,23 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
       size += chunk.length;
       if (size > BODY_BYTES_MAX) throw new Error(`the body has more than ${String(BODY_BYTES_MAX)} bytes`);
       chunks.push(chunk);
-      bodies.delete(request);
-      bodies.set(request, size);
-      let held = [...bodies.values()].reduce((sum, each) => sum + each, 0);
-      for (const [slowest, bytes] of bodies) {
-        if (held <= BODIES_BYTES_MAX) break;
-        held -= bytes;
-        bodies.delete(slowest);
+      forgetBody(request);
+      const bytes = size + PIECE_BYTES * chunks.length;
+      bodies.set(request, bytes);
+      bodiesBytes += bytes;
+      for (const slowest of bodies.keys()) {
+        if (bodiesBytes <= BODIES_BYTES_MAX) break;
+        forgetBody(slowest);
         slowest.destroy(new Refusal('too many requests'));
       }
     }
     return Buffer.concat(chunks).toString();
   } finally {
-    bodies.delete(request);
+    forgetBody(request);
   }
+}
+
+function forgetBody(request: IncomingMessage): void {
+  bodiesBytes -= bodies.get(request) ?? 0;
+  bodies.delete(request);
 }

@@ -15,6 +15,10 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
   ...{ 1: 499, 3: 400, 4: 504, 5: 404, 6: 409, 7: 403, 8: 429 },
   ...{ 9: 400, 10: 409, 11: 400, 12: 501, 14: 503, 16: 401 },
 };
+/** An error may repeat what the caller sent, and nothing counts it while it waits to be taken. */
+const MESSAGE_LENGTH_MAX = 1_000;
+/** What a message that waits for its handler counts beyond its bytes. */
+const WAITING_BYTES = 256;
 const { headersMax, headerBytesMax } = SERVER_LIMITS;
 
 export interface HttpCallOptions {
@@ -35,7 +39,7 @@ export class HttpCall implements ServedCall {
   readonly #method: JsonMethod;
   readonly #isStream: boolean;
   readonly #unread: Unread;
-  /** Bytes of answers that the caller has not taken. */
+  /** Bytes of answers that the caller has not taken, and of messages that the handler has not. */
   #held = 0;
   #isDone = false;
   #isPaused = false;
@@ -85,6 +89,16 @@ export class HttpCall implements ServedCall {
     });
   }
 
+  /** False if the call has ended, perhaps because there is no room for so many bytes. */
+  #hold(bytes: number): boolean {
+    if (this.#isDone) return false;
+    const full = this.#unread.hold(bytes);
+    if (full === undefined) this.#held += bytes;
+    // What was asked for may have been done, so this is no refusal.
+    else this.fail({ code: codeNumber('UNAVAILABLE'), message: full });
+    return full === undefined;
+  }
+
   #release(bytes: number): void {
     this.#held -= bytes;
     this.#unread.release(bytes);
@@ -92,14 +106,7 @@ export class HttpCall implements ServedCall {
 
   /** Undefined where there is no room for the answer, or where it is larger than a text can be; the call has failed then. */
   #jsonOf(message: Buffer): string | undefined {
-    if (this.#isDone) return undefined;
-    const full = this.#unread.hold(message.length);
-    if (full !== undefined) {
-      // What was asked for may have been done, so this is no refusal.
-      this.fail({ code: codeNumber('UNAVAILABLE'), message: full });
-      return undefined;
-    }
-    this.#held += message.length;
+    if (!this.#hold(message.length)) return undefined;
     try {
       return JSON.stringify(this.#method.write(message));
     } catch (error) {
@@ -126,8 +133,11 @@ export class HttpCall implements ServedCall {
 
   /** Hands over the messages of a stream, once the handler takes them. */
   deliver(listener: CallListener, messages: readonly Buffer[]): void {
+    // A handler takes no more of them while its caller does not read.
+    if (!this.#hold(messages.reduce((sum, { length }) => sum + length + WAITING_BYTES, 0))) return;
     this.#waiting = [
       ...messages.map((message) => () => {
+        this.#release(message.length + WAITING_BYTES);
         listener.onMessage(message);
       }),
       listener.onEnd,
@@ -168,8 +178,8 @@ export function refuse(
   message: string,
   isStream = false,
 ): void {
-  const said = { code, message, details: [] };
+  const said = { code, message: message.slice(0, MESSAGE_LENGTH_MAX), details: [] };
   response
     .writeHead(status, { 'content-type': 'application/json' })
-    .end(JSON.stringify(isStream ? { error: said } : { ...said, error: message }));
+    .end(JSON.stringify(isStream ? { error: said } : { ...said, error: said.message }));
 }

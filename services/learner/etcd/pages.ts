@@ -10,8 +10,16 @@ export interface Metrics {
 
 export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
   const json = (body: object): Page => ({ type: 'application/json', body: JSON.stringify(body) });
+  // Anybody may ask, and need not wait for the answer. So callers share a look at the cluster, and leave its places to reads.
+  const looks = new Map<boolean, Promise<string>>();
+  const whyUnhealthy = (isAlone: boolean, mayBeFull: boolean): Promise<string> => {
+    if (isAlone) return store.whyUnhealthy({ isAlone, mayBeFull });
+    const look = looks.get(mayBeFull) ?? store.whyUnhealthy({ mayBeFull }).finally(() => looks.delete(mayBeFull));
+    looks.set(mayBeFull, look);
+    return look;
+  };
   const check = async (isAlone: boolean): Promise<Page> => {
-    const reason = await store.whyUnhealthy({ isAlone, mayBeFull: true });
+    const reason = await whyUnhealthy(isAlone, true);
     return { type: 'text/plain', body: `${reason || 'ok'}\n`, code: reason === '' ? 200 : 503 };
   };
   const alone = (): Promise<Page> => check(true);
@@ -29,7 +37,7 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
     '/readyz/non_learner': alone,
     '/health': async (query) => {
       const mayBeFull = query.getAll('exclude').includes('NOSPACE');
-      const reason = await store.whyUnhealthy({ isAlone: query.get('serializable') === 'true', mayBeFull });
+      const reason = await whyUnhealthy(query.get('serializable') === 'true', mayBeFull);
       return { ...json({ health: String(reason === ''), reason }), code: reason === '' ? 200 : 503 };
     },
   };
