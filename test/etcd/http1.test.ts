@@ -2,7 +2,7 @@
 import { connect, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { ServerResponse } from 'node:http';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { Http1 } from '../../shared/platform/grpc/http1.ts';
 import type { Unread } from '../../shared/platform/grpc/http1.ts';
 import { until } from '../support/until.ts';
@@ -31,6 +31,7 @@ beforeEach(async () => {
   await new Promise<void>((resolve) => server.listen(0, '127.0.0.1', resolve));
 });
 afterEach(() => {
+  jest.restoreAllMocks();
   for (const socket of callers.splice(0)) socket.destroy();
   answers.length = 0;
   http1.close();
@@ -86,4 +87,26 @@ test('a request that cannot arrive, because it waits behind an answer without an
   expect(areOpen()).toEqual([true]);
   http1.look(now + 61_000);
   expect(areOpen()).toEqual([false]);
+});
+
+test('what comes at once is parsed over several turns, and nothing of it is lost', async () => {
+  // Each look at the clock takes a millisecond.
+  let now = performance.now();
+  jest.spyOn(performance, 'now').mockImplementation(() => now++);
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+  callers.push(socket);
+  socket.write('POST /endless HTTP/1.1\r\nhost: x\r\ncontent-length: 300000\r\n\r\n');
+  await until(() => answers.length === 1);
+  const body = Buffer.from(Array.from({ length: 300_000 }, (_, i) => i % 251));
+  const pieces: Buffer[] = [];
+  const request = answers[0]!.req.on('data', (piece: Buffer) => pieces.push(piece));
+  socket.write(body);
+  let most = 0;
+  while (!request.complete) {
+    const before = pieces.length;
+    await new Promise((resolve) => setImmediate(resolve));
+    most = Math.max(most, Buffer.concat(pieces.slice(before)).length);
+  }
+  expect(most).toBeLessThan(65_000);
+  expect(Buffer.concat(pieces).equals(body)).toBe(true);
 });

@@ -5,7 +5,9 @@ import type { Socket } from 'node:net';
 import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
 import { Pulse } from '../../grpc-server/pulse.ts';
 import { Room } from '../../grpc-server/relief.ts';
+import type { Turns } from '../../grpc-server/turns.ts';
 import { BOUNDED, inOrder } from '../http-server.ts';
+import { PacedSocket } from './paced-socket.ts';
 
 /** `identity`: what the connection says of its caller. */
 export type Http1Listener = (
@@ -79,6 +81,7 @@ export class Http1 {
   readonly #server: Server;
   readonly #limits: Http1Limits;
   readonly #unread: Unread;
+  readonly #turns: Turns;
   readonly #identities = new WeakMap<Socket, unknown>();
   /**
    * Sockets whose next request is not complete, and when they are cut off: Node itself looks after slow requests only where it accepts
@@ -88,7 +91,8 @@ export class Http1 {
   readonly #readers = new Map<Socket, Reader>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(listener: Http1Listener, limits: Http1Limits, room?: Room) {
+  constructor(listener: Http1Listener, limits: Http1Limits, room = new Room()) {
+    this.#turns = room.turns;
     this.#limits = limits;
     this.#unread = new Unread(limits.answerBytesMax, room);
     const onRequest = inOrder((request, response) => {
@@ -105,7 +109,9 @@ export class Http1 {
     this.#server = createServer({ ...BOUNDED, keepAliveTimeout: KEPT_MS }, onRequest);
   }
 
-  take(socket: Socket, identity: unknown): void {
+  take(accepted: Socket, identity: unknown): void {
+    // The server takes any duplex stream.
+    const socket = new PacedSocket(accepted, this.#turns) as unknown as Socket;
     // Not before: a server that cannot listen is never closed.
     this.#timer ??= setInterval(() => {
       this.look(performance.now());
@@ -113,7 +119,7 @@ export class Http1 {
     const limits = { ...SERVER_LIMITS, stallMsMax: this.#limits.stallMsMax };
     this.#identities.set(socket, identity);
     this.#readers.set(socket, {
-      pulse: new Pulse(socket, limits, performance.now()),
+      pulse: new Pulse(accepted, limits, performance.now()),
       since: undefined,
       pausedSince: undefined,
     });
