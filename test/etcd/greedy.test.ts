@@ -59,9 +59,8 @@ test('an object with a length does not become so many bytes', async () => {
   expect(await post('/v3/kv/range', '{"key":{"length":1000}}')).toContain('no field is called length');
 });
 
-test('an error repeats little of a body', async () => {
-  const body = JSON.stringify({ revision: new Array<string>(1_000).fill('9'.repeat(90)) });
-  expect((await post('/v3/kv/range', body)).length).toBeLessThan(3_000);
+test('an error repeats little of a request', async () => {
+  expect((await post(`/${'x'.repeat(10_000)}`, '{}')).length).toBeLessThan(3_000);
 });
 
 test('requests that wait behind a watch keep nothing once their connection has ended', async () => {

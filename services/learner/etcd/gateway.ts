@@ -50,6 +50,8 @@ const DEPTH_MAX = 100;
 const NAME_LENGTH_MAX = 100;
 /** Whole bodies are read in turns with everything else. */
 const slices = new Slices();
+/** What a request that waits for its turn counts beyond its body: it stays in memory with its headers, even if its caller has left. */
+const REQUEST_BYTES = 16 * 1024;
 const waiting = new Shares(BODIES_BYTES_MAX);
 
 /** `admit` throws SynodError if the caller may not call a method: that is asked before its body is read. */
@@ -150,11 +152,12 @@ const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[,]/g;
 
 /** Undefined if too many bodies wait for their turns. */
 async function readInTurn(method: JsonMethod, body: string, peer: string): Promise<Buffer[] | undefined> {
-  if (!waiting.take(peer, body.length)) return undefined;
+  const bytes = REQUEST_BYTES + body.length;
+  if (!waiting.take(peer, bytes)) return undefined;
   try {
     return await slices.get(peer, () => readMessages(method, body));
   } finally {
-    waiting.giveBack(peer, body.length);
+    waiting.giveBack(peer, bytes);
   }
 }
 

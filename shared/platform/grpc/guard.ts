@@ -91,6 +91,8 @@ export class Guard {
   readonly #calls = new Map<CallContext, (error: unknown) => void>();
   /** What callers without a place of their own ask for: members need not wait for it. */
   readonly #slices = new Slices();
+  /** Streams with a message that waits for its turn, and the line in which it does. */
+  readonly #lines = new Map<StreamContext, string>();
   readonly #memory: Shares;
   #draining = false;
 
@@ -149,10 +151,14 @@ export class Guard {
   ): handleServerStreamingCall<Buffer, Res> {
     return (stream) => {
       this.#open(stream, stream.request.length, (context, { place, memory }) => {
-        const run = (): void | Promise<void> =>
-          this.#streams.has(context) ? handler(readable(decode(stream.request), memory), stream, context) : undefined;
+        const run = (): void | Promise<void> => {
+          this.#lines.delete(context);
+          if (this.#streams.has(context)) return handler(readable(decode(stream.request), memory), stream, context);
+        };
+        if (place === undefined) return run();
+        this.#lines.set(context, place);
         // `then` only tells the compiler that a promise of a promise is one promise.
-        return place === undefined ? run() : this.#slices.get(place, run).then((done) => done);
+        return this.#slices.get(place, run).then((done) => done);
       });
     };
   }
@@ -179,7 +185,9 @@ export class Guard {
         context.fail(error);
         return;
       }
+      this.#lines.set(context, line);
       this.#slices.do(line, () => {
+        this.#lines.delete(context);
         memory.giveBack();
         take();
       });
@@ -259,7 +267,7 @@ export class Guard {
     const forget = (): void => {
       if (!isAtWork) memory.giveBack();
       stopAging();
-      if (this.#streams.delete(context) && place !== undefined) this.#places.streams.giveBack(place);
+      if (this.#streams.delete(context) && place !== undefined) this.#leave(context, place);
     };
     stream.once('close', forget);
     stream.once('cancelled', forget);
@@ -278,6 +286,16 @@ export class Guard {
         if (error !== undefined) context.fail(error);
       },
     );
+  }
+
+  /** A message in line keeps its stream in memory, and so its place: otherwise streams that are given up at once could fill the line. */
+  #leave(context: StreamContext, place: string): void {
+    const giveBack = (): void => {
+      this.#places.streams.giveBack(place);
+    };
+    const line = this.#lines.get(context);
+    if (line === undefined) giveBack();
+    else this.#slices.do(line, giveBack);
   }
 
   /** Ends a stream that is old with a status, which a connection that is cut off for its age does not give. */

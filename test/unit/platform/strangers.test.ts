@@ -1,11 +1,12 @@
 /** Goal: what anybody may call keeps little, and gives its places back. Method: frames by hand, over real sockets. */
 import { join } from 'node:path';
-import { afterEach, expect, test } from '@jest/globals';
-import { FRAME } from '../../../shared/grpc-server/frames.ts';
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
 import { Room } from '../../../shared/grpc-server/relief.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
 import type { RunningServer, ServeOptions } from '../../../shared/platform/grpc/server.ts';
+import { Slices } from '../../../shared/platform/shared-work.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { PROTO } from '../../wire/reflect.ts';
@@ -16,7 +17,10 @@ const REFLECT = '/grpc.reflection.v1.ServerReflection/ServerReflectionInfo';
 const NOTHING = Buffer.alloc(0);
 
 let server: RunningServer;
-afterEach(() => server.close(0));
+afterEach(() => {
+  jest.restoreAllMocks();
+  return server.close(0);
+});
 
 const same = (bytes: Buffer): Buffer => bytes;
 const ask = {
@@ -83,3 +87,26 @@ test('reflection has a few places, gives them back, and reads no long request', 
   client.send(call(203, REFLECT), request(203, Buffer.of(0x3a, 0)));
   expect(await answerOn(client, 203)).toContain('synod.v1.');
 });
+
+test.each([false, true])(
+  'a stream that is given up keeps its place while its request waits for a turn (many requests: %s)',
+  async (requestStream) => {
+    const line: (() => void)[] = [];
+    jest.spyOn(Slices.prototype, 'do').mockImplementation((_, work) => line.push(work));
+    const follow = { ...ask, requestStream, responseStream: true };
+    const handler = (stream: unknown) => void (stream as NodeJS.ReadableStream).on('data', () => undefined);
+    const client = await start({
+      services: [{ definition: { follow }, handlers: { follow: handler } }],
+      streamsMax: 2,
+    });
+    client.send(call(1, '/t/Ask'), request(1, NOTHING));
+    await until(() => line.length === 1);
+    client.send(frame(FRAME.reset, 0, 1, uint32(CODE.cancel)), call(3, '/t/Ask'), request(3, NOTHING));
+    expect((await client.next(FRAME.headers, ({ stream }) => stream === 3)).payload.toString()).toContain(
+      'streams.max',
+    );
+    for (const work of line.splice(0)) work();
+    client.send(call(5, '/t/Ask'), request(5, NOTHING));
+    await until(() => server.streams === 1);
+  },
+);
