@@ -10,7 +10,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { ServiceError } from '@grpc/grpc-js';
-import { SESSION_OVER, SynodError } from '../base/errors.ts';
+import { SESSION_OVER } from '../base/errors.ts';
 import { CLIENT_KEY_BYTES } from '../machine/client-id.ts';
 import { newId, realClock, realRandom } from '../platform/clock.ts';
 import { ID_BYTES, readBallot } from '../wire/codec/fields.ts';
@@ -22,6 +22,7 @@ import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts
 import { idOfClient } from './proposal-id.ts';
 import { securedBy } from './tls.ts';
 import type {
+  OpenSessionResponse,
   ProposeRequest,
   ProposeResponse,
   ProposeWithProgressResponse,
@@ -46,9 +47,11 @@ import {
 import type { Kinds } from './arguments.ts';
 import { readEntry } from './entries.ts';
 import { ClientError } from './errors.ts';
+import { Opening } from './opening.ts';
+import type { Patience } from './opening.ts';
 import { readTold } from './progress.ts';
 import { ProposeStream } from './propose-stream.ts';
-import { withRetries } from './retry.ts';
+import { asClientError, withRetries } from './retry.ts';
 import type { Attempt, RetryOptions } from './retry.ts';
 import { Routes } from './routes.ts';
 import type { Towards } from './routes.ts';
@@ -72,6 +75,7 @@ import type {
   SubscribeOptions,
   WatchOptions,
 } from './types.ts';
+import { waitWithin } from './waiters.ts';
 
 const CONNECT: Kinds<ClientOptions> = {
   proposers: ADDRESSES,
@@ -129,9 +133,12 @@ export class SynodClient {
   readonly #options: Required<Omit<ClientOptions, 'cluster' | 'tls'>>;
   readonly #proposers: Routes;
   readonly #learners: Routes;
-  readonly #sessions = new Map<string, Promise<Session>>();
-  /** Client ids under which a session is being opened: a failed attempt may have opened one. */
-  readonly #openings = new Map<string, Buffer>();
+  /**
+   * The session of each log, opened by the first proposal. Every session has its own client id. Under an old id, a leader that has not
+   * noticed an expiry might return the expired session, or another proposal might have opened one already; sequence numbers that start
+   * again in it would be taken for retries (R12).
+   */
+  readonly #sessions = new Map<string, Opening>();
   readonly #streams = new Set<ProposeStream>();
 
   constructor(options: ClientOptions, member?: MemberIdentity) {
@@ -166,10 +173,13 @@ export class SynodClient {
     const began = performance.now();
     const timeoutMs = options.timeoutMs ?? this.#options.timeoutMs;
     const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
+    const { timeoutName } = this.#options;
+    const patience = (): Patience => ({ timeoutMs: leftMs(), wholeMs: timeoutMs, timeoutName, signal: options.signal });
     for (let reopened = false; ; reopened = true) {
-      const opened = this.#session(log, { ...options, timeoutMs: leftMs(), wholeMs: timeoutMs });
-      const session = await opened;
-      const sequence = await beginWithin(session, leftMs(), this.#options.timeoutName);
+      const opening = this.#sessions.get(log) ?? new Opening(this.#newClient());
+      this.#sessions.set(log, opening);
+      const session = opening.session ?? (await this.#open(log, opening, options.protocol, patience()));
+      const sequence = session.tryBegin() ?? (await beginWithin(session, patience()));
       try {
         const { client, id, acknowledged } = session;
         this.#member?.onProposal(client.toString('hex'));
@@ -184,7 +194,7 @@ export class SynodClient {
         if (!(error instanceof ClientError) || !SESSION_OVER.has(error.code)) throw error;
         // With outcome none, this proposal did not take effect in its session, so it may be sent in a new one, once. Other calls may have
         // noticed the same and opened one already.
-        if (this.#sessions.get(log) === opened) this.#sessions.delete(log);
+        if (this.#sessions.get(log) === opening) this.#sessions.delete(log);
         if (error.outcome === 'unknown' || reopened) throw error;
       } finally {
         session.end(sequence);
@@ -302,7 +312,7 @@ export class SynodClient {
     this.#proposers.set(addresses);
   }
 
-  /** Closes all connections and streams. Calls in progress fail. */
+  /** Closes all connections and streams. Subscriptions fail with CANCELLED; so do calls in progress, unless their current attempt succeeds. */
   close(): void {
     for (const stream of [...this.#streams]) stream.close();
     this.#proposers.close();
@@ -314,36 +324,19 @@ export class SynodClient {
     return randomBytes(this.#member === undefined ? CLIENT_KEY_BYTES : ID_BYTES);
   }
 
-  /**
-   * The session of a log, opened by the first proposal. Every session has its own client id. Under an old id, a leader that has not
-   * noticed an expiry might return the expired session, or another proposal might have opened one already; sequence numbers that start
-   * again in it would be taken for retries (R12).
-   */
-  #session(log: string, options: PartOptions & Pick<ProposeOptions, 'protocol'>): Promise<Session> {
-    const known = this.#sessions.get(log);
-    if (known !== undefined) return known;
-    const client = this.#openings.get(log) ?? this.#newClient();
-    this.#openings.set(log, client);
-    const opening = this.#try(log, options, (attempt) =>
-      attempt.connection.unary(
-        ProposerServiceService.openSession,
-        { header: this.#header, log, client, protocol: protocolOf(options.protocol) },
-        callTuning(attempt, options),
-      ),
-    ).then(
-      (answer) => {
-        this.#openings.delete(log);
-        return new Session(answer.session, client, answer.window, this.#options.waitingMax);
-      },
-      (error: unknown) => {
-        this.#sessions.delete(log);
-        // Opening a session again returns the first one, so a failed opening has no effect.
-        if (error instanceof ClientError) throw error.withOutcome('none');
+  /** Waits until the session is open. */
+  #open(log: string, opening: Opening, protocol: ProposeOptions['protocol'], patience: Patience): Promise<Session> {
+    const { client } = opening;
+    const request = { header: this.#header, log, client, protocol: protocolOf(protocol) };
+    const once = ({ connection, timeoutMs }: Attempt): Promise<OpenSessionResponse> =>
+      connection.unary(ProposerServiceService.openSession, request, { timeoutMs }).catch((error: unknown) => {
+        opening.trouble = error;
         throw error;
-      },
-    );
-    this.#sessions.set(log, opening);
-    return opening;
+      });
+    return opening.wait(async () => {
+      const answer = await this.#try(log, { timeoutMs: patience.timeoutMs, wholeMs: patience.wholeMs }, once);
+      return new Session(answer.session, client, answer.window, this.#options.waitingMax);
+    }, patience);
   }
 
   /** Sends a proposal until it is answered. */
@@ -386,26 +379,14 @@ export function clientHeader(cluster = ''): Header {
   return writeHeader({ cluster, configuration: '', role: 'client', id: 0, incarnation: undefined });
 }
 
-/** A sequence number of the session as soon as there is room, within `ms`. */
-async function beginWithin(session: Session, ms: number, timeoutName: string): Promise<number> {
-  const ready = session.tryBegin();
-  if (ready !== undefined) return ready;
-  let timer: NodeJS.Timeout | undefined;
-  const timeout = new Promise<never>((_, reject) => {
-    timer = setTimeout(() => {
-      const text = `no room in the session within ${String(Math.round(ms))} ms (${timeoutName}): too many proposals are on their way`;
-      reject(new ClientError('DEADLINE_EXCEEDED', text, 'none'));
-    }, ms);
-  });
-  // The call may have ended before this rejects.
-  timeout.catch(() => undefined);
+/** A sequence number of the session as soon as there is room. */
+async function beginWithin(session: Session, { timeoutMs: ms, timeoutName, signal }: Patience): Promise<number> {
+  const text = `no room in the session within ${String(Math.round(ms))} ms (${timeoutName}): too many proposals are on their way`;
+  const late = (): ClientError => new ClientError('DEADLINE_EXCEEDED', text, 'none');
   try {
-    return await session.begin(timeout);
+    return await waitWithin({ ms, late, signal }, (over) => session.begin(over));
   } catch (error) {
-    if (error instanceof ClientError || !(error instanceof SynodError)) throw error;
-    throw new ClientError(error.code, error.message, error.outcome);
-  } finally {
-    clearTimeout(timer);
+    throw asClientError(error, '');
   }
 }
 

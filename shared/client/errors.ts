@@ -1,23 +1,37 @@
 /** Which errors are worth another attempt, and errors of streams. */
 import type { ClientReadableStream, ServiceError } from '@grpc/grpc-js';
 import { messageOf } from '../base/errors.ts';
-import type { Code } from '../base/errors.ts';
+import type { Code, Outcome } from '../base/errors.ts';
 import { ClientError } from '../platform/grpc/call-error.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 
 export { ClientError, errorReader } from '../platform/grpc/call-error.ts';
 
-/** Codes after which another attempt, elsewhere or later, may succeed. */
+/** Codes after which another attempt, elsewhere or later, may succeed. Proxies cancel calls, too; callers know of their own cancellations. */
 const AGAIN: ReadonlySet<Code> = new Set<Code>([
   'UNAVAILABLE',
   'RESOURCE_EXHAUSTED',
   'DEADLINE_EXCEEDED',
   'ABORTED',
   'INTERNAL',
+  'CANCELLED',
 ]);
 
 export function worthRetrying(error: ClientError): boolean {
   return AGAIN.has(error.code);
+}
+
+/** What answered does not have the method: the address is not that of the role. */
+export function isOtherRole(error: ClientError): boolean {
+  return error.code === 'UNIMPLEMENTED';
+}
+
+export function abortedError(outcome: Outcome): ClientError {
+  return new ClientError('CANCELLED', 'the call was given up by its caller', outcome);
+}
+
+export function closedError(outcome: Outcome): ClientError {
+  return new ClientError('CANCELLED', 'the client is closed', outcome);
 }
 
 /** The messages of a stream. If it breaks, the iteration throws the ClientError of its status. */

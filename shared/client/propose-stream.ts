@@ -20,12 +20,13 @@ import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import { codeOf } from '../wire/status.ts';
 import { bytesOfValue } from './arguments.ts';
-import { ClientError, worthRetrying } from './errors.ts';
+import { ClientError, closedError, worthRetrying } from './errors.ts';
+import { Misses } from './misses.ts';
 import { readTold } from './progress.ts';
 import { asClientError } from './retry.ts';
 import { CONNECT_MS, notReached } from './routes.ts';
 import type { Routes } from './routes.ts';
-import { Refusals } from './refusals.ts';
+import { Refusals, partlyWritten } from './refusals.ts';
 import { proposalsOf, range } from './stream-messages.ts';
 import type { ProposalId, Proposed, ProposeStreamOptions, StreamAnswer } from './types.ts';
 import { Unanswered } from './unanswered.ts';
@@ -89,7 +90,7 @@ export class ProposeStream {
   #sent = 0;
   #flushing = false;
   #full = false;
-  #connectionsRefused = 0;
+  readonly #misses: Misses;
   /** The stream was opened at another proposer because that one leads the log. */
   #hasMoved = false;
   /** The leader of the log when the last proposal of this stream was chosen. */
@@ -111,6 +112,7 @@ export class ProposeStream {
 
   constructor(setup: StreamSetup) {
     this.#setup = setup;
+    this.#misses = new Misses(setup.routes);
     this.#client = setup.newClient();
     this.#inFlightMax = Math.max(1, Math.min(setup.inFlightMax ?? LIMITS.sessionWindow, LIMITS.sessionWindow));
     this.#state = this.#connect();
@@ -143,13 +145,20 @@ export class ProposeStream {
 
   /**
    * Writes values (strings as UTF-8) and resolves when all of them are sent. Wait for it before writing more (backpressure). Rejects with
-   * a ClientError if the stream has ended, or if a written value was refused; `onAnswer` says which one.
+   * a ClientError if the stream has ended, or if a written value was refused; `onAnswer` says which one. The outcome is unknown if some
+   * of these values were written by then.
    */
   async write(values: readonly (string | Uint8Array)[]): Promise<void> {
     if (!Array.isArray(values)) throw new TypeError('write takes an array of values');
-    for (const value of values.map(bytesOfValue)) {
-      while (!this.#takes()) await this.#room.wait();
-      this.#enqueue(value);
+    let written = 0;
+    try {
+      for (const value of values.map(bytesOfValue)) {
+        while (!this.#takes()) await this.#room.wait();
+        this.#enqueue(value);
+        written++;
+      }
+    } catch (error) {
+      throw written > 0 && error instanceof ClientError ? partlyWritten(error, written, values.length) : error;
     }
   }
 
@@ -198,7 +207,7 @@ export class ProposeStream {
     this.#wake();
   }
 
-  /** Resolves when all written values are chosen, and ends the stream. Rejects if some were refused. */
+  /** Resolves when all written values are chosen, and ends the stream. Rejects if some were refused; the outcome is that of those. */
   async finish(): Promise<void> {
     if (this.#open.length > 0) await this.#idle.wait();
     this.close();
@@ -257,7 +266,7 @@ export class ProposeStream {
   /** Throws a ClientError if there is nobody to connect to. */
   #connect(): State {
     const { routes, log, header } = this.#setup;
-    if (routes.isClosed) throw new ClientError('CANCELLED', 'the client is closed', 'none');
+    if (routes.closed.aborted) throw closedError('none');
     const connection = routes.pick(log);
     const stream = connection.bidi(ProposerServiceService.proposeStream);
     const current = (): boolean =>
@@ -317,7 +326,7 @@ export class ProposeStream {
     this.#session = welcome.session;
     this.#window = Math.min(welcome.window, LIMITS.sessionWindow);
     this.#backoff.reset();
-    this.#connectionsRefused = 0;
+    this.#misses.reset();
     this.#trouble = '';
     this.#wasUp = true;
     this.#setup.routes.answered(connection);
@@ -435,9 +444,9 @@ export class ProposeStream {
     this.#state.stream.cancel();
     this.#trouble = error.message;
     const { routes, log, failFast } = this.#setup;
-    this.#connectionsRefused = error.refused ? this.#connectionsRefused + 1 : 0;
-    const isNobodyThere = failFast && !this.#wasUp && this.#connectionsRefused >= routes.size;
-    if (!worthRetrying(error) || isNobodyThere) return this.#end(error);
+    this.#misses.add(this.#state.connection, error);
+    const isNobodyThere = failFast && !this.#wasUp && this.#misses.isNobodyThere(error);
+    if (!this.#misses.mayPass(error) || isNobodyThere) return this.#end(error);
     routes.failed(log, this.#state.connection, error);
     const cancel = realClock.after(error.leader === undefined ? this.#backoff.next() : 0, () => {
       // The list of proposers may be empty by now.
@@ -472,7 +481,8 @@ export class ProposeStream {
     if (this.#state.kind === 'closed') return;
     clearInterval(this.#watch);
     const state = this.#state;
-    this.#state = { kind: 'closed', error };
+    // Later calls get this error, and their values are never sent.
+    this.#state = { kind: 'closed', error: error.withOutcome('none') };
     if (state.kind === 'waiting') state.cancel();
     else if (this.#open.length === 0) state.stream.end();
     else state.stream.cancel();

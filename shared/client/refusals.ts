@@ -24,3 +24,10 @@ export class Refusals {
     throw new ClientError(code, `${which} refused: ${message}`, outcome, place);
   }
 }
+
+/** The error of a `write` that stopped after some of its values. Those may be chosen, so the caller must not write them again. */
+export function partlyWritten(error: ClientError, written: number, count: number): ClientError {
+  const { code, message, address, leader, unreachable, silent } = error;
+  const text = `${message}; ${String(written)} of the ${String(count)} values were written before that, and may be chosen`;
+  return new ClientError(code, text, 'unknown', { address, leader, unreachable, silent, cause: error });
+}

@@ -5,7 +5,8 @@ import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import type { Clock, Random } from '../ports/clock.ts';
-import { ClientError, worthRetrying } from './errors.ts';
+import { ClientError, abortedError, closedError, isOtherRole } from './errors.ts';
+import { Misses } from './misses.ts';
 import { CONNECT_MS, reach } from './routes.ts';
 import type { Routes } from './routes.ts';
 
@@ -41,6 +42,9 @@ export interface RetryOptions {
   readonly connect?: typeof reach;
 }
 
+/** The time of a call is up. With more time, it might have succeeded. */
+export class OutOfTime extends ClientError {}
+
 /** Runs `once` until it succeeds. Rejects with a ClientError whose outcome covers all attempts. */
 export async function withRetries<T>(options: RetryOptions, once: (attempt: Attempt) => Promise<T>): Promise<T> {
   const { routes, log, signal, connect = reach } = options;
@@ -49,21 +53,21 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
   const end = clock.now() + options.timeoutMs;
   let outcome: Outcome = 'none';
   let unreachable = 0;
-  let refused = 0;
+  const misses = new Misses(routes);
   /**
    * The newest error with a useful reason. The last attempt is often cut short by the deadline and reports only that, while an earlier
    * one had time to find the cause.
    */
   let reason: ClientError | undefined;
   for (let tries = 1; ; tries++) {
-    throwIfAborted(signal, outcome);
-    if (routes.isClosed) throw new ClientError('CANCELLED', 'the client is closed', outcome);
+    throwIfGivenUp(options, outcome);
     const connection = picked(options, outcome);
     const givenMs = Math.min(Math.max(1, end - clock.now()), options.isOnce === true ? Infinity : options.attemptMs);
     const isCutShort = givenMs < Math.min(options.attemptMs, options.timeoutMs) / 2;
     let last: ClientError;
     try {
-      await connect(connection, Math.min(CONNECT_MS, Math.max(1, end - clock.now())));
+      await connect(connection, Math.min(CONNECT_MS, Math.max(1, end - clock.now())), signal);
+      throwIfGivenUp(options, outcome);
       // Time spent on connecting reduces the call's time, not that of the attempt.
       const timeoutMs = Math.min(givenMs, Math.max(1, end - clock.now()));
       const answer = await once({ connection, timeoutMs, retry: outcome === 'unknown' });
@@ -72,18 +76,18 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     } catch (error) {
       last = asClientError(error, connection.address);
     }
-    const saysWhy = !last.silent && !(isCutShort && last.code === 'DEADLINE_EXCEEDED');
+    const saysWhy = !last.silent && !isOtherRole(last) && !(isCutShort && last.code === 'DEADLINE_EXCEEDED');
     if (saysWhy || (reason === undefined && !last.silent)) reason = last;
     if (last.outcome === 'unknown' && options.reads !== true) outcome = 'unknown';
-    throwIfAborted(signal, outcome);
+    throwIfGivenUp(options, outcome);
     // The sequence number belongs to another value, so this one never took effect, however often it was sent.
     if (last.code === 'ALREADY_EXISTS') throw last;
-    if (!othersMayAnswer(last, options, tries) || (options.isOnce === true && outcome === 'unknown'))
+    misses.add(connection, last);
+    if (!othersMayAnswer(last, misses, options, tries) || (options.isOnce === true && outcome === 'unknown'))
       throw last.withOutcome(outcome);
     unreachable = last.unreachable ? unreachable + 1 : 0;
-    refused = last.refused ? refused + 1 : 0;
     const nobody = unreachable >= routes.size;
-    if (refused >= routes.size && options.failFast) throw last.withOutcome(outcome);
+    if (misses.isNobodyThere(last) && options.failFast) throw last.withOutcome(outcome);
     routes.failed(log, connection, last);
     // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
     const waitMs = tries < routes.size || last.leader !== undefined ? 0 : backoff.next();
@@ -101,9 +105,9 @@ function picked({ routes, log }: RetryOptions, outcome: Outcome): Connection {
   }
 }
 
-function othersMayAnswer(error: ClientError, { reads, routes }: RetryOptions, tries: number): boolean {
+function othersMayAnswer(error: ClientError, misses: Misses, { reads, routes }: RetryOptions, tries: number): boolean {
   // A log may be stopped at one learner and go on at the others.
-  return worthRetrying(error) || (reads === true && error.code === 'FAILED_PRECONDITION' && tries < routes.size);
+  return misses.mayPass(error) || (reads === true && error.code === 'FAILED_PRECONDITION' && tries < routes.size);
 }
 
 export function asClientError(error: unknown, address: string): ClientError {
@@ -126,8 +130,9 @@ export function sleep(clock: Clock, ms: number, signal: AbortSignal | undefined)
   });
 }
 
-function throwIfAborted(signal: AbortSignal | undefined, outcome: Outcome): void {
-  if (signal?.aborted === true) throw new ClientError('CANCELLED', 'the call was given up by its caller', outcome);
+function throwIfGivenUp({ signal, routes }: RetryOptions, outcome: Outcome): void {
+  if (signal?.aborted === true) throw abortedError(outcome);
+  if (routes.closed.aborted) throw closedError(outcome);
 }
 
 function timeIsOver(
@@ -138,15 +143,10 @@ function timeIsOver(
   unreachable: boolean,
 ): ClientError {
   const after = `not done within ${String(Math.round(wholeMs ?? timeoutMs))} ms (${timeoutName}) and ${String(tries)} ${tries === 1 ? 'try' : 'tries'}`;
-  return new ClientError(
-    unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED',
-    `${after}; last: ${last.message}`,
-    outcome,
-    {
-      address: last.address,
-      leader: last.leader,
-      unreachable,
-      cause: last,
-    },
-  );
+  return new OutOfTime(unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED', `${after}; last: ${last.message}`, outcome, {
+    address: last.address,
+    leader: last.leader,
+    unreachable,
+    cause: last,
+  });
 }

@@ -1,4 +1,5 @@
 /** Connections to the members of one role, and which one to ask next. */
+import { setMaxListeners } from 'node:events';
 import { SynodError } from '../base/errors.ts';
 import { realClock } from '../platform/clock.ts';
 import { parseHostPort } from '../platform/config/values.ts';
@@ -6,7 +7,8 @@ import { connect } from '../platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../platform/grpc/connection.ts';
 import { FOR_VALUES } from '../platform/grpc/options.ts';
 import type { Clock } from '../ports/clock.ts';
-import { ClientError, errorReader } from './errors.ts';
+import { ClientError, errorReader, isOtherRole } from './errors.ts';
+import { waitWithin } from './waiters.ts';
 
 /** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
 const HINTS_MAX = 1_000;
@@ -36,7 +38,7 @@ export class Routes {
   /** The leader of each log, or at least a member that answers for it. */
   readonly #hints = new Map<string, Route>();
   #current = 0;
-  #isClosed = false;
+  readonly #closing = new AbortController();
 
   /** Throws INVALID_ARGUMENT for an invalid address. `start` in [0, 1) chooses the first member to ask. */
   constructor(
@@ -51,6 +53,8 @@ export class Routes {
     this.#clock = clock;
     this.#ownConnection = ownConnection;
     this.#towards = towards;
+    // Every subscription listens to it.
+    setMaxListeners(0, this.closed);
     this.set(addresses);
     this.#current = Math.floor(start * addresses.length);
   }
@@ -79,8 +83,9 @@ export class Routes {
     return { connection, doubtedAt: undefined, lookedUpAt: this.#clock.now() };
   }
 
-  get isClosed(): boolean {
-    return this.#isClosed;
+  /** Aborted by `close`. Closing a connection does not end the streams on it. */
+  get closed(): AbortSignal {
+    return this.#closing.signal;
   }
 
   get size(): number {
@@ -117,7 +122,8 @@ export class Routes {
   failed(log: string, connection: Connection, error: ClientError): void {
     const at = this.#routes.findIndex((each) => each.connection === connection);
     const route = this.#routes[at];
-    if (route !== undefined && (error.silent || !connection.isUp)) route.doubtedAt = this.#clock.now();
+    if (route !== undefined && (error.silent || isOtherRole(error) || !connection.isUp))
+      route.doubtedAt = this.#clock.now();
     this.#hints.delete(log);
     const leader = this.#named(error.leader);
     if (leader !== undefined && leader !== route) this.#hint(log, leader);
@@ -125,7 +131,7 @@ export class Routes {
   }
 
   close(): void {
-    this.#isClosed = true;
+    this.#closing.abort();
     for (const { connection } of this.#routes) connection.close();
   }
 
@@ -161,10 +167,14 @@ export class Routes {
   }
 }
 
-/** Waits for a connection. Rejects with UNAVAILABLE, outcome none, if there is none in time. */
-export async function reach(connection: Connection, ms = CONNECT_MS): Promise<void> {
-  if (connection.isUp || (await connection.connects(ms))) return;
-  throw notReached(connection.address, ms);
+/** Waits for a connection. Rejects with outcome none: UNAVAILABLE if there is none in time, CANCELLED if the signal is aborted. */
+export async function reach(connection: Connection, ms = CONNECT_MS, signal?: AbortSignal): Promise<void> {
+  if (connection.isUp) return;
+  const { address } = connection;
+  if (!(await waitWithin({ signal }, (over) => Promise.race([connection.connects(ms), over]))))
+    throw notReached(address, ms);
+  if (connection.isClosed)
+    throw new ClientError('UNAVAILABLE', `the connection to ${address} was closed`, 'none', { address });
 }
 
 export function notReached(address: string, ms: number): ClientError {

@@ -7,9 +7,10 @@ import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import type { SubscribeResponse } from '../wire/gen/synod/v1/learner_service.ts';
 import { readEntry } from './entries.ts';
-import { messagesOf, worthRetrying } from './errors.ts';
+import { closedError, messagesOf } from './errors.ts';
+import { Misses } from './misses.ts';
 import { asClientError, sleep } from './retry.ts';
-import { reach } from './routes.ts';
+import { CONNECT_MS, reach } from './routes.ts';
 import type { Routes } from './routes.ts';
 import type { Entry, SubscribeOptions } from './types.ts';
 
@@ -23,26 +24,43 @@ export interface SubscriptionOptions extends SubscribeOptions {
 }
 
 /**
- * Every entry from `from` on, in order. Ends when the signal is aborted; throws a ClientError if no learner can serve it. A slow reader
- * delays the learner, not this process: at most one message is read ahead.
+ * Every entry from `from` on, in order. Ends when the signal is aborted; throws a ClientError if no learner can serve it, or if the client
+ * is closed. A slow reader delays the learner, not this process: at most one message is read ahead.
  */
 export async function* subscription(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
   const { routes, signal } = options;
+  const ending = new AbortController();
+  const end = (): void => {
+    ending.abort();
+  };
+  const causes = signal === undefined ? [routes.closed] : [routes.closed, signal];
+  for (const cause of causes) cause.addEventListener('abort', end);
+  try {
+    if (!causes.some(aborted)) yield* entries({ ...options, signal: ending.signal });
+  } finally {
+    for (const cause of causes) cause.removeEventListener('abort', end);
+  }
+  if (!aborted(signal)) throw closedError('none');
+}
+
+async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
+  const { routes, signal } = options;
   const backoff = new Backoff(10, 1_000, realRandom);
+  const misses = new Misses(routes);
   let next = options.from ?? 0;
-  let refused = 0;
-  /** When a learner last served it. Idle logs count as served. */
-  let servedAt = -Infinity;
+  /** When it lost the last learner that served it; undefined while one does. An idle log sends nothing, however long it is served. */
+  let lostAt = -Infinity as number | undefined;
   const onServed = (): void => {
     backoff.reset();
-    refused = 0;
-    servedAt = realClock.now();
+    misses.reset();
+    lostAt = undefined;
   };
-  while (signal?.aborted !== true) {
+  while (!aborted(signal)) {
     const connection = routes.pick('');
     let stream: ClientReadableStream<SubscribeResponse> | undefined;
     try {
-      await reach(connection);
+      await reach(connection, CONNECT_MS, signal);
+      if (aborted(signal)) return;
       stream = open(connection, options, next).once('metadata', () => {
         routes.answered(connection);
         onServed();
@@ -50,6 +68,7 @@ export async function* subscription(options: SubscriptionOptions): AsyncGenerato
       for await (const message of messagesOf(stream, connection)) {
         onServed();
         for (const entry of message.entries) {
+          if (aborted(signal)) return;
           // Only a faulty learner would repeat earlier entries. The reader must not be affected.
           if (entry.slot < next) continue;
           next = entry.slot + 1;
@@ -60,9 +79,10 @@ export async function* subscription(options: SubscriptionOptions): AsyncGenerato
     } catch (error) {
       if (aborted(signal)) return;
       const last = asClientError(error, connection.address);
-      refused = last.refused ? refused + 1 : 0;
-      const isNobodyThere = refused >= routes.size && realClock.now() - servedAt > options.timeoutMs;
-      if (!worthRetrying(last) || (options.failFast && isNobodyThere)) throw last;
+      misses.add(connection, last);
+      lostAt ??= realClock.now();
+      const isNobodyThere = misses.isNobodyThere(last) && realClock.now() - lostAt > options.timeoutMs;
+      if (!misses.mayPass(last) || (options.failFast && isNobodyThere)) throw last;
       routes.failed('', connection, last);
     } finally {
       stream?.cancel();

@@ -34,7 +34,7 @@ export interface ClientOptions {
 export interface CallOptions {
   /** Time limit for the call with all its attempts. Milliseconds. */
   readonly timeoutMs?: number;
-  /** Cancels the call. The outcome of a proposal is then unknown. */
+  /** Cancels the call. The outcome of a proposal is then unknown, unless it was not sent yet. */
   readonly signal?: AbortSignal;
 }
 

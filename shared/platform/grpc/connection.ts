@@ -78,6 +78,10 @@ export class Connection {
     if (this.#client.getChannel().getConnectivityState(false) !== connectivityState.READY) this.renew();
   }
 
+  get isClosed(): boolean {
+    return this.#isClosed;
+  }
+
   /** A call would go out now. */
   get isUp(): boolean {
     return !this.#isClosed && this.#client.getChannel().getConnectivityState(false) === connectivityState.READY;

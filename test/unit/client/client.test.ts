@@ -2,14 +2,17 @@
  * Goal: a program that uses the client gets one effect and one answer for each proposal, whoever fails on the way (R12, R15).
  * Method: the real client against fake members over real gRPC on loopback; faults are planted one by one.
  */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Commands } from '../../../services/learner/commands.ts';
 import { clientHeader, connectMember } from '../../../shared/client/client.ts';
 import { connect } from '../../../shared/client/index.ts';
 import type { ClientError, ClientOptions, Proposed, SynodClient } from '../../../shared/client/index.ts';
+import { Routes } from '../../../shared/client/routes.ts';
 import { needsKey } from '../../../shared/machine/client-id.ts';
 import { Results } from '../../../shared/node/learner/results.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
+import { realClock } from '../../../shared/platform/clock.ts';
+import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeLearner, fakeProposer } from './fakes.ts';
 import type { FakeProposer } from './fakes.ts';
 
@@ -17,6 +20,7 @@ const UNAVAILABLE = 14;
 const FAILED_PRECONDITION = 9;
 const ALREADY_EXISTS = 6;
 const INVALID_ARGUMENT = 3;
+const CANCELLED = 1;
 
 const cleanups: (() => void)[] = [];
 afterEach(() => {
@@ -224,6 +228,118 @@ describe('the window of a session', () => {
   });
 });
 
+describe('proposals that wait for one session', () => {
+  function answerOpenings(): void {
+    const held = one.heldOpenings ?? [];
+    one.heldOpenings = undefined;
+    for (const answer of held) answer();
+  }
+
+  test.each([
+    ['first', 'signal'],
+    ['first', 'time limit'],
+    ['second', 'signal'],
+    ['second', 'time limit'],
+  ])('end one by one: the %s by its own %s, and the other is chosen', async (which, limit) => {
+    one.heldOpenings = [];
+    const synod = client({ proposers: [one.address] });
+    const abort = new AbortController();
+    const earlier = which === 'second' ? synod.propose('a', 'patient') : undefined;
+    const hasty = failure(
+      synod.propose('a', 'hasty', limit === 'signal' ? { signal: abort.signal } : { timeoutMs: 20 }),
+    );
+    const patient = earlier ?? synod.propose('a', 'patient');
+    abort.abort();
+    expect((await hasty).outcome).toBe('none');
+    answerOpenings();
+    await patient;
+    expect([log.texts(), log.sessions]).toEqual([['patient'], 1]);
+  });
+
+  test('all hear at once that nobody is there', async () => {
+    const synod = client({ proposers: [await deadAddress()], failFast: true });
+    const errors = await Promise.all(['x', 'y'].map((text) => failure(synod.propose('a', text))));
+    for (const error of errors)
+      expect(error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none', unreachable: true });
+  });
+
+  test('can be aborted while the session has no room', async () => {
+    log.window = 1;
+    const synod = client({ proposers: [one.address] });
+    await synod.propose('a', 'before');
+    one.silent = true;
+    void failure(synod.propose('a', 'in flight'));
+    const abort = new AbortController();
+    const waiting = failure(synod.propose('a', 'x', { signal: abort.signal }));
+    await until(() => one.requests.length === 2);
+    abort.abort();
+    expect(await waiting).toMatchObject({ code: 'CANCELLED', outcome: 'none' });
+  });
+});
+
+describe('while a call connects', () => {
+  test.each([
+    ['without', {}],
+    ['with', { onProgress: () => undefined }],
+  ])('an abort ends it, and nothing is sent, %s progress', async (_, options) => {
+    const abort = new AbortController();
+    const error = failure(client().decide('d', 'x', { ...options, signal: abort.signal }));
+    abort.abort();
+    expect(await error).toMatchObject({ code: 'CANCELLED', outcome: 'none' });
+    expect(log.texts()).toEqual([]);
+  });
+
+  test('closing the client ends it with a ClientError', async () => {
+    const synod = client();
+    const error = failure(synod.decide('d', 'x'));
+    synod.close();
+    expect(await error).toMatchObject({ code: 'CANCELLED', outcome: 'none' });
+  });
+
+  test('its proposer may be replaced by another', async () => {
+    const synod = client({ proposers: [one.address] });
+    const decided = synod.decide('d', 'x');
+    synod.setProposers([two.address]);
+    await decided;
+    expect(two.requests).toHaveLength(1);
+  });
+});
+
+describe('an address of another role', () => {
+  async function learnerAddress(): Promise<string> {
+    const learner = await fakeLearner(log);
+    cleanups.push(learner.stop);
+    return learner.address;
+  }
+
+  test('does not keep calls, streams and subscriptions from the others', async () => {
+    const learner = await learnerAddress();
+    // A client begins at a random address. The others are added once it has only the wrong one.
+    const misled = (): SynodClient => {
+      const synod = client({ proposers: [learner], failFast: true });
+      synod.setProposers([learner, one.address]);
+      return synod;
+    };
+    await misled().propose('a', 'x');
+    await misled().proposeStream('a').propose('y');
+    expect(log.texts()).toEqual(['x', 'y']);
+    for (let i = 0; i < 10; i++) {
+      const synod = client({ learners: [one.address, two.address, learner] });
+      const entries = synod.subscribe('a')[Symbol.asyncIterator]();
+      expect(await Promise.all([synod.end('a'), entries.next()])).toMatchObject([{ end: 2 }, { value: { slot: 0 } }]);
+    }
+  });
+
+  test('is reported at once if there is no other kind', async () => {
+    const proposers = [await learnerAddress(), await learnerAddress()];
+    const synod = client({ proposers, learners: [one.address, two.address] });
+    const entries = synod.subscribe('a')[Symbol.asyncIterator]();
+    const calls = [synod.propose('a', 'x'), synod.proposeStream('a').propose('x'), entries.next()];
+    for (const error of await Promise.all(calls.map(failure)))
+      expect(error).toMatchObject({ code: 'UNIMPLEMENTED', outcome: 'none' });
+  });
+});
+
 describe('a decree', () => {
   test('is answered with what was chosen, and needs no session', async () => {
     const decided = await client().decide('d', Buffer.from('me'));
@@ -297,6 +413,30 @@ describe('a stream of proposals', () => {
     await expect(stream.finish()).rejects.toMatchObject({ outcome: 'none', message: expect.stringMatching(told) });
     await expect(stream.write(['z'])).rejects.toThrow(told);
     expect(log.texts()).toEqual([]);
+  });
+
+  test('does not say that a write had no effect if one of its values was chosen', async () => {
+    const stream = client().proposeStream('a', { inFlightMax: 1, onAnswer: () => stream.close() });
+    const error = await failure(stream.write(['x', 'y']));
+    expect([error.outcome, log.texts()]).toEqual(['unknown', ['x']]);
+    expect(error.message).toContain('1 of the 2 values');
+  });
+
+  test('that has ended refuses further values with outcome none, whatever ended it', async () => {
+    const stream = client({ proposers: [one.address] }).proposeStream('a');
+    await stream.propose('x');
+    one.breakStreams({ code: INVALID_ARGUMENT, outcome: 'unknown' });
+    await until(() => stream.isClosed);
+    for (const error of await Promise.all([stream.write(['y']), stream.propose('y')].map(failure)))
+      expect(error).toMatchObject({ code: 'INVALID_ARGUMENT', outcome: 'none' });
+  });
+
+  test('that a proxy cancels is opened again', async () => {
+    const stream = client({ proposers: [one.address] }).proposeStream('a');
+    await stream.propose('x');
+    one.breakStreams({ code: CANCELLED, outcome: 'unknown' });
+    await stream.propose('y');
+    expect(log.texts()).toEqual(['x', 'y']);
   });
 
   test('keeps to the window and acknowledges what it has', async () => {
@@ -427,6 +567,48 @@ describe('reading', () => {
     }
     expect(seen).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 8, 9]);
     expect([...a.subscribed, ...b.subscribed].map(({ from }) => from).sort()).toEqual([0, 4, 8]);
+  });
+
+  test('a subscription that is aborted while it connects returns nothing', async () => {
+    const learner = await fakeLearner(log);
+    cleanups.push(learner.stop);
+    log.apply(Buffer.alloc(16), 1, 1, Buffer.from('x'));
+    const abort = new AbortController();
+    const entries = client({ learners: [learner.address] }).subscribe('a', { signal: abort.signal });
+    const first = entries[Symbol.asyncIterator]().next();
+    abort.abort();
+    expect(await first).toMatchObject({ done: true });
+  });
+
+  test('subscriptions fail when their client is closed, before or after they began', async () => {
+    const learner = await fakeLearner(log);
+    cleanups.push(learner.stop);
+    const synod = client({ learners: [learner.address] });
+    const subscribe = (): Promise<ClientError> => failure(synod.subscribe('a')[Symbol.asyncIterator]().next());
+    const idle = subscribe();
+    await until(() => learner.subscribed.length === 1);
+    synod.close();
+    for (const error of await Promise.all([idle, subscribe()]))
+      expect(error).toMatchObject({ code: 'CANCELLED', message: 'the client is closed' });
+  });
+
+  test('a subscription that was idle for long still waits for its learner to come back', async () => {
+    const learner = await fakeLearner(log);
+    log.apply(Buffer.alloc(16), 1, 1, Buffer.from('x'));
+    const abort = new AbortController();
+    const synod = client({ learners: [learner.address], failFast: true });
+    const entries = synod.subscribe('a', { signal: abort.signal })[Symbol.asyncIterator]();
+    await entries.next();
+    const now = realClock.now.bind(realClock);
+    const later = jest.spyOn(realClock, 'now').mockImplementation(() => now() + 3_600_000);
+    const failed = jest.spyOn(Routes.prototype, 'failed').mockImplementation((_log, _connection, { refused }) => {
+      if (refused) abort.abort();
+    });
+    cleanups.push(() => {
+      for (const spy of [later, failed]) spy.mockRestore();
+    });
+    learner.stop();
+    expect(await entries.next()).toMatchObject({ done: true });
   });
 
   test('a subscription ends when it is told to', async () => {

@@ -111,10 +111,15 @@ export interface FakeProposer extends Fake {
   leader: number;
   /** The stream breaks when so many proposals have come on it, without an answer to the last message. */
   breakStreamAfter: number;
+  /** While set, openings of sessions wait here. Calling one answers it. */
+  heldOpenings: (() => void)[] | undefined;
+  /** Ends the open streams with this status. */
+  breakStreams(fault: Fault): void;
 }
 
 export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakeProposer> {
   const server = new Server();
+  const streams: ServerDuplexStream<ProposeStreamRequest, ProposeStreamResponse>[] = [];
   const fake = {
     address: '',
     requests: [] as ProposeRequest[],
@@ -122,6 +127,10 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
     faults: [] as Fault[],
     silent: false,
     breakStreamAfter: Infinity,
+    heldOpenings: undefined as (() => void)[] | undefined,
+    breakStreams: (fault: Fault) => {
+      for (const stream of streams.splice(0)) stream.emit('error', statusOf(fault));
+    },
     leaderAddress: '',
     leader,
     stop: () => server.forceShutdown(),
@@ -178,7 +187,11 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
         { request }: ServerUnaryCall<OpenSessionRequest, OpenSessionResponse>,
         answer: sendUnaryData<OpenSessionResponse>,
       ) => {
-        answer(null, { client: request.client, session: log.open(request.client), window: log.window });
+        const open = (): void => {
+          answer(null, { client: request.client, session: log.open(request.client), window: log.window });
+        };
+        if (fake.heldOpenings === undefined) open();
+        else fake.heldOpenings.push(open);
       },
       moveLeader: (
         { request }: ServerUnaryCall<MoveLeaderRequest, MoveLeaderResponse>,
@@ -192,6 +205,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
         let client: Uint8Array = Buffer.alloc(0);
         let session = 0;
         let seen = 0;
+        streams.push(stream);
         stream.on('error', () => {});
         stream.on('end', () => stream.end());
         stream.on('data', (message: ProposeStreamRequest) => {

@@ -1,0 +1,37 @@
+/** What the failed attempts of one call or stream say about the addresses. */
+import type { Connection } from '../platform/grpc/connection.ts';
+import { isOtherRole, worthRetrying } from './errors.ts';
+import type { ClientError } from './errors.ts';
+import type { Routes } from './routes.ts';
+
+export class Misses {
+  readonly #routes: Routes;
+  readonly #otherRoles = new Set<Connection>();
+  /** Consecutive attempts that found no member of the role. */
+  #absent = 0;
+
+  constructor(routes: Routes) {
+    this.#routes = routes;
+  }
+
+  add(connection: Connection, error: ClientError): void {
+    if (isOtherRole(error)) this.#otherRoles.add(connection);
+    this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
+  }
+
+  /** A member answered. */
+  reset(): void {
+    this.#otherRoles.clear();
+    this.#absent = 0;
+  }
+
+  /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */
+  mayPass(last: ClientError): boolean {
+    return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
+  }
+
+  /** This connection was refused, and no other address has a member either. */
+  isNobodyThere(last: ClientError): boolean {
+    return last.refused && this.#absent >= this.#routes.size;
+  }
+}

@@ -1,0 +1,64 @@
+/** The opening of one session. All proposals that need the session share it, but each waits with its own signal and time limit. */
+import { messageOf } from '../base/errors.ts';
+import { realClock } from '../platform/clock.ts';
+import { ClientError } from './errors.ts';
+import { OutOfTime } from './retry.ts';
+import type { Session } from './session.ts';
+import { waitWithin } from './waiters.ts';
+
+export interface Patience {
+  /** What remains of the caller's time. Milliseconds. */
+  readonly timeoutMs: number;
+  /** The caller's time limit, and its name, for errors. */
+  readonly wholeMs: number;
+  readonly timeoutName: string;
+  readonly signal: AbortSignal | undefined;
+}
+
+export class Opening {
+  /** The same in every attempt, because a failed one may have opened the session. */
+  readonly client: Buffer;
+  /** Undefined until it is open. */
+  session: Session | undefined;
+  /** Why the last attempt failed. */
+  trouble: unknown;
+  #running: Promise<Session> | undefined;
+
+  constructor(client: Buffer) {
+    this.client = client;
+  }
+
+  /**
+   * Waits for the session, and calls `open` if nobody is opening it. Others depend on that call, so it must ignore the caller's signal.
+   * If it runs out of time, a caller that still has time starts the next one.
+   */
+  async wait(open: () => Promise<Session>, { timeoutMs, wholeMs, timeoutName, signal }: Patience): Promise<Session> {
+    const end = realClock.now() + timeoutMs;
+    const late = (): ClientError => {
+      const last = this.trouble === undefined ? '' : `; last: ${messageOf(this.trouble)}`;
+      const text = `the session was not opened within ${String(Math.round(wholeMs))} ms (${timeoutName})${last}`;
+      return new ClientError('DEADLINE_EXCEEDED', text, 'none');
+    };
+    // Its own call ends in time, and its error says more.
+    for (let isOwn = this.#running === undefined; ; isOwn = false) {
+      try {
+        const ms = isOwn ? Infinity : end - realClock.now();
+        return await waitWithin({ ms, late, signal }, (over) => Promise.race([this.#run(open), over]));
+      } catch (error) {
+        if (error instanceof OutOfTime && !isOwn && realClock.now() < end) continue;
+        // Opening a session again returns the first one, so a failed opening has no effect.
+        throw error instanceof ClientError ? error.withOutcome('none') : error;
+      }
+    }
+  }
+
+  #run(open: () => Promise<Session>): Promise<Session> {
+    return (this.#running ??= open().then(
+      (session) => (this.session = session),
+      (error: unknown) => {
+        this.#running = undefined;
+        throw error;
+      },
+    ));
+  }
+}
