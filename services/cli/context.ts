@@ -1,6 +1,7 @@
 /** What all commands share. */
 import { ClientError, connect, errorReader } from '../../shared/client/index.ts';
 import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
+import { isOtherRole } from '../../shared/client/errors.ts';
 import { securedBy } from '../../shared/client/tls.ts';
 import { readDuration, readSize, sizeText } from '../../shared/platform/config/values.ts';
 import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
@@ -140,7 +141,7 @@ export async function askAny<Req, Res>(
       return await ask(context, role, address, method, request, timeoutMs, connectMs);
     } catch (error) {
       if (!(error instanceof ClientError)) throw error;
-      const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
+      const isUnsent = (error.code === 'UNAVAILABLE' || isOtherRole(error)) && error.outcome === 'none';
       if (!isUnsent && !(repeatable && error.silent)) throw error;
       // That one may have had it counts for more than that another did not.
       if (!(last instanceof ClientError) || last.outcome === 'none') last = error;

@@ -13,6 +13,8 @@ export type Given = string | Uint8Array;
 
 export const NO_VALUES = 'no input: give at least one VALUE, or one per line in a file or on standard input';
 
+const INTERRUPTION = new ClientError('CANCELLED', 'interrupted', 'none');
+
 /** The bytes of a value. Throws UsageError, with the place in front, for what no value can be. */
 export function readValue(given: Given, base64: boolean, place: string): Uint8Array {
   try {
@@ -37,7 +39,8 @@ export async function proposeMany(
   signal: AbortSignal,
 ): Promise<number> {
   let stream: ProposeStream | undefined;
-  let wrong: UsageError | undefined;
+  /** Why the rest of the input was not sent. */
+  let stopped: Error | undefined;
   const sendAll = async (): Promise<void> => {
     for await (const given of values) {
       if (signal.aborted) return;
@@ -49,7 +52,7 @@ export async function proposeMany(
   };
   const interrupted = new Promise<void>((resolve) => {
     signal.addEventListener('abort', () => {
-      printer.error ??= new ClientError('CANCELLED', 'interrupted', 'none');
+      printer.error ??= INTERRUPTION;
       stream?.close();
       resolve();
     });
@@ -58,34 +61,35 @@ export async function proposeMany(
     // Standard input may never end, so an interruption does not wait for its next line.
     await Promise.race([sendAll(), interrupted]);
   } catch (error) {
-    if (error instanceof UsageError) wrong = error;
-    else if (!(error instanceof ClientError)) throw error;
+    stopped = error instanceof Error ? error : new Error(messageOf(error));
   }
   if (stream === undefined) {
     if (signal.aborted) throw new PartialError('interrupted; nothing was sent', EXIT.interrupted);
-    if (wrong === undefined) throw new UsageError(NO_VALUES);
-    throw new PartialError(`${wrong.message}; nothing was sent`, EXIT.refused);
+    if (stopped === undefined) throw new UsageError(NO_VALUES);
+    throw new PartialError(`${stopped.message}; nothing was sent`, EXIT.refused);
   }
   // What was refused is known by its answer, line by line.
   await stream.finish().catch((error: unknown) => {
     if (!(error instanceof ClientError)) throw error;
   });
-  const failure = failureOf(printer, wrong);
+  // A stream that ends while it is idle refuses no line: only the next write tells.
+  if (stopped instanceof ClientError) printer.error ??= stopped;
+  const failure = failureOf(printer, stopped);
   if (failure !== undefined) throw failure;
   return OK;
 }
 
 /** One error for all that was not chosen; undefined where everything was. */
-function failureOf(printer: Printer, wrong: UsageError | undefined): Error | undefined {
+function failureOf(printer: Printer, stopped: Error | undefined): Error | undefined {
   const { chosen, unknown, error, count } = printer;
   if (error === undefined) {
-    if (wrong === undefined) return undefined;
+    if (stopped === undefined) return undefined;
     const before = `${String(chosen)} of the ${String(count)} values before it were chosen, and nothing from there on was sent`;
-    return new PartialError(`${wrong.message}; ${before}`, EXIT.refused);
+    return new PartialError(`${stopped.message}; ${before}`, EXIT.refused);
   }
   // Nothing happened: there is nothing to go on from.
   if (chosen === 0 && unknown.length === 0)
-    return error.code === 'CANCELLED' ? new PartialError(`interrupted; nothing was chosen`, EXIT.interrupted) : error;
+    return error === INTERRUPTION ? new PartialError(`interrupted; nothing was chosen`, EXIT.interrupted) : error;
   // What was refused at the end, and what was never sent, are one to whoever goes on.
   const last = printer.refused.at(-1);
   const next = last?.[1] === count ? last[0] : count + 1;

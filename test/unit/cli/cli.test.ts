@@ -9,7 +9,7 @@ import type { AddressInfo } from 'node:net';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { keptText } from '../../../services/cli/commands/retention.ts';
 import { findEndpoints, parseEndpoints } from '../../../services/cli/endpoints.ts';
 import type { Io } from '../../../services/cli/io.ts';
@@ -17,12 +17,15 @@ import { run } from '../../../services/cli/program.ts';
 import { EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { ageText, bytesText, table } from '../../../services/cli/table.ts';
 import { linesOf, parseValue, showValue } from '../../../services/cli/values.ts';
+import { SynodClient } from '../../../shared/client/client.ts';
+import type { ProposeStream } from '../../../shared/client/index.ts';
 import { markBegun, openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
 import { VERSION } from '../../../shared/platform/version.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../client/fakes.ts';
 import type { FakeLearner, FakeProposer } from '../client/fakes.ts';
 
@@ -187,6 +190,43 @@ describe('propose', () => {
     // Nothing from there on is in the log, and nothing is there twice: whoever goes on there doubles nothing.
     const lines = log.texts().map(Number);
     expect([Math.max(...lines) < next, new Set(lines).size]).toEqual([true, lines.length]);
+  });
+
+  /** Proposes two lines, and reads the rest of the input once they are chosen. */
+  async function loadWithPause(rest: (stream: ProposeStream) => Promise<string>): Promise<Result> {
+    const opened = jest.spyOn(SynodClient.prototype, 'proposeStream');
+    cleanups.push(() => opened.mockRestore());
+    const out: string[] = [];
+    async function* input(): AsyncGenerator<string> {
+      yield 'a\nb\n';
+      await until(() => out.length === 2);
+      yield await rest(opened.mock.results[0]!.value as ProposeStream);
+    }
+    return synodctl(['propose'], { piped: true, input: input(), out: (line) => out.push(line) });
+  }
+
+  test('a load goes on when a proxy cancels its idle stream', async () => {
+    const { code } = await loadWithPause(async (stream) => {
+      proposer.breakStreams({ code: 1, outcome: 'unknown' });
+      await until(() => stream.isClosed || proposer.streamed.filter(({ hello }) => hello !== undefined).length === 2);
+      return 'c\n';
+    });
+    expect([code, log.texts()]).toEqual([0, ['a', 'b', 'c']]);
+  });
+
+  test('a load whose idle stream ends for good fails, and says where to go on', async () => {
+    const { code, err } = await loadWithPause(async (stream) => {
+      proposer.breakStreams({ code: 7, outcome: 'unknown', message: 'not allowed' });
+      await until(() => stream.isClosed);
+      return 'c\n';
+    });
+    const said = 'synodctl: not allowed. 2 lines were chosen. Nothing from line 3 on was chosen: go on there [PARTIAL]';
+    expect([code, err]).toEqual([1, [said]]);
+  });
+
+  test('a load whose input cannot be read fails, and says what was chosen', async () => {
+    const { code, err } = await loadWithPause(() => Promise.reject(new Error('read EIO')));
+    expect([code, err]).toEqual([1, [expect.stringContaining('read EIO; 2 of the 2 values before it were chosen')]]);
   });
 
   test('Ctrl-C during a load ends it with the same summary: what was chosen, and where to continue', async () => {
@@ -488,6 +528,11 @@ describe('operating', () => {
     proposer.faults.push(named);
     other.faults.push({ ...named, message: 'led by proposer 1; ask it', leader: proposer.address });
     expect((await synodctl(['leader', 'move', 'orders', '1'])).err.join()).toContain('led by proposer 1');
+  });
+
+  test('an address of another role does not keep a command from the next one', async () => {
+    const endpoints = `proposer=${learner.address},proposer=${proposer.address}`;
+    expect(await synodctl(['leader', 'move', 'a', '2', '--endpoints', endpoints])).toMatchObject({ code: 0, err: [] });
   });
 
   test('what one address swallows, another one is asked for', async () => {
