@@ -20,6 +20,7 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
+import { countText } from '../text.ts';
 import { renewLeases } from './client.ts';
 import type { StoreClient } from './client.ts';
 import { ALL_KEYS, pagesOf } from './keys.ts';
@@ -55,7 +56,15 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 const PATIENCE_MS = 60_000;
 const AGAIN_MS = 200;
 const TICK_MS = 500;
-const RENEWED_AT_ONCE = 1_000;
+const NO_LEASE = 'requested lease not found';
+
+/** A lease that was granted in the store. */
+interface Lease {
+  renewAt: number;
+  hasEnded: boolean;
+  /** Keys of the records that hang on it, so far. */
+  keys: number;
+}
 
 export class StoreWriter {
   readonly done: Written = {
@@ -73,8 +82,8 @@ export class StoreWriter {
   readonly #isEmpty: boolean;
   readonly #flights = new Set<Promise<void>>();
   #error: Error | undefined;
-  /** Leases that are here, and when each is to be renewed: they must not end while their keys come. */
-  readonly #leases = new Map<bigint, { readonly ttlMs: number; renewAt: number }>();
+  /** They are renewed, because they must not end while their keys come. */
+  readonly #leases = new Map<bigint, Lease>();
   readonly #users = new Set<string>();
   #isRenewing = false;
   #isClosed = false;
@@ -91,7 +100,7 @@ export class StoreWriter {
     this.#client = client;
     this.#isEmpty = isEmpty;
     this.#timer = setInterval(() => {
-      void this.#renew();
+      void this.#onTick();
     }, TICK_MS);
   }
 
@@ -119,6 +128,8 @@ export class StoreWriter {
   async end(): Promise<void> {
     await this.#compare(undefined);
     await this.#landed();
+    await this.#insist(() => this.#renew(this.#due()));
+    this.#countLost();
     try {
       const { users } = await this.#client.call(AuthService.userList, {}, { repeatable: true });
       this.done.otherUsers = users.filter((name) => !this.#users.has(name));
@@ -141,7 +152,9 @@ export class StoreWriter {
     if (this.#batch.some(({ lease }) => lease !== 0n)) await this.#landed();
     const wanted = new Map<string, KeyValue>();
     for (const kv of this.#batch) {
-      if (kv.lease !== 0n && !this.#leases.has(kv.lease)) this.done.ended++;
+      const lease = this.#leases.get(kv.lease);
+      if (lease !== undefined) lease.keys++;
+      if (kv.lease !== 0n && lease === undefined) this.done.ended++;
       else wanted.set(nameOf(kv.key), kv);
     }
     this.done.keys += wanted.size;
@@ -164,7 +177,9 @@ export class StoreWriter {
   }
 
   /** One transaction; one that is refused for its size is divided. A key that only just fits into a `Put` gets one. */
-  async #write(ops: readonly RequestOp[]): Promise<void> {
+  async #write(all: readonly RequestOp[]): Promise<void> {
+    const ops = all.filter((op) => !this.#hasEnded(leaseOf(op)));
+    if (ops.length === 0) return;
     const [only] = ops.length === 1 ? ops : [];
     const put = only?.request?.$case === 'requestPut' ? only.request.value : undefined;
     try {
@@ -174,12 +189,20 @@ export class StoreWriter {
           : this.#client.call(KVService.put, put),
       );
     } catch (error) {
+      if (isRefusal(error, NO_LEASE)) {
+        // The refusal does not say which lease has ended. The other keys must still be written.
+        const ids = [...new Set(ops.map(leaseOf))].filter((id) => id !== 0n);
+        await this.#insist(() => this.#renew(ids));
+        if (ids.some((id) => this.#hasEnded(id))) return this.#write(ops);
+      }
       if (!(error instanceof ClientError) || !/too large|larger than max/.test(error.message)) throw error;
       if (ops.length > 1) {
         const half = Math.ceil(ops.length / 2);
         await this.#write(ops.slice(0, half));
         await this.#write(ops.slice(half));
       } else if (put !== undefined) {
+        const lease = this.#leases.get(put.lease);
+        if (lease !== undefined) lease.keys--;
         this.done.keys--;
         this.done.refused.push(`key ${showBytes(put.key)}: ${error.message}`);
       }
@@ -214,34 +237,62 @@ export class StoreWriter {
       ttlMs = 1_000 * Number(here.TTL);
     }
     this.done.leases++;
-    this.#leases.set(id, { ttlMs, renewAt: performance.now() + ttlMs / 2 });
+    this.#leases.set(id, { renewAt: performance.now() + ttlMs / 2, hasEnded: false, keys: 0 });
   }
 
   async #revoke(ID: bigint): Promise<void> {
     try {
       await this.#insist(() => this.#client.call(LeaseService.leaseRevoke, { ID }));
     } catch (error) {
-      if (!isRefusal(error, 'requested lease not found')) throw error;
+      if (!isRefusal(error, NO_LEASE)) throw error;
     }
   }
 
-  /** Leases that would end before the copy does. */
-  async #renew(): Promise<void> {
+  async #onTick(): Promise<void> {
     if (this.#isRenewing) return;
     this.#isRenewing = true;
     try {
-      const now = performance.now();
-      const due = [...this.#leases].filter(([, { renewAt }]) => renewAt <= now).slice(0, RENEWED_AT_ONCE);
-      if (due.length === 0) return;
-      const ids = due.map(([id]) => id);
-      await renewLeases(this.#client, ids, PATIENCE_MS);
-      for (const [, lease] of due) lease.renewAt = now + lease.ttlMs / 2;
+      await this.#renew(this.#due());
     } catch (error) {
       // It is tried again.
       if (!(error instanceof ClientError)) this.#fail(error);
     } finally {
       this.#isRenewing = false;
     }
+  }
+
+  /** Leases with at most half of their time left. All of them: the store takes renewals at its own pace. */
+  #due(): bigint[] {
+    const now = performance.now();
+    return [...this.#leases].filter(([, { renewAt, hasEnded }]) => !hasEnded && renewAt <= now).map(([id]) => id);
+  }
+
+  async #renew(ids: readonly bigint[]): Promise<void> {
+    if (ids.length === 0) return;
+    const sentAt = performance.now();
+    const ttls = await renewLeases(this.#client, ids, PATIENCE_MS);
+    for (const [at, id] of ids.entries()) {
+      const [lease, ttl] = [this.#leases.get(id), ttls[at]];
+      if (lease === undefined || ttl === undefined) continue;
+      lease.renewAt = sentAt + (1_000 * ttl) / 2;
+      lease.hasEnded ||= ttl <= 0;
+    }
+  }
+
+  #hasEnded(id: bigint): boolean {
+    return this.#leases.get(id)?.hasEnded ?? false;
+  }
+
+  /** The keys of leases that ended in this store are missing, whether they were written or not. */
+  #countLost(): void {
+    const ended = [...this.#leases.values()].filter(({ hasEnded }) => hasEnded);
+    const keys = ended.reduce((sum, lease) => sum + lease.keys, 0);
+    this.done.leases -= ended.length;
+    this.done.keys -= keys;
+    if (ended.length > 0)
+      this.done.refused.unshift(
+        `${countText(keys, 'key')} of ${countText(ended.length, 'lease')} that could not be renewed in time: run the same again with --replace`,
+      );
   }
 
   async #addRole({ name: bytes, keyPermission }: Role): Promise<void> {
@@ -362,6 +413,11 @@ class Operations {
     this.#ops.push(op);
     if (this.#ops.length === OPS_MAX) await this.end();
   }
+}
+
+/** 0: none. */
+function leaseOf({ request }: RequestOp): bigint {
+  return request?.$case === 'requestPut' ? request.value.lease : 0n;
 }
 
 function nameOf(key: Uint8Array): string {

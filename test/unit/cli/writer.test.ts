@@ -1,0 +1,93 @@
+/** Goal: a copy keeps its leases alive, and reports the keys of those that end all the same. Method: a store in memory, in fake time. */
+import { Transform } from 'node:stream';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import type { StoreClient } from '../../../services/cli/store/client.ts';
+import { StoreWriter } from '../../../services/cli/store/writer.ts';
+import { ClientError } from '../../../shared/client/index.ts';
+import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { PutRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { utf8 } from '../../support/store.ts';
+
+const TTL = 5n;
+
+let deadlines: Map<bigint, number>;
+let puts: PutRequest[];
+let writer: StoreWriter;
+
+const isAlive = (id: bigint): boolean => id === 0n || (deadlines.get(id) ?? 0) > performance.now();
+const prolong = (id: bigint): unknown => deadlines.set(id, performance.now() + 1_000 * Number(TTL));
+
+function put(all: readonly PutRequest[]): void {
+  if (!all.every(({ lease }) => isAlive(lease)))
+    throw new ClientError('NOT_FOUND', 'requested lease not found', 'none');
+  puts.push(...all);
+}
+
+async function call(method: unknown, request: unknown): Promise<unknown> {
+  if (method === LeaseService.leaseGrant) prolong((request as { ID: bigint }).ID);
+  if (method === KVService.put) put([request as PutRequest]);
+  if (method === KVService.txn) put((request as TxnRequest).success.map((op) => op.request?.value as PutRequest));
+  return { TTL, users: [] };
+}
+
+const bidi = (): Transform =>
+  new Transform({
+    objectMode: true,
+    transform({ ID }: { ID: bigint }, _encoding, done) {
+      if (isAlive(ID)) prolong(ID);
+      done(null, { ID, TTL: isAlive(ID) ? TTL : 0n });
+    },
+  });
+
+beforeEach(() => {
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask'] });
+  deadlines = new Map();
+  puts = [];
+  const using: StoreClient['using'] = (run) => run({ bidi } as never);
+  writer = new StoreWriter({ call, using } as unknown as StoreClient, true);
+});
+afterEach(async () => {
+  await writer.close();
+  jest.useRealTimers();
+});
+
+const addLease = (id: bigint): Promise<void> =>
+  writer.add({ $case: 'lease', value: { id, ttl: TTL, grantedTtl: TTL } });
+const addKey = (key: string, lease: bigint): Promise<void> =>
+  writer.add({ $case: 'key', value: KeyValue.fromPartial({ key: utf8(key), lease }) });
+
+test('12,000 leases of 5 s all live until their keys are written', async () => {
+  const ids = Array.from({ length: 12_000 }, (_, i) => BigInt(i + 1));
+  for (const id of ids) await addLease(id);
+  await jest.advanceTimersByTimeAsync(6_000);
+  for (const id of ids) await addKey(String(id).padStart(5, '0'), id);
+  await writer.end();
+  expect(writer.done).toMatchObject({ keys: 12_000, leases: 12_000, refused: [] });
+  expect(puts.filter(({ lease }) => isAlive(lease))).toHaveLength(12_000);
+});
+
+test('a lease that ends before its keys are written costs only these, and the copy says so', async () => {
+  for (const id of [1n, 2n]) await addLease(id);
+  for (const [key, lease] of [
+    ['a', 0n],
+    ['b', 1n],
+    ['c', 2n],
+  ] as const)
+    await addKey(key, lease);
+  deadlines.delete(1n);
+  await writer.end();
+  expect(puts.map(({ lease }) => lease)).toEqual([0n, 2n]);
+  expect(writer.done).toMatchObject({ keys: 2, leases: 1, refused: [expect.stringMatching(/^1 key .*--replace/)] });
+});
+
+test('keys that were written and went with their lease are not counted as copied', async () => {
+  await addLease(1n);
+  await addKey('a', 1n);
+  // So many that the first key is written before the end.
+  for (let i = 0; i < 5_000; i++) await addKey(`b${String(i).padStart(4, '0')}`, 0n);
+  deadlines.delete(1n);
+  await jest.advanceTimersByTimeAsync(3_000);
+  await writer.end();
+  expect(writer.done).toMatchObject({ keys: 5_000, leases: 0, refused: [expect.stringMatching(/^1 key /)] });
+});
