@@ -66,6 +66,8 @@ async function* changesOf(
           yield { revision: kv.modRevision, kv: type === Type.DELETE ? undefined : kv };
           from = kv.modRevision + 1n;
         }
+      // The watch also ends at Ctrl-C, and then changes are missing.
+      signal.throwIfAborted();
       return;
     } catch (error) {
       if (!(error instanceof CompactedError)) throw error;

@@ -1,4 +1,5 @@
 /** `synodctl kv get`, `put`, `del`, `txn`, `watch`, `compact` and `alarm`: the keys of a store, for people without etcdctl. */
+import type { Code } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event, KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -197,10 +198,11 @@ export async function watchKeys(given: string, options: KeysOptions, context: St
   let from = revisionOf(options.rev);
   let told = 0;
   return withStore(place, async (client) => {
-    for (let heardAt = performance.now(); ;) {
+    // The time limit runs from the loss of a watch: an idle one hears nothing, however long it is served.
+    for (let lostAt: number | undefined; ;) {
       try {
         for await (const { created, events, header } of watch(client, span, { from, signal: io.signal })) {
-          heardAt = performance.now();
+          lostAt = undefined;
           // Another member goes on from here, if this one goes away.
           if (created && from === 0n) from = (header?.revision ?? 0n) + 1n;
           for (const event of events) {
@@ -211,8 +213,9 @@ export async function watchKeys(given: string, options: KeysOptions, context: St
         }
         return OK;
       } catch (error) {
-        const isBroken = error instanceof ClientError && error.code === 'UNAVAILABLE';
-        if (!isBroken || performance.now() - heardAt > place.timeoutMs) throw error;
+        lostAt ??= performance.now();
+        const isBroken = error instanceof ClientError && BROKEN.has(error.code);
+        if (!isBroken || performance.now() - lostAt > place.timeoutMs) throw error;
         client.skip();
         await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
       }
@@ -220,6 +223,8 @@ export async function watchKeys(given: string, options: KeysOptions, context: St
   });
 }
 
+/** How a watch ends when its learner goes away, or a proxy cancels or resets it. */
+const BROKEN: ReadonlySet<Code> = new Set<Code>(['UNAVAILABLE', 'CANCELLED', 'INTERNAL']);
 /** Until a watch that broke begins again. Milliseconds. */
 const AGAIN_MS = 100;
 

@@ -10,7 +10,7 @@ import { AuthService, ClusterService, LeaseService } from '../../../shared/wire/
 import type { LeaseKeepAliveResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OUTCOME_TRAILER } from '../../../shared/wire/status.ts';
 import type { ReceivedStatus } from '../../../shared/wire/status.ts';
-import { messagesOf } from '../../../shared/client/errors.ts';
+import { isOtherRole, messagesOf } from '../../../shared/client/errors.ts';
 import type { StorePlace } from './place.ts';
 
 export interface StoreCall {
@@ -107,7 +107,8 @@ export class StoreClient {
       .unary(ClusterService.memberList, { linearizable: false }, { timeoutMs })
       .catch((error: unknown) => {
         // Nothing was sent yet, so the next address may be asked.
-        const isAway = error instanceof ClientError && (error.silent || error.code === 'UNAVAILABLE');
+        const isAway =
+          error instanceof ClientError && (error.silent || error.code === 'UNAVAILABLE' || isOtherRole(error));
         throw isAway ? new ClientError('UNAVAILABLE', error.message, 'none', { address, cause: error }) : error;
       });
     const store = header?.clusterId ?? 0n;

@@ -29,7 +29,7 @@ export class CompactedError extends Error {
 /** How often a store is asked whether it has told everything: etcd does not answer while it has not. Milliseconds. */
 const ASK_MS = 200;
 
-/** Throws a ClientError when the stream breaks, and a CompactedError. */
+/** Throws a ClientError when the stream breaks or ends too early, and a CompactedError. */
 export async function* watch(
   client: StoreClient,
   span: Span,
@@ -60,6 +60,8 @@ export async function* watch(
       const isProgress = !response.created && response.events.length === 0;
       if (until !== undefined && isProgress && (response.header?.revision ?? 0n) >= until) return;
     }
+    const { address } = connection;
+    throw new ClientError('UNAVAILABLE', `${address} ended the watch`, 'none', { address });
   } catch (error) {
     if (!signal.aborted) throw error;
   } finally {
