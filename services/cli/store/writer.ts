@@ -49,6 +49,8 @@ const OPS_MAX = 128;
 const TXN_BYTES_MAX = 1024 * 1024;
 /** Requests in flight. */
 const FLIGHTS_MAX = 8;
+/** Grants are small, and urgent: the longer they take, the more often the earlier leases must be renewed. */
+const GRANTS_MAX = 256;
 /** Keys that are compared with the store at a time, and their bytes. */
 const BATCH_KEYS = 5_000;
 const BATCH_BYTES = 4 * 1024 * 1024;
@@ -110,7 +112,7 @@ export class StoreWriter {
       case 'origin':
         return;
       case 'lease':
-        return this.#launch(() => this.#grant(record.value));
+        return this.#launch(() => this.#grant(record.value), GRANTS_MAX);
       case 'role':
         return this.#addRole(record.value);
       case 'user':
@@ -358,8 +360,8 @@ export class StoreWriter {
   }
 
   /** Starts something once there is room for it. Rejects if anything before has failed. */
-  async #launch(run: () => Promise<void>): Promise<void> {
-    while (this.#flights.size >= FLIGHTS_MAX) await Promise.race(this.#flights);
+  async #launch(run: () => Promise<void>, flightsMax = FLIGHTS_MAX): Promise<void> {
+    while (this.#flights.size >= flightsMax) await Promise.race(this.#flights);
     if (this.#error !== undefined) throw this.#error;
     this.hasBegun = true;
     const flight: Promise<void> = run()
