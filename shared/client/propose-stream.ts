@@ -4,7 +4,7 @@
  * sequence numbers (R12). Values are chosen in the order of writing unless some had to be sent again. If the session expires, values that
  * did not take effect in it are sent in a new one.
  */
-import type { ClientDuplexStream, ServiceError } from '@grpc/grpc-js';
+import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { SESSION_OVER } from '../base/errors.ts';
 import type { Outcome } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
@@ -12,13 +12,11 @@ import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import { readBallot } from '../wire/codec/fields.ts';
-import { Outcome as WireOutcome } from '../wire/gen/synod/v1/common.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import type { ProposalsChosen, ProposalsRefused, ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
-import { codeOf } from '../wire/status.ts';
 import { bytesOfValue } from './arguments.ts';
 import { ClientError, closedError, worthRetrying } from './errors.ts';
 import { Misses } from './misses.ts';
@@ -27,7 +25,7 @@ import { asClientError } from './retry.ts';
 import { CONNECT_MS, notReached } from './routes.ts';
 import type { Routes } from './routes.ts';
 import { Refusals, partlyWritten } from './refusals.ts';
-import { proposalsOf, range } from './stream-messages.ts';
+import { errorOfRefused, onEnd, proposalsOf, range } from './stream-messages.ts';
 import type { ProposalId, Proposed, ProposeStreamOptions, StreamAnswer } from './types.ts';
 import { Unanswered } from './unanswered.ts';
 import { Waiters } from './waiters.ts';
@@ -285,19 +283,8 @@ export class ProposeStream {
       this.#full = false;
       this.#schedule();
     });
-    stream.on('error', (error: ServiceError) => {
-      if (current()) this.#onBroken(asClientError(connection.errorOf(error), connection.address));
-    });
-    stream.on('end', () => {
-      // If the status is an error, an `error` event follows in the same turn.
-      setImmediate(() => {
-        if (current())
-          this.#onBroken(
-            new ClientError('UNAVAILABLE', `${connection.address} ended the stream`, 'unknown', {
-              address: connection.address,
-            }),
-          );
-      });
+    onEnd(stream, connection, (error) => {
+      if (current()) this.#onBroken(error);
     });
     this.#full = false;
     this.#heardAt = realClock.now();
@@ -379,15 +366,11 @@ export class ProposeStream {
     });
   }
 
-  #onRefused({ firstSequence, count, code, message, outcome: wireOutcome, leader }: ProposalsRefused): void {
-    const outcome = wireOutcome === WireOutcome.OUTCOME_UNKNOWN ? 'unknown' : 'none';
-    const address = this.#state.kind === 'up' ? this.#state.connection.address : '';
-    const error = new ClientError(codeOf(code), message, outcome, {
-      address,
-      leader: leader === '' ? undefined : leader,
-    });
+  #onRefused(refused: ProposalsRefused): void {
+    const { firstSequence, count, message, leader } = refused;
+    const error = errorOfRefused(refused, this.#state.kind === 'up' ? this.#state.connection.address : '');
     // Only proposals that did not take effect in this session may be sent in another one.
-    if (SESSION_OVER.has(error.code) && outcome === 'none' && !this.#isSecond) {
+    if (SESSION_OVER.has(error.code) && error.outcome === 'none' && !this.#isSecond) {
       this.#open.eachRun(firstSequence, count, (from, length) => {
         for (const sequence of range(from, from + length)) this.#homeless.add(sequence);
       });

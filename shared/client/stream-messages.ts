@@ -1,5 +1,11 @@
 /** Messages of a stream of proposals. */
-import type { Proposals } from '../wire/gen/synod/v1/proposer.ts';
+import type { ClientReadableStream, ServiceError } from '@grpc/grpc-js';
+import type { Connection } from '../platform/grpc/connection.ts';
+import { Outcome } from '../wire/gen/synod/v1/common.ts';
+import type { Proposals, ProposalsRefused } from '../wire/gen/synod/v1/proposer.ts';
+import { codeOf } from '../wire/status.ts';
+import { ClientError } from './errors.ts';
+import { asClientError } from './retry.ts';
 
 /** A message of proposals is complete with this many values or bytes. */
 const VALUES_MAX = 500;
@@ -39,6 +45,29 @@ export function proposalsOf(
   }
   if (payloads.length === 0) return { count, proposals: undefined };
   return { count, proposals: { firstSequence, payloads, acknowledged, retry, progress } };
+}
+
+export function errorOfRefused({ code, message, outcome, leader }: ProposalsRefused, address: string): ClientError {
+  const place = { address, leader: leader === '' ? undefined : leader };
+  return new ClientError(codeOf(code), message, outcome === Outcome.OUTCOME_UNKNOWN ? 'unknown' : 'none', place);
+}
+
+/** Reports the end of a stream as an error, even if its status is OK. Only the first report counts. */
+export function onEnd<T>(
+  stream: ClientReadableStream<T>,
+  connection: Connection,
+  report: (error: ClientError) => void,
+): void {
+  const { address } = connection;
+  stream.on('error', (error: ServiceError) => {
+    report(asClientError(connection.errorOf(error), address));
+  });
+  stream.on('end', () => {
+    // If the status is an error, an `error` event follows in the same turn.
+    setImmediate(() => {
+      report(new ClientError('UNAVAILABLE', `${address} ended the stream`, 'unknown', { address }));
+    });
+  });
 }
 
 /** The numbers from `from` on, below `end`. */
