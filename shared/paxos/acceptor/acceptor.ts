@@ -18,10 +18,12 @@ import {
 } from './types.ts';
 import {
   acceptedAt,
+  bytesToMove,
+  hasUsedItsPart,
   headOf,
   higherOf,
   holdersWithout,
-  isHeldBack,
+  isMovable,
   isLedByOther,
   identityAt,
   isFarAbove,
@@ -31,6 +33,7 @@ import {
   open,
   pageOf,
   raise,
+  RECORD_BYTES,
   restoreHead,
   watermarkAfter,
   type LogRecord,
@@ -47,13 +50,9 @@ export type { AcceptorEffect, AcceptorEvent, AcceptorLogStatus, AcceptorOptions 
 
 /** Number of journal pieces that one load reads, unless a single slot is spread over more. */
 const LOAD_PIECES = 6;
-/**
- * Maximum size of a journal record beyond its values, and the space that is reserved for floors when everything else is refused. Bytes.
- */
-const RECORD_BYTES = 1024;
+/** The space that is reserved for floors when everything else is refused. */
 const FLOORS_BYTES = 8 * 1024;
-/** Limits for what is moved at once: bytes of votes per log, number of logs, and bytes in total. */
-const COMPACT_LOG_BYTES = 8 * 1024 * 1024;
+/** Limits for what is moved at once: number of logs, and bytes in total. */
 const COMPACT_LOGS = 256;
 const COMPACT_BYTES = 32 * 1024 * 1024;
 
@@ -295,7 +294,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed, log);
     // Without room there are no new slots, but slots in flight may be completed, and space may be freed.
-    if (end - 1 > log.highest && log.name !== this.#options.relief && !this.#mayGrow(log)) return refuse('space', log);
+    const hasRoom = this.#hasRoom && !hasUsedItsPart(log, this.#options.holders);
+    if (!hasRoom && end - 1 > log.highest && log.name !== this.#options.relief) return refuse('space', log);
     // Above every vote of the log, none can stand in the way: old ones need not be read from the journal.
     const votes =
       compareBallots(ballot, log.voted) > 0
@@ -326,11 +326,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       message: acceptedAt(log, ballot, first, batch),
     });
     this.#raiseWatermark(log, accept.watermark);
-  }
-
-  /** A log that cannot be trimmed would fill the journal for all logs. It gets no more than can be moved along in it (`#onCompact`). */
-  #mayGrow(log: LogRecord): boolean {
-    return this.#hasRoom && (!isHeldBack(log, this.#options.holders) || bytesToMove(log) < COMPACT_LOG_BYTES / 2);
   }
 
   #vote(log: LogRecord, accept: Accept, from: string): void {
@@ -639,11 +634,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   #onCompact(below: number): void {
     let [moved, bytes] = [0, 0];
     for (const log of this.#logs.values()) {
-      if (log.rewriting || (log.index.oldest ?? below) >= below || log.index.bytes > COMPACT_LOG_BYTES) continue;
-      const isSmall = isHeldBack(log, this.#options.holders)
-        ? bytesToMove(log) <= COMPACT_LOG_BYTES
-        : log.highest + 1 - log.floor <= LIMITS.batchValuesMax;
-      if (!isSmall) continue;
+      if (log.rewriting || (log.index.oldest ?? below) >= below || !isMovable(log, this.#options.holders)) continue;
       if (!this.#takes(bytesToMove(log))) return;
       if (moved++ >= COMPACT_LOGS || (bytes += log.index.bytes) > COMPACT_BYTES) return;
       log.rewriting = true;
@@ -808,11 +799,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   *status(names = this.names): IterableIterator<AcceptorLogStatus> {
     for (const name of names) yield* statusOf(this.#logs.get(name));
   }
-}
-
-/** The most that the votes of a log take when they are written again. */
-function bytesToMove(log: LogRecord): number {
-  return log.index.bytes + (log.highest + 1 - log.floor) * RECORD_BYTES;
 }
 
 function ownerKey(owner: Owner): string {

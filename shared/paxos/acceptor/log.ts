@@ -19,6 +19,11 @@ import type { Accept, Accepted, AcceptorRecord, Held, LogState, RejectReason, To
 import type { AcceptorLogStatus } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
 
+/** Maximum size of a journal record beyond its values. */
+export const RECORD_BYTES = 1024;
+/** Limit for the votes of one log that are written again. */
+const MOVED_BYTES_MAX = 8 * 1024 * 1024;
+
 export interface Vote {
   readonly ballot: Ballot;
   readonly batch: Batch;
@@ -98,10 +103,26 @@ export function holdersWithout(log: LogRecord, disk: string): number {
 }
 
 /** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted` (`trim.holders`). */
-export function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
+function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
   let going = 0;
   for (const { isStopped } of holders.values()) if (isStopped !== true) going++;
   return going < holders.size && going < wanted;
+}
+
+/** The most that the votes of a log take when they are written again. */
+export function bytesToMove(log: LogRecord): number {
+  return log.index.bytes + (log.highest + 1 - log.floor) * RECORD_BYTES;
+}
+
+/** Whether a log has so few votes that they are worth writing again at the end of the journal. `holders`: `trim.holders`. */
+export function isMovable(log: LogRecord, holders: number): boolean {
+  if (isHeldBack(log, holders)) return bytesToMove(log) <= MOVED_BYTES_MAX;
+  return log.index.bytes <= MOVED_BYTES_MAX && log.highest + 1 - log.floor <= LIMITS.batchValuesMax;
+}
+
+/** A log that cannot be trimmed would fill the journal for all logs. It gets so little that it is still movable after one more batch. */
+export function hasUsedItsPart(log: LogRecord, holders: number): boolean {
+  return isHeldBack(log, holders) && bytesToMove(log) >= MOVED_BYTES_MAX / 2;
 }
 
 /** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */
