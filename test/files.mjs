@@ -64,7 +64,9 @@ export const USUAL = {
   'test/hostile/rights.test.ts': 15,
   'test/integration/acceptor-follow.test.ts': 6,
   'test/integration/faults.test.ts': 4,
+  'test/integration/learner-machines.test.ts': 4,
   'test/integration/learner-peers.test.ts': 4,
+  'test/integration/platform-grpc-js.test.ts': 4,
   'test/integration/proposer-links.test.ts': 8,
   'test/integration/proposer.test.ts': 25,
   'test/integration/quorums.test.ts': 5,
@@ -72,7 +74,10 @@ export const USUAL = {
   'test/sim/sim.test.ts': 20,
   'test/tidy/learn.test.ts': 6,
   'test/unit/base/batch.test.ts': 4,
+  'test/unit/cli/cli.test.ts': 4,
   'test/unit/cli/reader-gone.test.ts': 6,
+  'test/unit/grpc-server/abuse.test.ts': 4,
+  'test/unit/grpc-server/cost.test.ts': 20,
   'test/unit/grpc-server/fuzz.test.ts': 4,
   'test/unit/journal/crash.test.ts': 16,
   'test/unit/journal/restored.test.ts': 7,
@@ -84,11 +89,13 @@ export const USUAL = {
   'test/unit/machine/sessions.test.ts': 5,
   'test/unit/paxos/histories-acceptor.test.ts': 12,
   'test/unit/paxos/phase1.test.ts': 5,
+  'test/unit/runtime/full-journal.test.ts': 4,
   'test/unit/store/clock.test.ts': 3,
-  'test/unit/store/store.test.ts': 4,
+  'test/unit/store/reads.test.ts': 5,
+  'test/unit/store/store.test.ts': 13,
 };
 
-const OTHERS = 1.2;
+const OTHERS = 1;
 
 /** `npm run test:quick` runs these folders, without the files above. None of them starts a process. */
 const QUICK = /^test\/(linear|tidy|trace|unit|wire)\//;
