@@ -294,8 +294,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed, log);
     // Without room there are no new slots, but slots in flight may be completed, and space may be freed.
-    const hasRoom = this.#hasRoom && !hasUsedItsPart(log, this.#options.holders);
-    if (!hasRoom && end - 1 > log.highest && log.name !== this.#options.relief) return refuse('space', log);
+    if (end - 1 > log.highest && !this.#mayGrow(log)) return refuse('space', log);
     // Above every vote of the log, none can stand in the way: old ones need not be read from the journal.
     const votes =
       compareBallots(ballot, log.voted) > 0
@@ -326,6 +325,10 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       message: acceptedAt(log, ballot, first, batch),
     });
     this.#raiseWatermark(log, accept.watermark);
+  }
+
+  #mayGrow(log: LogRecord): boolean {
+    return log.name === this.#options.relief || (this.#hasRoom && !hasUsedItsPart(log, this.#options.holders));
   }
 
   #vote(log: LogRecord, accept: Accept, from: string): void {
