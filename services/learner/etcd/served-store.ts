@@ -157,11 +157,12 @@ export class ServedStore {
 
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
   async #admit(call: CallContext, request: Change): Promise<void> {
-    const check = (_rows: ReadableRows, head: Head, permits: Permits): void => {
-      admit(head, request, permits);
+    const check = (rows: ReadableRows): void => {
+      admit(readHead(rows), request, this.permitsOf(rows, call));
     };
     try {
-      await this.look(call, true, check);
+      // Not in a turn: the renewal of a lease must not wait behind its caller's reads.
+      this.node.view(check);
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       // This learner may be behind. A refusal changes nothing, so a linearizable read can decide it (R13).
