@@ -511,9 +511,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   #onFetch(event: AcceptorEvent & { kind: 'learner' }, fetch: Fetch, loaded: Loaded | undefined): void {
-    const to = event.from;
     const log = this.#logs.get(fetch.log);
     const head = log ?? newLog(fetch.log);
+    head.asked = Math.max(head.asked, fetch.to);
     const from = Math.max(fetch.from, head.floor);
     const end = Math.min(fetch.to, head.highest + 1);
     let until = Math.max(from, fetch.to);
@@ -525,7 +525,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       for (const { from: first, to: last, value } of page.ranges)
         this.#out.push({
           kind: 'reply-learner',
-          to,
+          to: event.from,
           message: {
             kind: 'votes',
             log: log.name,
@@ -540,7 +540,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     }
     this.#out.push({
       kind: 'reply-learner',
-      to,
+      to: event.from,
       message: {
         kind: 'fetched',
         log: fetch.log,

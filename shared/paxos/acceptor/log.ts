@@ -51,6 +51,8 @@ export interface LogRecord {
   oldVotesVersion: number;
   /** Its old votes are being read, to be written again. */
   rewriting: boolean;
+  /** Learners have asked for slots below this one. */
+  asked: number;
   /** By learner disk. */
   readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'>>;
 }
@@ -77,6 +79,7 @@ export function newLog(name: string): LogRecord {
     overrideAt: -Infinity,
     oldVotesVersion: 0,
     rewriting: false,
+    asked: 0,
     holders: new Map(),
   };
 }
@@ -120,9 +123,12 @@ export function isMovable(log: LogRecord, holders: number): boolean {
   return log.index.bytes <= MOVED_BYTES_MAX && log.highest + 1 - log.floor <= LIMITS.batchValuesMax;
 }
 
-/** A log that cannot be trimmed would fill the journal for all logs. It gets so little that it is still movable after one more batch. */
+/**
+ * A log that cannot be trimmed would fill the journal for all logs. It gets so little that it is still movable after one more batch. Slots
+ * that a learner asks for are taken in any case: another acceptor may have voted there, and reads wait until they are chosen (R13).
+ */
 export function hasUsedItsPart(log: LogRecord, holders: number): boolean {
-  return isHeldBack(log, holders) && bytesToMove(log) >= MOVED_BYTES_MAX / 2;
+  return isHeldBack(log, holders) && log.asked <= log.highest + 1 && bytesToMove(log) >= MOVED_BYTES_MAX / 2;
 }
 
 /** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */

@@ -459,6 +459,14 @@ describe('a log that is stopped at a learner', () => {
     expect(reason(a.answer(accept(classic(2), 5_001, 'x')))).toBe('accepted');
   });
 
+  test('takes slots that a learner asks for: another acceptor has voted there, and reads wait for them (R13)', () => {
+    const { a } = written(['disk-2']);
+    const message = { kind: 'fetch', log: LOG, from: 5_001, to: 5_002, values: true } as const;
+    a.step({ kind: 'learner', from: 'learner', disk: 'disk-2', message });
+    expect(reason(a.answer(accept(classic(1), 5_001, 'x')))).toBe('accepted');
+    expect(reason(a.answer(accept(classic(1), 5_002, 'x')))).toBe('space');
+  });
+
   test('takes all of them if enough other learners go on, as does a log that is not stopped', () => {
     expect(written(['disk-2', 'disk-3']).taken).toBe(10);
     expect(written(['disk-2'], false).taken).toBe(10);
