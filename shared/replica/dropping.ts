@@ -53,8 +53,8 @@ export class Dropping {
   }
 
   /**
-   * The rows of a copy that was opened just now, without what is dropped. Throws UNAVAILABLE if it has to drop more: the next copy is
-   * whole.
+   * The rows of a copy that was opened just now, without what is dropped. Throws UNAVAILABLE if it has to drop more: the next copy
+   * begins above that damage.
    */
   kept(entry: LogEntry, copied: Iterable<CopiedRow>): Iterable<CopiedRow> {
     const { rows, block } = this.#ports;

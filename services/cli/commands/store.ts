@@ -53,7 +53,7 @@ export async function listStores(context: Context): Promise<number> {
 
 async function change(command: StoresCommand, context: Context): Promise<number> {
   const answer = (await executeAsSeen(MACHINE, command, context)) as StoresResult;
-  // The deletion of any other store makes it late, and to create one destroys nothing.
+  // A creation is also late if another store was deleted meanwhile. It is safe to try again, since it destroys nothing.
   if ('late' in answer && 'create' in command) return change(command, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;

@@ -381,11 +381,11 @@ export class CopySource {
   /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
   #areRowsBetter({ log, from, layout, whole }: CopyRequest): boolean {
     const { first = 0, next = 0 } = this.#store.progress(log) ?? {};
-    if (layout < COPY_LAYOUT || next === 0) return false;
+    if (layout < COPY_LAYOUT || next === 0 || this.#stopped.isDisputed(log)) return false;
     const stopped = this.#stopped.of(log);
     // A log that stopped at its end has sound rows, which may be all that is left of its commands.
     if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next))
-      return whole && this.#stopped.isOnlyDamaged(log);
+      return whole && stopped.isDamaged === true;
     if (whole || from < first) return true;
     // The commands need not lead to these rows any more: a restored cluster has others.
     return (

@@ -13,6 +13,8 @@ export class HeldReports {
   readonly #acceptors: Acceptors;
   readonly #stopped: StoppedLogs;
   readonly #changed = new Set<string>();
+  /** The logs that reports call stopped. */
+  #unmendable = new Set<string>();
 
   constructor(store: LearnerStore, agreement: Agreement, acceptors: Acceptors, stopped: StoppedLogs) {
     this.#store = store;
@@ -35,6 +37,9 @@ export class HeldReports {
 
   /** Call a few times a second. */
   tick(): void {
+    const [before, now] = [this.#unmendable, this.#stopped.unmendable()];
+    for (const log of [...before, ...now]) if (before.has(log) !== now.has(log)) this.#changed.add(log);
+    this.#unmendable = now;
     for (const log of this.#changed) {
       const held = this.#store.progress(log)?.held ?? 0;
       for (const { position } of this.#acceptors.all) this.#tell(position, log, held);
@@ -44,6 +49,6 @@ export class HeldReports {
 
   #tell(acceptor: number, log: string, held: number): void {
     const report = { kind: 'held', log, held, agreed: this.#agreement.agreed(log, held) } as const;
-    this.#acceptors.send(acceptor, this.#stopped.mayResume(log) ? report : { ...report, isStopped: true });
+    this.#acceptors.send(acceptor, this.#unmendable.has(log) ? { ...report, isStopped: true } : report);
   }
 }

@@ -64,9 +64,16 @@ export class StoppedLogs {
     return halted === undefined || halted.isDamaged === true;
   }
 
-  /** Whether a log is stopped for damage, and nobody disputes its digests. */
-  isOnlyDamaged(log: string): boolean {
-    return this.#halted.get(log)?.isDamaged === true && !this.#differing.has(log);
+  /** Whether the digests of a log differ from those of other learners. */
+  isDisputed(log: string): boolean {
+    return this.#differing.has(log);
+  }
+
+  /** The logs that wait for an operator: no copy mends them. */
+  unmendable(): Set<string> {
+    const logs = new Set(this.#differing.keys());
+    for (const { log, isDamaged } of this.#halted.values()) if (isDamaged !== true) logs.add(log);
+    return logs;
   }
 
   /** Logs that had no place here go on. Returns their names. */

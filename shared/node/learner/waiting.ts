@@ -13,7 +13,7 @@ interface Waiter {
   readonly end: (result: boolean | SynodError) => void;
 }
 
-/** When a read has waited this long, the missing slots are fetched, and its place is no longer safe. Milliseconds. */
+/** When a read has waited this long, the missing slots are fetched, and a read of another log may take its place. Milliseconds. */
 const PATIENCE_MS = 100;
 
 export class Waiting {

@@ -40,6 +40,8 @@ class Learners {
   /** What came of each copy. */
   readonly copies: string[] = [];
   readonly warnings: unknown[] = [];
+  /** Whether the last report to acceptors called the log stopped. */
+  isToldStopped = false;
   /** Runs before a part of a copy is read. */
   beforePart: (part: number) => Promise<void> | undefined = () => undefined;
 
@@ -64,7 +66,10 @@ class Learners {
         random: { next: () => 0.5 },
         log: { ...silentLog, warn: (fields: unknown) => this.warnings.push(fields) },
         soon: queueMicrotask,
-        toAcceptor: () => true,
+        toAcceptor: (_, message) => {
+          if (message.kind === 'held') this.isToldStopped = message.isStopped === true;
+          return true;
+        },
         toLearner: () => undefined,
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
         copy: (other, log, from, whole) => this.#copy(other, log, from, whole),
@@ -168,7 +173,7 @@ describe('a replaced learner', () => {
     expect(rowsOf(second)).toBe(99);
   });
 
-  test.each([0, 96])(
+  test.each([0, 96, 100])(
     'takes no state that is disputed from slot %d on, and is not ready without it (R11)',
     async (slot) => {
       const { learners, first } = await withOne();
@@ -181,6 +186,22 @@ describe('a replaced learner', () => {
       expect([rowsOf(second), second.toCopy([1])]).toEqual([99, 0]);
     },
   );
+});
+
+test('acceptors hear that a log is stopped, and that it goes on, unless a copy will mend it', async () => {
+  const { learners, first } = await withOne();
+  const toldAfter = async (change: () => unknown): Promise<boolean> => {
+    change();
+    await learners.pass(500);
+    return learners.isToldStopped;
+  };
+  const { stopped, acceptors } = first;
+  acceptors.all[0]!.state = 'heard';
+  expect(await toldAfter(() => stopped.differ([{ log: LOG, slot: 96, reason: 'digests differ' }]))).toBe(true);
+  expect(await toldAfter(() => stopped.differ([]))).toBe(false);
+  expect(await toldAfter(() => stopped.halt({ log: LOG, slot: 100, reason: 'a row', isDamaged: true }))).toBe(false);
+  stopped.resume(LOG);
+  expect(await toldAfter(stopped.breaks.bind(stopped, LOG, 100, 'R9'))).toBe(true);
 });
 
 test('a damaged log is mended by a learner at which a command stopped it', async () => {
