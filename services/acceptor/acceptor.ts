@@ -277,10 +277,12 @@ class AcceptorProcess implements RunningAcceptor {
       const answer = readIntroduceResponse(
         await peer.connection.unary(AcceptorServiceService.introduce, request, call),
       );
+      const id = answer.introduction.acceptor;
+      if (id !== to) throw peer.wrongAddress({ role: 'acceptor', id });
       peer.heard();
       return answer;
     } catch (error) {
-      peer.connection.renewIfStuck();
+      peer.lookAgain(error);
       throw error;
     }
   }

@@ -65,15 +65,15 @@ export class Finishing {
   async #ask(log: string, from: number, to: number): Promise<void> {
     const end = this.#at + this.#proposers.length;
     while (this.#at < end) {
-      const proposer = this.#proposers[this.#at % this.#proposers.length]?.connection;
+      const proposer = this.#proposers[this.#at % this.#proposers.length];
       if (proposer === undefined) return;
       try {
         const request = { header: writeHeader(this.#ports.header), finish: { log, from, to } };
-        await proposer.unary(PeerServiceService.finish, request, { timeoutMs: TIMEOUT_MS });
+        await proposer.connection.unary(PeerServiceService.finish, request, { timeoutMs: TIMEOUT_MS });
         return;
       } catch (error) {
         this.#at++;
-        proposer.renewIfStuck();
+        proposer.lookAgain(error);
         this.#ports.log.debug(
           { log, proposer: proposer.address, error: messageOf(error) },
           'a proposer did not accept a request to complete slots',

@@ -223,7 +223,7 @@ export class LearnerLinks {
         },
         (error: unknown) => {
           if (error instanceof SynodError) member.fails(error);
-          member.connection.renewIfStuck();
+          member.lookAgain(error);
         },
       )
       .finally(() => {

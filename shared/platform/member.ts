@@ -34,6 +34,11 @@ export interface MemberPorts {
   readonly membership: Membership;
 }
 
+/** How long to leave an address alone at which another member answered. Milliseconds. */
+const WRONG_MS = 5_000;
+/** What a process of another role or cluster answers. */
+const OF_STRANGERS = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED', 'UNIMPLEMENTED']);
+
 export class Member {
   readonly role: MemberRole;
   readonly id: number;
@@ -46,6 +51,7 @@ export class Member {
   #trouble: string | undefined = 'not connected yet';
   /** The failure that the log names; undefined while it names none. */
   #logged: SynodError['code'] | undefined;
+  #renewedAt = -Infinity;
   #isClosed = false;
 
   constructor(role: MemberRole, id: number, address: string, ports: MemberPorts, tuning: ChannelTuning = {}) {
@@ -114,6 +120,26 @@ export class Member {
     this.#ports.log[level]({ ...this.#who, error: message }, `not connected to ${this.#name}`);
   }
 
+  /**
+   * A single call failed. The name is looked up again if the connection does not stand; and now and then if it does and the call was
+   * refused, because somebody else may have the address that the member had.
+   */
+  lookAgain(error: unknown): void {
+    const now = this.#ports.clock.now();
+    if (error instanceof SynodError && OF_STRANGERS.has(error.code) && now - this.#renewedAt >= WRONG_MS) {
+      this.#renewedAt = now;
+      this.connection.renew();
+    } else this.connection.renewIfStuck();
+  }
+
+  /** The error for a call at this member's address that another member answered. */
+  wrongAddress(from: Pick<Header, 'role' | 'id'>): SynodError {
+    return new SynodError(
+      'FAILED_PRECONDITION',
+      `${from.role} ${String(from.id)} answers at ${this.address}, the address given for ${this.#name} (--${this.role}s)`,
+    );
+  }
+
   /** The row of `Status.links`. */
   link(connected: boolean, queuedBytes = 0): Link {
     const { heardMsAgo } = this;
@@ -173,8 +199,6 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly onFrame?: (frame: Frame) => void;
 }
 
-/** How long to leave an address alone at which another member answered. Milliseconds. */
-const WRONG_MS = 5_000;
 /** The longest wait between two attempts to open a stream. Milliseconds. */
 const RETRY_MS_MAX = 500;
 
@@ -261,16 +285,10 @@ export class MemberStream<Message, Req, Res, Frame> {
 
   /** R9, R11: votes and digests count by member, so one member must not count as two. */
   #isRight(from: Pick<Header, 'role' | 'id'>): boolean {
-    const { role, id, address } = this.#member;
+    const { role, id } = this.#member;
     if (from.role === role && from.id === id) return true;
     this.#isWelcome = false;
-    const who = `${from.role} ${String(from.id)}`;
-    this.#member.fails(
-      new SynodError(
-        'FAILED_PRECONDITION',
-        `${who} answers at ${address}, the address given for ${role} ${String(id)} (--${role}s)`,
-      ),
-    );
+    this.#member.fails(this.#member.wrongAddress(from));
     // The member at this address may keep one stream per caller: this one would end the stream that is meant for it.
     this.#stream.startElsewhere(WRONG_MS);
     return false;

@@ -2,6 +2,7 @@
  * Goal: a member that comes back at another address while names are cached is not ready before the others have found it, so that a
  * rolling restart never takes the next one too early. Method: real gRPC in one process; the cache is emptied by the test.
  */
+import { connect, createServer } from 'node:net';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { CachedNames } from '../support/cached-names.ts';
 import { TestCluster } from '../support/proposer.ts';
@@ -46,6 +47,31 @@ test('an acceptor that moved speaks at once, and is ready once every proposer an
   names.expire();
   await untilReadiness((text) => text.endsWith('\nok\n'));
   expect([sessions.size, followers.size]).toEqual([2, 1]);
+});
+
+test('acceptors that find one another at the wrong addresses take part once the names are right', async () => {
+  const ids = [1, 2, 3];
+  const ports = ids.map((id) => Number(cluster.acceptors.get(id)!.address.split(':')[1]));
+  for (const id of ids) await cluster.stopAcceptor(id);
+  // Pods have one port and swap their hosts. Here the ports differ, so each one at a stale host leads to the next acceptor.
+  const stale = ports.map((port, at) =>
+    createServer((caller) => {
+      const next = connect(ports[(at + 1) % 3]!, '127.0.0.1');
+      caller.on('error', () => next.destroy()).pipe(next);
+      next.on('error', () => caller.destroy()).pipe(caller);
+    }).listen(port, '127.0.0.9'),
+  );
+  try {
+    for (const id of ids) names.set(nameOf('acceptors', id), '127.0.0.9');
+    names.expire();
+    await Promise.all(ids.map((id) => cluster.startAcceptor(id)));
+    await untilReadiness((text) => /acceptor \d answers at/.test(text));
+    for (const id of ids) names.set(nameOf('acceptors', id), '127.0.0.1');
+    names.expire();
+    await untilReadiness((text) => text.includes('[+] member'));
+  } finally {
+    for (const server of stale) server.close();
+  }
 });
 
 test('a proposer that moved is ready once the other one has found it, and at once where the other one is gone', async () => {
