@@ -11,6 +11,12 @@ export interface Outgoing {
   readonly at: number;
 }
 
+/**
+ * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would keep its copy until
+ * the client's deadline, which may be days away.
+ */
+const KEPT_TIMEOUTS = 10;
+
 export class Forwarding {
   readonly #ctx: Context;
   /** By the number that each sending has for the peer. */
@@ -35,7 +41,7 @@ export class Forwarding {
       retry: proposal.retry,
       relayed: proposal.via !== undefined,
       fast: proposal.fast,
-      timeoutMs: Math.max(1, Math.ceil(proposal.deadline - ctx.now)),
+      timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
       progress: proposal.progress,
     };
     this.#outgoing.set(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now });

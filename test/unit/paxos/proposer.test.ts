@@ -207,6 +207,17 @@ describe('forwarding', () => {
     expect(prepares.map((p) => [p.ask, p.override])).toEqual([[true, true]]);
   });
 
+  test('lasts ten timeouts at the leader, however long its client waits: the leader is not told when it is taken back', () => {
+    const rig = two();
+    rig.propose('x', { log: HERS, timeoutMs: 86_400_000 });
+    expect(rig.out).toContainEqual(
+      expect.objectContaining({
+        kind: 'to-peer',
+        message: expect.objectContaining({ kind: 'forward', timeoutMs: 5_000 }),
+      }),
+    );
+  });
+
   test('to a leader that answers nothing does not go back to it because the first campaign past it asked too low', () => {
     const rig = two();
     rig.propose('x', { log: HERS });
