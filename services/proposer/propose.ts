@@ -1,8 +1,10 @@
 /** The calls of clients that are no streams of proposals: one proposal, a session, a move of leadership. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { bytesEqual } from '../../shared/base/batch.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
+import { Turns } from '../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
 import type { Answer, Chosen } from '../../shared/paxos/peers.ts';
 import { newId } from '../../shared/platform/clock.ts';
@@ -54,6 +56,9 @@ export interface ProposePorts extends ClientPorts {
 
 const NOTHING = new Uint8Array(0);
 
+/** Answers with a decree of more bytes than this take turns, so many in one turn of the event loop. */
+const LARGE = { bytes: 64 * 1024, answers: 4 };
+
 /** A proposal is answered so long before the caller's deadline, because the proposer's own answer reports the outcome. Milliseconds. */
 const MARGIN_MS = 50;
 
@@ -75,6 +80,7 @@ export function checkProposing(header: Header, expected: Expected, call: Pick<Ca
 
 export class Propose {
   readonly #ports: ProposePorts;
+  readonly #largeAnswers = new Turns(LARGE.answers);
 
   constructor(ports: ProposePorts) {
     this.#ports = ports;
@@ -114,7 +120,7 @@ export class Propose {
     const room = roomFor(demand.log);
     room.take(source, 1, bytes, demand.retry);
     try {
-      if (demand.decree) return await this.#decree(demand, timeoutMs, onProgress);
+      if (demand.decree) return await this.#inTurn(source, await this.#decree(demand, timeoutMs, onProgress));
       if (demand.place === undefined) return await this.#unnamed(demand, timeoutMs, onProgress);
       return await this.#named(demand, demand.place, timeoutMs, onProgress);
     } finally {
@@ -189,6 +195,12 @@ export class Propose {
       );
     const own = bytesEqual(chosen.entry, entry);
     return { ...this.#responseOf(log, chosen, client, 0, 0), ...wayOf(protocol, chosen), payload: value.payload, own };
+  }
+
+  /** All who wait for a decree hear of it at once, and each answer has a copy of its value, however short the request was. */
+  async #inTurn(caller: string, response: ProposeResponse): Promise<ProposeResponse> {
+    if (response.payload.length > LARGE.bytes) await this.#largeAnswers.run(caller, () => nextTurn());
+    return response;
   }
 
   async #named(
