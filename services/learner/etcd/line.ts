@@ -144,6 +144,7 @@ function deletion({ node }: ServedStore, call: CallContext, key: Uint8Array, rev
       resolve();
     };
     const watcher = {
+      caller: call.source,
       bounds: boundsOf(key, NOTHING),
       wants: ({ version }: { readonly version: number }) => version === 0,
       hasRoom: () => true,

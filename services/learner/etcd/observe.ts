@@ -45,6 +45,7 @@ export async function observe(
         resolve(revision);
       };
       const watcher: Watcher = {
+        caller: call.source,
         bounds,
         wants: () => true,
         hasRoom: () => hasRoom,

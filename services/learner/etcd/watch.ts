@@ -203,6 +203,7 @@ class WatchStream {
     const [noPuts, noDeletes] = [Filter.NOPUT, Filter.NODELETE].map((filter) => request.filters.includes(filter));
     const { from, below } = boundsOf(request.key.length === 0 ? Uint8Array.of(0) : request.key, request.rangeEnd);
     return {
+      caller: this.#source,
       bounds: { from: kept(from), below: below === undefined ? undefined : kept(below) },
       wants: ({ version }) => !(version === 0 ? noDeletes : noPuts),
       take: (events, revision, rows) => {

@@ -21,6 +21,8 @@ export interface WatchPorts {
 
 /** Who watches. */
 export interface Watcher {
+  /** Callers whose watches are behind take turns, however many each has. */
+  readonly caller?: string;
   readonly bounds: Bounds;
   /** Events that it wants; all others are left out. */
   readonly wants: (event: Event) => boolean;
@@ -49,6 +51,8 @@ interface Watch {
 /** What is read at a time, for one watch and for all together. A revision is always read to its end. */
 const EVENTS_MAX = 1_000;
 const COMPARED_MAX = 100_000;
+/** More watches than this that are behind do not make the steps of each one smaller: they may all be at other revisions. */
+const CROWD = 1_000;
 /** Events that a watch was compared with and does not want count once for each so many. */
 const COMPARED_PART = 1_000;
 /** Events that are handed out in one turn; whoever is left out falls behind, and is the first in a later turn. */
@@ -65,6 +69,8 @@ export class Watches {
   #revision: number | undefined;
   #isReading = false;
   #turn = 0;
+  /** The caller whose turn was last. */
+  #caller = '';
   readonly #listeners = new Set<() => void>();
 
   constructor(ports: WatchPorts) {
@@ -184,10 +190,12 @@ export class Watches {
           watcher.compacted(compacted);
         }
         const reading = this.#reading();
-        const [first] = reading.sort((a, b) => a.turn - b.turn);
+        const caller = (this.#caller = callerAfter(this.#caller, reading));
+        const place = (watch: Watch): number => (callerOf(watch) === caller ? 0 : 1);
+        const [first] = reading.sort((a, b) => place(a) - place(b) || a.turn - b.turn);
         if (first === undefined) return;
         const from = first.next;
-        const { events, upTo } = eventsFrom(rows, from, known, reading.length);
+        const { events, upTo } = eventsFrom(rows, from, known, Math.min(reading.length, CROWD));
         const eventsIn = finder(events, reading.length);
         this.#turn++;
         let given = 0;
@@ -253,6 +261,16 @@ export class Watches {
       compared + Math.floor(read / EVENT_BYTES),
     );
   }
+}
+
+function callerOf({ watcher }: Watch): string {
+  return watcher.caller ?? '';
+}
+
+/** The next caller in the order of their names, and after the last one the first. */
+function callerAfter(last: string, watches: readonly Watch[]): string {
+  const callers = [...new Set(watches.map(callerOf))].sort();
+  return callers.find((caller) => caller > last) ?? callers[0] ?? '';
 }
 
 /** The events of these revisions, or of the first of them if there are many for so many watches. */

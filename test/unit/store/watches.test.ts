@@ -13,9 +13,9 @@ class World {
     view: (read) => read(this.store.rows),
   });
 
-  /** Lets everything happen that was put off. */
-  settle(): void {
-    for (let turn = this.#turns.shift(); turn !== undefined; turn = this.#turns.shift()) turn();
+  /** Lets everything happen that was put off, or so many turns of it. */
+  settle(turns = Infinity): void {
+    for (let turn = 0; turn < turns && this.#turns.length > 0; turn++) this.#turns.shift()?.();
   }
 
   put(value: string): void {
@@ -54,6 +54,20 @@ test('a watch whose caller reads too slowly falls behind, and has everything lat
   world.put('3');
   world.settle();
   expect([heard, world.watches.behind]).toEqual([[2, 3, 4, 5, 6, 7, 8], 0]);
+});
+
+test('a watch that is behind has its turn soon, however many watches of another caller are behind', () => {
+  const heardSoon = (caller: string): number => {
+    const world = new World();
+    for (let i = 0; i < 1_000; i++) world.put('1');
+    for (let i = 0; i < 3_000; i++) world.watch(2 + (i % 4) * 200, { caller: 'greedy', wants: () => false });
+    const { heard } = world.watch(952, { caller });
+    world.settle(2);
+    return heard.length;
+  };
+  expect(heardSoon('modest')).toBe(50);
+  // The control: among the watches of one caller, it waits for those that came first.
+  expect(heardSoon('greedy')).toBe(0);
 });
 
 test('a large event goes to a few watches in a turn, and to all of them in the end', () => {
