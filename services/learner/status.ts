@@ -127,7 +127,7 @@ export class StatusPages {
       first: progress?.first ?? 0,
       seen: Math.max(applied, machine.seen(log)),
       sessions: store.sessionCount(log) ?? 0,
-      waitsFor: machine.waitsFor(log),
+      waitsFor: this.#options.node.waitsFor(log),
       stopped: stopped.of(log)?.reason ?? '',
     };
   }

@@ -5,6 +5,7 @@
  */
 import { messageOf } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
+import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import type { Learner, LearnerEffect, LearnerEvent } from '../../paxos/learner.ts';
 import type { Fetch, ToLearner } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
@@ -37,8 +38,16 @@ export interface ApplierOptions {
   readonly onFatal: (error: unknown) => void;
 }
 
+/** Why a large plain log does not go on, for people. */
+export const NO_SPACE =
+  "this learner's disk is nearly full, so large logs wait: give it more space, or drop values (synodctl log trim, keep or end)";
+
 /** After so long, other events of the process get their turn. Milliseconds. */
 const TURN_MS = 10;
+
+/** How often the space on the disk is looked at, and the size from which a plain log gets none of its last bytes. */
+const SPACE_MS = 100;
+const LARGE_LOG_BYTES = 1024 * 1024;
 
 /** What waits of one log. */
 interface Work {
@@ -62,6 +71,9 @@ export class Applier {
   #isStopped = false;
   /** Logs that are being replaced by a copy. What is chosen meanwhile is dropped, and learned again (R14). */
   readonly #replacing = new Set<string>();
+  /** Logs that take no more values while the disk is nearly full. */
+  #withoutSpace = new Set<string>();
+  #spaceAt = -Infinity;
   /** Called after every turn. */
   readonly #onTurn = new Set<() => void>();
 
@@ -100,6 +112,24 @@ export class Applier {
     return this.queuedBytes >= this.#options.queueBytesMax;
   }
 
+  /** Whether this log waits for space on the disk. */
+  lacksSpace(log: string): boolean {
+    return this.#withoutSpace.has(log);
+  }
+
+  /**
+   * On a disk that is full, every save waits, and so does all that would free it. So large plain logs leave the last of it to the others, above
+   * all to the commands that trim and end logs. Their values stay at the acceptors.
+   */
+  #lookAtSpace(): void {
+    const now = this.#options.clock.now();
+    if (now - this.#spaceAt < SPACE_MS) return;
+    this.#spaceAt = now;
+    const logs = this.#store.isNearlyFull ? [...this.#store.logs()] : [];
+    const large = logs.filter(({ log, bytes }) => bytes >= LARGE_LOG_BYTES && !log.startsWith(RESERVED_LOG_PREFIX));
+    this.#withoutSpace = new Set(large.map(({ log }) => log));
+  }
+
   /** A log may have as many bytes waiting as it leaves free for the others. */
   #isFullFor(log: string): boolean {
     return this.queuedBytes + (this.#work.get(log)?.bytes ?? 0) >= this.#options.queueBytesMax;
@@ -112,7 +142,7 @@ export class Applier {
 
   /** A message from the acceptor at this position in the configuration. */
   heard(from: number, message: ToLearner): void {
-    if (message.kind !== 'votes' || !this.#isFullFor(message.log)) {
+    if (message.kind !== 'votes' || !(this.#isFullFor(message.log) || this.lacksSpace(message.log))) {
       this.#inbox.post({ kind: 'acceptor', from, message });
       return;
     }
@@ -132,8 +162,10 @@ export class Applier {
   tick(): void {
     // Somebody may wait for room, which a save makes.
     if (this.#onTurn.size > 0) this.#schedule();
+    this.#lookAtSpace();
     if (this.#machine.behind === 0 || this.isFull) return;
-    this.#inbox.post({ kind: 'tick', full: [...this.#work.keys()].filter((log) => this.#isFullFor(log)) });
+    const queued = [...this.#work.keys()].filter((log) => this.#isFullFor(log));
+    this.#inbox.post({ kind: 'tick', full: [...queued, ...this.#withoutSpace] });
   }
 
   /**

@@ -19,6 +19,7 @@ import type { LearnerStore } from '../../replica/store.ts';
 import { NOTHING, readBallot, readBatch, writeBallot } from '../../wire/codec/fields.ts';
 import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import type { CatchUpResponse } from '../../wire/gen/synod/v1/learner_service.ts';
+import { NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
 import type { StoppedLogs } from './stopped.ts';
 import type { Waiting } from './waiting.ts';
@@ -191,6 +192,7 @@ export class Copying {
       if (needed > applied && !(await waiting.until(log, needed, STALL_MS, false)))
         throw new SynodError('ABORTED', `slots below ${String(needed)} were not applied within ${String(STALL_MS)} ms`);
       await applier.hasRoom(log);
+      if (applier.lacksSpace(log)) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
       applier.post({ kind: 'chosen', log, first, batch, ballot });
     }
   }

@@ -21,7 +21,7 @@ import { everyMs } from '../every.ts';
 import type { LearnerTrace } from '../trace/learner-trace.ts';
 import { Acceptors } from './acceptors.ts';
 import { Agreement } from './agreement.ts';
-import { Applier } from './applier.ts';
+import { Applier, NO_SPACE } from './applier.ts';
 import { Barrier } from './barrier.ts';
 import { Comparison } from './comparison.ts';
 import type { Comparisons } from './comparison.ts';
@@ -179,7 +179,7 @@ export class LearnerNode {
       tips: this.#tips,
       waiting: this.waiting,
       stopped: this.stopped,
-      waitsFor: (name) => this.machine.waitsFor(name) || ports.lateBecause(),
+      waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
     });
     this.#listen();
   }
@@ -187,6 +187,12 @@ export class LearnerNode {
   /** How long the disk has taken for the save under way, 0 if there is none. Milliseconds. */
   get savingMs(): number {
     return this.#savingSince === undefined ? 0 : this.#ports.clock.now() - this.#savingSince;
+  }
+
+  /** What a log waits for, for people; empty if it waits for nothing. */
+  waitsFor(log: string): string {
+    const why = this.machine.waitsFor(log);
+    return why !== '' && this.applier.lacksSpace(log) ? NO_SPACE : why;
   }
 
   /** Slots that are known to have votes and are not applied here, over all logs. */

@@ -126,6 +126,25 @@ test('a log whose values wait behind a long command leaves room for other logs, 
   expect(fetched).toContain('slow');
 });
 
+test('on a disk that is nearly full, a large plain log waits for space, and all others go on', async () => {
+  const { applier, store, run, fetched } = await rigOf(100);
+  const vote = (log: string, first: number, bytes: number): number | undefined => {
+    const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
+    applier.tick();
+    for (const acceptor of [0, 1])
+      applier.heard(acceptor, { kind: 'votes', log, ballot: BALLOT, first, count: 1, batch, watermark: 0 });
+    run();
+    return store.progress(log)?.next;
+  };
+  const logs = { large: 1_100_000, small: 10, 'synod.machine.large': 1_100_000 };
+  for (const [log, bytes] of Object.entries(logs)) vote(log, 0, bytes);
+  Object.defineProperty(store, 'isNearlyFull', { value: true, configurable: true });
+  expect(Object.keys(logs).map((log) => vote(log, 1, 10))).toEqual([1, 2, 2]);
+  expect([...fetched]).toEqual([]);
+  Object.defineProperty(store, 'isNearlyFull', { value: false });
+  expect(vote('large', 1, 10)).toBe(2);
+});
+
 test('whoever waits for room goes on after a save', async () => {
   const { applier, store, run } = await rigOf(0.001, 10);
   applier.post(chosen('a', [{ add: 'x' }]));
