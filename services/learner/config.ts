@@ -25,8 +25,8 @@ export const learnerSettings = z
       max: 1_000_000,
     }),
     'subscribers.max': integer({
-      describe: 'the maximum number of subscriptions; more are refused',
-      default: '500',
+      describe: 'the maximum number of subscriptions, of which one caller gets half; more are refused',
+      default: '1000',
       min: 1,
       max: 100_000,
     }),

@@ -27,8 +27,7 @@ interface Held {
 
 export class Subscriptions {
   readonly #node: LearnerNode;
-  readonly limit: number;
-  #open = 0;
+  readonly #open: Shares;
   #refused = 0;
   readonly #slices = new Slices();
   readonly #sending: Shares;
@@ -36,12 +35,16 @@ export class Subscriptions {
 
   constructor(node: LearnerNode, limit: number, sendingBytesMax = SENDING_BYTES_MAX) {
     this.#node = node;
-    this.limit = limit;
+    this.#open = new Shares(limit);
     this.#sending = new Shares(sendingBytesMax);
   }
 
   get length(): number {
-    return this.#open;
+    return this.#open.taken;
+  }
+
+  get limit(): number {
+    return this.#open.max;
   }
 
   get refused(): number {
@@ -55,14 +58,13 @@ export class Subscriptions {
   ): Promise<void> {
     const log = logName(request.log);
     const from = whole(request.from, 'from');
-    if (this.#open >= this.limit) {
+    if (!this.#open.take(caller)) {
       this.#refused++;
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(this.#open)} subscriptions are open here and subscribers.max is ${String(this.limit)}; subscribe at another learner`,
+        `${String(this.length)} subscriptions are open here, ${String(this.#open.takenBy(caller))} of them this caller's; subscribers.max is ${String(this.limit)}, and one caller gets half. Subscribe at another learner`,
       );
     }
-    this.#open++;
     let wake = (): void => undefined;
     const onWake = (): void => {
       wake();
@@ -89,7 +91,7 @@ export class Subscriptions {
       }
     } finally {
       unlisten();
-      this.#open--;
+      this.#open.giveBack(caller);
     }
   }
 

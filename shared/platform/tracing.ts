@@ -4,6 +4,7 @@
  */
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SynodError } from '../base/errors.ts';
+import { Shares } from '../base/shares.ts';
 import type { Clock } from '../ports/clock.ts';
 import type { Log } from '../ports/telemetry.ts';
 import { Tracer } from '../node/trace/tracer.ts';
@@ -41,6 +42,7 @@ export class Tracing {
   readonly tracer: Tracer;
   readonly #options: TracingOptions;
   readonly #clock: Clock;
+  readonly #places = new Shares(TRACE_LIMITS.followersMax);
 
   constructor(options: TracingOptions) {
     const { clock = realClock, metrics, self } = options;
@@ -70,10 +72,11 @@ export class Tracing {
     checkHeader(readClientHeader(request.header), self, ANY_ROLE, context);
     const filter = { ...readFollow(request), storeValues: isOperator(context) };
     const { followers } = this.tracer;
-    if (followers >= TRACE_LIMITS.followersMax)
+    const { source } = context;
+    if (!this.#places.take(source))
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
-        `${String(followers)} callers follow the trace of ${self.role} ${String(self.id)} already, and the limit is ${String(TRACE_LIMITS.followersMax)}: end one of them`,
+        `${String(followers)} callers follow the trace of ${self.role} ${String(self.id)} already, and the limit is ${String(TRACE_LIMITS.followersMax)}, half of it for one caller: end one of them`,
       );
     const queue = this.tracer.follow(filter, () => {
       outlet.gather();
@@ -85,6 +88,7 @@ export class Tracing {
     const gone = (): void => {
       if (isGone) return;
       isGone = true;
+      this.#places.giveBack(source);
       outlet.close();
       this.tracer.unfollow(queue);
       log.info({ peer: context.peer, dropped: queue.dropped }, 'a client no longer follows the trace');

@@ -2,13 +2,15 @@
  * Goal: Trace.Follow is served as it says: events with their fields, refusals, a bound on followers, an end.
  * Method: the service of a role over real gRPC on loopback; a real cluster is followed in `test/e2e/synodctl`.
  */
-import { setMaxListeners } from 'node:events';
+import { once, setMaxListeners } from 'node:events';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { followTrace, mergeTraces } from '../../shared/client/index.ts';
+import { connect } from '../../shared/platform/grpc/connection.ts';
 import { serve } from '../../shared/platform/grpc/server.ts';
 import type { RunningServer } from '../../shared/platform/grpc/server.ts';
 import { Tracing } from '../../shared/platform/tracing.ts';
 import { TRACE_LIMITS } from '../../shared/wire/codec/trace.ts';
+import { TraceServiceFollowRequest, TraceServiceService } from '../../shared/wire/gen/synod/v1/trace_service.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { until } from '../support/until.ts';
 
@@ -84,6 +86,18 @@ describe('Trace.Follow', () => {
     first.abort();
     await until(() => tracing.tracer.followers < TRACE_LIMITS.followersMax);
     await followTrace(server.address, { signal: stop.signal }).ready;
+  });
+
+  test('gives one caller half of the places for followers', async () => {
+    const connection = connect(server.address, { ownConnection: true });
+    const follow = () =>
+      connection.serverStream(TraceServiceService.follow, TraceServiceFollowRequest.decode(new Uint8Array(0)));
+    const streams = Array.from({ length: TRACE_LIMITS.followersMax / 2 }, () => follow().on('error', () => undefined));
+    await Promise.all(streams.map((stream) => once(stream, 'data')));
+    await expect(once(follow(), 'data')).rejects.toThrow('half of it for one caller');
+    await followTrace(server.address, { signal: stop.signal }).ready;
+    for (const stream of streams) stream.cancel();
+    connection.close();
   });
 
   test('merged, a role that comes back is followed again', async () => {

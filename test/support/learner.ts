@@ -120,7 +120,7 @@ export class TestCluster {
       learners: new Map(learners),
       data: join(this.folder, `learner-${String(id)}`),
       'reads.waiting.max': 1_000,
-      'subscribers.max': 10,
+      'subscribers.max': 20,
       'apply.queue.max': 64 * 1024 * 1024,
       machines: undefined,
       'apply.interval': 5,
