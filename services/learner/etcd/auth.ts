@@ -11,7 +11,7 @@ import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/stor
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import { hashPassword, isPassword, makeToken, newTokenKey } from './tokens.ts';
-import { timeoutOf } from './served-store.ts';
+import { timeoutOf, unsupported } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 
 const EVERYTHING = { permType: Permission_Type.READWRITE, key: new Uint8Array(0), rangeEnd: Uint8Array.of(0) };
@@ -64,8 +64,10 @@ export function authService(store: ServedStore): ServedService {
       return { header: store.header(), users: users.map(({ name }) => Buffer.from(name).toString()) };
     },
     userDelete: (value, call) => change(call, { $case: 'userDelete', value }),
-    userChangePassword: async ({ name, password }, call) => {
+    userChangePassword: async ({ name, password, hashedPassword: given }, call) => {
       await store.requireRoot(call);
+      // etcd would store it as a hash of bcrypt, which no learner can check.
+      if (given !== '') throw unsupported('hashedPassword is not supported: give the password itself');
       // Without a password, as in etcd, nobody can log in.
       const hashedPassword = password === '' ? '' : await hashPassword(password, call.source);
       return change(call, { $case: 'userChangePassword', value: { name, hashedPassword, password: '' } });
