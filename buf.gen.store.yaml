@@ -23,3 +23,6 @@ plugins:
       - protoJsonFormat=false
       - outputTypeRegistry=false
       - outputPartialMethods=true
+  - local: [node, deploy/local/gen-descriptors.mjs]
+    out: shared/wire/gen-store
+    strategy: all

@@ -56,7 +56,7 @@ test('JSON has transactions as deep as a store takes them, and is not read if it
 });
 
 test('an object with a length does not become so many bytes', async () => {
-  expect(await post('/v3/kv/range', '{"key":{"length":1000}}')).toContain('no field is called length');
+  expect(await post('/v3/kv/range', '{"key":{"length":1000}}')).toContain('expected Uint8Array, got object');
 });
 
 test('an error repeats little of a request', async () => {

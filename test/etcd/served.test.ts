@@ -680,10 +680,71 @@ describe('HTTP/1 at the same port', () => {
     // To read such a number takes seconds.
     expect(await post('/v3/kv/range', { key: base64('a'), revision: '9'.repeat(2_000_000) })).toMatchObject({
       status: 400,
-      body: expect.stringContaining('Cannot convert long text to a BigInt') as unknown,
+      body: expect.stringContaining('revision must be a whole number of up to 20 digits') as unknown,
     });
     expect(await post('/v3/kv/deleterange', { key: '-_8', range_end: '' })).toMatchObject({ status: 200 });
     expect(await get('\0', '\0')).toMatchObject({ count: '1' });
+  });
+
+  test('refuses a field of the wrong type, and changes nothing', async () => {
+    await put('a', 'old');
+    const before = await get('\0', '\0');
+    const write = '{"request_put":{"key":"YQ=="}}';
+    const ofPut = [
+      ...['"5"', '"5="', '"="', '"a b c d"', '"YQ==YQ=="', '1234', '12345678901234567890', 'true', '[1]'].map(
+        (value) => `"value":${value}`,
+      ),
+      ...['""', '" 0"', '"0x0"', 'false', '[]', '7.587869816512345e18', '"9223372036854775808"'].map(
+        (lease) => `"lease":${lease}`,
+      ),
+      '"ignore_value":"false"',
+      '"prev_kv":true,"prevKv":false',
+    ];
+    const requests = [
+      ...ofPut.map((field) => ['kv/put', `{"key":"YQ==",${field}}`] as const),
+      ['kv/txn', `{"compare":{"key":"YQ==","target":"VALUE","value":"eA=="},"success":[${write}]}`],
+      ['kv/txn', `{"compare":[{"key":"YQ==","value":"eA==","version":1}],"success":[${write}]}`],
+      ['kv/txn', `{"compare":[{"key":"YQ==","target":"value"}],"failure":[${write}]}`],
+      ['kv/txn', `{"success":${write}}`],
+      ['kv/txn', '{"success":[{"request_put":{"key":"YQ=="},"request_range":{"key":"YQ=="}}]}'],
+      ['kv/txn', '{"success":[{"requestPut":{"key":"YQ==","lease":""}}]}'],
+      ['kv/txn', '{"success":[{"request_txn":12345678901234567890}]}'],
+      ['kv/deleterange', '{"key":"YQ==","range_end":[0]}'],
+      ['kv/deleterange', '{"key":"YQ==","range_end":{"length":1000000000}}'],
+      ['auth/user/add', '{"name":12345678901234567890}'],
+    ] as const;
+    const taken: string[] = [];
+    for (const [path, body] of requests) if ((await post(`/v3/${path}`, body)).status !== 400) taken.push(body);
+    expect(taken).toEqual([]);
+    expect(await get('\0', '\0')).toEqual(before);
+  });
+
+  test('passes over unknown fields and null, as etcd does', async () => {
+    const operation = { request_range: null, request_put: { key: base64('a'), lease: null, length: 3 } };
+    expect(await post('/v3/kv/txn', { compare: null, success: [operation], more: {} })).toMatchObject({ status: 200 });
+    expect(await get('a')).toMatchObject({ count: '1' });
+  });
+
+  test('refuses the hash of a new password, and keeps the old password', async () => {
+    const root = { name: 'root', password: 'p' };
+    await post('/v3/auth/user/add', root);
+    await post('/v3/auth/user/grant', { user: 'root', role: 'root' });
+    for (const password of ['', 'other']) {
+      const change = { name: 'root', password, hashedPassword: base64('hash') };
+      expect(await post('/v3/auth/user/changepw', change)).toMatchObject({ status: 501 });
+    }
+    await post('/v3/auth/enable', {});
+    expect(await post('/v3/auth/authenticate', root)).toMatchObject({ status: 200 });
+  });
+
+  test('takes a token in either header', async () => {
+    const root = { name: 'root', password: 'p' };
+    await post('/v3/auth/user/add', root);
+    await post('/v3/auth/user/grant', { user: 'root', role: 'root' });
+    await post('/v3/auth/enable', {});
+    const { token } = JSON.parse((await post('/v3/auth/authenticate', root)).body) as { token: string };
+    for (const name of ['Authorization', 'Grpc-Metadata-Token'])
+      expect(await post('/v3/kv/range', { key: base64('a') }, { [name]: token })).toMatchObject({ status: 200 });
   });
 
   test('takes the names of fields in both ways', async () => {

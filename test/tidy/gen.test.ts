@@ -19,7 +19,13 @@ function check(root: string): { status: number | null; text: string } {
 function planted(file: string, from: string, to: string, use: (root: string) => void): void {
   const root = mkdtempSync(join(tmpdir(), 'synod-proto-'));
   try {
-    const read = ['buf.yaml', 'buf.gen.yaml', 'buf.gen.store.yaml', 'deploy/local/proto-check.mjs'];
+    const read = [
+      'buf.yaml',
+      'buf.gen.yaml',
+      'buf.gen.store.yaml',
+      'deploy/local/proto-check.mjs',
+      'deploy/local/gen-descriptors.mjs',
+    ];
     for (const part of ['proto', 'shared/wire/gen', 'shared/wire/gen-store', ...read])
       cpSync(join(ROOT, part), join(root, part), { recursive: true });
     symlinkSync(join(ROOT, 'node_modules'), join(root, 'node_modules'));

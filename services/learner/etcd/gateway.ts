@@ -17,6 +17,7 @@ import type { Http1Listener, Unread } from '../../../shared/platform/grpc/http1.
 import { HttpCall, refuse } from './http-call.ts';
 import { METHODS } from './json-methods.ts';
 import type { JsonMethod } from './json-methods.ts';
+import { parseExactly } from './json-request.ts';
 
 export interface Page {
   readonly type: string;
@@ -46,8 +47,6 @@ const MESSAGES_MAX = 1_000;
 const MARKS_MAX = 30_000;
 /** Objects within objects: enough for every transaction that a store takes. The bytes of a message are copied once for each. */
 const DEPTH_MAX = 100;
-/** No field has a longer name. */
-const NAME_LENGTH_MAX = 100;
 /** Whole bodies are read in turns with everything else. */
 const slices = new Slices();
 /** What a request that waits for its turn counts beyond its body: it stays in memory with its headers, even if its caller has left. */
@@ -145,8 +144,6 @@ function startCall(
   call.deliver(route.open(call), messages);
 }
 
-/** Finds numbers that lose digits unless they are read as text. A string may lack its end, so that the search never starts again within it. */
-const STRING_OR_LARGE = /"[^"\\]*(?:\\.[^"\\]*)*"?|-?\b\d{16,}(?![\d.eE])/g;
 /** Finds strings, and the commas and brackets outside them. */
 const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[,]/g;
 
@@ -163,10 +160,7 @@ async function readInTurn(method: JsonMethod, body: string, peer: string): Promi
 
 /** The messages of a body: one JSON value, or several for a stream, each behind the other. */
 function readMessages(method: JsonMethod, body: string): Buffer[] {
-  const texts = valuesIn(body).map((text) =>
-    text.replaceAll(STRING_OR_LARGE, (found) => (found.startsWith('"') ? found : `"${found}"`)),
-  );
-  return texts.map((text) => Buffer.from(method.read(JSON.parse(text, withProtoNames))));
+  return valuesIn(body).map((text) => Buffer.from(method.read(parseExactly(text))));
 }
 
 function valuesIn(body: string): string[] {
@@ -187,26 +181,6 @@ function valuesIn(body: string): string[] {
   const rest = body.slice(begin);
   if (rest.trim() !== '') values.push(rest);
   return values.length === 0 ? ['{}'] : values;
-}
-
-/** A field may be written as in the `.proto` file, `range_end`, or as JSON names it, `rangeEnd`. */
-function withProtoNames(_name: string, value: unknown): unknown {
-  if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
-  // Where bytes are expected, Node would make as many as it says.
-  if ('length' in value) throw new Error('no field is called length');
-  const fields: [string, unknown][] = [];
-  for (const [name, field] of Object.entries(value)) {
-    if (name.length > NAME_LENGTH_MAX) continue;
-    const protoName = name.replace(/(?<=[a-z])[A-Z]/g, (letter) => `_${letter.toLowerCase()}`);
-    if (!Object.hasOwn(value, protoName)) fields.push([protoName, field]);
-    // Some fields have capitals in the `.proto` file, such as `peerURLs`. None holds objects, which two names would double at every level.
-    if (protoName === name || !holdsObjects(field)) fields.push([name, field]);
-  }
-  return Object.fromEntries(fields);
-}
-
-function holdsObjects(field: unknown): boolean {
-  return (Array.isArray(field) ? field : [field]).some((each) => typeof each === 'object' && each !== null);
 }
 
 async function bodyOf(request: IncomingMessage): Promise<string> {

@@ -56,7 +56,8 @@ export class HttpCall implements ServedCall {
     this.#method = method;
     this.#isStream = isStream;
     this.#unread = unread;
-    const { authorization } = request.headers;
+    const { authorization, 'grpc-metadata-token': token } = request.headers;
+    if (typeof token === 'string') this.headers.add(new Field('token', token));
     if (authorization !== undefined) this.headers.add(new Field('authorization', authorization));
     response.once('close', () => {
       this.#release(this.#held);
