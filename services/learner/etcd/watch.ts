@@ -40,8 +40,8 @@ const NO_WATCH = -1n;
 const NOTHING = new Uint8Array(0);
 /** Longer answers are encoded for each watch, so that none of them stays in memory. */
 const SHARED_BYTES_MAX = 64 * 1024;
-/** Bytes of events in one part of an answer, for watches that take parts. */
-const PART_BYTES = 1.5 * 1024 * 1024;
+/** Bytes of events in one answer, unless they cannot be divided. Most clients take no message above 4 MiB. */
+const ANSWER_BYTES = 1.5 * 1024 * 1024;
 
 /** A watch with long keys takes a place more for each so many bytes that are kept of them. */
 const PLACE_BYTES = 1_024;
@@ -74,19 +74,19 @@ class LatestAnswer {
   #events: readonly Event[] = [];
   #watchId = NO_WATCH;
   #revision = 0n;
-  #bytes: Buffer = Buffer.alloc(0);
+  #encoded: readonly Buffer[] = [];
 
-  of(events: readonly Event[], answer: () => WatchResponse, watchId: bigint, revision: bigint): Buffer {
+  of(events: readonly Event[], answers: () => WatchResponse[], watchId: bigint, revision: bigint): readonly Buffer[] {
     const isSame =
       watchId === this.#watchId &&
       revision === this.#revision &&
       events.length === this.#events.length &&
       events.every((event, at) => event === this.#events[at]);
-    if (isSame) return this.#bytes;
-    const bytes = watch.responseSerialize(answer());
-    if (bytes.length <= SHARED_BYTES_MAX)
-      [this.#events, this.#watchId, this.#revision, this.#bytes] = [events, watchId, revision, bytes];
-    return bytes;
+    if (isSame) return this.#encoded;
+    const encoded = answers().map((answer) => watch.responseSerialize(answer));
+    if (encoded.reduce((sum, { length }) => sum + length, 0) <= SHARED_BYTES_MAX)
+      [this.#events, this.#watchId, this.#revision, this.#encoded] = [events, watchId, revision, encoded];
+    return encoded;
   }
 }
 
@@ -210,15 +210,15 @@ class WatchStream {
         const open = this.#open.get(id);
         if (open !== undefined) open.isFresh = true;
         const previous = prevKv ? this.#store.answerable(rows) : undefined;
-        const sentOf = (): SentEvent[] => events.map((event) => toSent(event, previous));
-        if (!prevKv && !fragment) {
-          const answer = (): WatchResponse => this.#answer({ watchId: id, events: sentOf() }, revision);
-          this.#write(this.#latest.of(events, answer, id, BigInt(revision)));
-          return;
-        }
-        const sent = sentOf();
-        for (const { part, isLast } of fragment ? partsOf(sent) : [{ part: sent, isLast: true }])
-          this.#send({ watchId: id, events: part, fragment: !isLast }, revision);
+        const answers = (): WatchResponse[] => {
+          const sent = events.map((event) => toSent(event, previous));
+          return partsOf(sent, revision, fragment).map(({ upTo, ...part }) =>
+            this.#answer({ watchId: id, ...part }, upTo),
+          );
+        };
+        const isShared = !prevKv && !fragment;
+        for (const answer of isShared ? this.#latest.of(events, answers, id, BigInt(revision)) : answers())
+          this.#write(answer);
       },
       hasRoom: () => !this.#isFull,
       compacted: (revision) => {
@@ -315,19 +315,46 @@ function toSent(event: Event, rows: ReadableRows | undefined): SentEvent {
   };
 }
 
-function partsOf(events: readonly SentEvent[]): { readonly part: SentEvent[]; readonly isLast: boolean }[] {
-  const parts: SentEvent[][] = [[]];
-  let size = 0;
-  for (const event of events) {
-    const bytes = 64 + sizeOf(event.kv) + sizeOf(event.prevKv);
-    if (size > 0 && size + bytes > PART_BYTES) {
+interface Part {
+  readonly events: SentEvent[];
+  /** The revision for its header. A client may go on after it, so it covers no event of a later answer. */
+  readonly upTo: number;
+  /** The next part has more of the same revision. */
+  readonly fragment: boolean;
+}
+
+/** Divides the events up to a revision among answers. A revision stays whole, unless it is too large and the caller takes fragments. */
+function partsOf(events: readonly SentEvent[], revision: number, takesFragments: boolean): Part[] {
+  return packed(byRevision(events)).flatMap((whole, at, all) => {
+    const upTo = at === all.length - 1 ? revision : Number(whole.at(-1)?.kv?.modRevision);
+    const parts = takesFragments ? packed(whole.map((event) => [event])) : [whole];
+    return parts.map((part, index) => ({ events: part, upTo, fragment: index < parts.length - 1 }));
+  });
+}
+
+function byRevision(events: readonly SentEvent[]): SentEvent[][] {
+  const groups: SentEvent[][] = [];
+  for (const [at, event] of events.entries()) {
+    if (event.kv?.modRevision !== events[at - 1]?.kv?.modRevision) groups.push([]);
+    groups.at(-1)?.push(event);
+  }
+  return groups;
+}
+
+/** Joins groups as long as they fit into one answer. */
+function packed(groups: readonly SentEvent[][]): SentEvent[][] {
+  const parts: SentEvent[][][] = [];
+  let size = Infinity;
+  for (const group of groups) {
+    const bytes = group.reduce((sum, { kv, prevKv }) => sum + 64 + sizeOf(kv) + sizeOf(prevKv), 0);
+    if (size + bytes > ANSWER_BYTES) {
       parts.push([]);
       size = 0;
     }
-    parts.at(-1)?.push(event);
+    parts.at(-1)?.push(group);
     size += bytes;
   }
-  return parts.map((part, at) => ({ part, isLast: at === parts.length - 1 }));
+  return parts.map((part) => part.flat());
 }
 
 function sizeOf(kv: SentEvent['kv']): number {
