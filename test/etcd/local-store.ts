@@ -30,9 +30,9 @@ export class LocalStore {
 
   static #started = 0;
 
-  static async start(settings: Partial<StoreSettings> = {}): Promise<LocalStore> {
-    const log = new StoreLog(realClock);
-    const learner = await log.join(1);
+  /** `log`: that of another one, to be a further learner of the same store. */
+  static async start(settings: Partial<StoreSettings> = {}, log = new StoreLog(realClock)): Promise<LocalStore> {
+    const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
     node.start();
     const served = new ServedStore(

@@ -19,7 +19,7 @@ import type { Steps } from '../../../shared/store/steps.ts';
 import type { RequestOp, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Request, Result } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { LedStreams } from './led.ts';
-import { readToken } from './tokens.ts';
+import { isNewer, readToken } from './tokens.ts';
 
 export interface StoreSettings {
   /** Bytes of keys and values; above it, nothing more is taken. */
@@ -51,6 +51,18 @@ const SNAPSHOTS_MAX = 8;
 const NOBODY: Asker = { user: '', revision: 0 };
 
 type Change = NonNullable<Request['request']>;
+
+/**
+ * Changes for which the rights at this learner are good enough, however old. The log refuses changes of keys that were allowed by earlier
+ * rights, and a lease that is granted or renewed takes nothing from anybody. For all others, the log would not notice that a token has ended.
+ */
+const ADMITTED_LOCALLY: ReadonlySet<Change['$case']> = new Set([
+  'put',
+  'deleteRange',
+  'txn',
+  'leaseGrant',
+  'leaseKeepAlive',
+]);
 
 export class ServedStore {
   readonly node: StoreNode;
@@ -90,25 +102,37 @@ export class ServedStore {
     };
   }
 
+  /** Resolves once this learner shows nothing that is older than what it showed before, or than the caller's login. */
+  async ready(call: CallContext): Promise<void> {
+    await this.node.ready();
+    if (this.#isBehind(call)) await this.node.look(false, timeoutOf(call), () => undefined);
+  }
+
+  /** Whether the caller logged in at a learner that had applied more. One linearizable read catches up, whatever the token claims (R13). */
+  #isBehind(call: CallContext): boolean {
+    const token = tokenOf(call);
+    return token !== undefined && isNewer(token, this.node.view(readRights));
+  }
+
   /** Reads as the caller; `work` asks `permits` what it may see. */
-  read<T>(
+  async read<T>(
     call: CallContext,
     serializable: boolean,
     work: (rows: ReadableRows, head: Head, permits: Permits) => Steps<T>,
   ): Promise<T> {
     const steps = (rows: ReadableRows, head: Head): Steps<T> =>
       whileWanted(call, work(rows, head, this.permitsOf(rows, call)));
-    return this.node.read(serializable, timeoutOf(call), steps, call.source, this.#sharing);
+    return this.node.read(serializable && !this.#isBehind(call), timeoutOf(call), steps, call.source, this.#sharing);
   }
 
   /** The same for what takes no time. */
-  look<T>(
+  async look<T>(
     call: CallContext,
     serializable: boolean,
     read: (rows: ReadableRows, head: Head, permits: Permits) => T,
   ): Promise<T> {
     return this.node.look(
-      serializable,
+      serializable && !this.#isBehind(call),
       timeoutOf(call),
       (rows, head) => read(rows, head, this.permitsOf(rows, call)),
       call.source,
@@ -146,7 +170,7 @@ export class ServedStore {
 
   /** Changes something as the caller. */
   async change(call: CallContext, request: Change): Promise<Result> {
-    await this.node.ready();
+    await this.ready(call);
     // First, so that only those who may write raise the alarm.
     if (this.node.view(readRights).isOn) await this.#admit(call, request);
     await this.#requireSpace(this.node.view((rows) => growthBy(rows, request)));
@@ -160,6 +184,7 @@ export class ServedStore {
     const check = (rows: ReadableRows): void => {
       admit(readHead(rows), request, this.permitsOf(rows, call));
     };
+    if (!ADMITTED_LOCALLY.has(request.$case)) return this.look(call, false, check);
     try {
       // Not in a turn: the renewal of a lease must not wait behind its caller's reads.
       this.node.view(check);
@@ -266,10 +291,14 @@ export function newLeaseId(): bigint {
 function askerOf(rows: ReadableRows, call: CallContext): Asker {
   const rights = readRights(rows);
   if (!rights.isOn) return NOBODY;
-  const token = call.metadata('token') ?? call.metadata('authorization');
-  if (token !== undefined) return readToken(rows, rights, token.replace(/^Bearer /, ''));
+  const token = tokenOf(call);
+  if (token !== undefined) return readToken(rows, rights, token);
   const [, user] = /^(?:client|operator) (.+)$/.exec(call.caller?.name ?? '') ?? [];
   return user === undefined || userOf(rows, user) === undefined ? NOBODY : { user, revision: rights.revision };
+}
+
+function tokenOf(call: CallContext): string | undefined {
+  return (call.metadata('token') ?? call.metadata('authorization'))?.replace(/^Bearer /, '');
 }
 
 /** What nobody foresaw is no answer that etcd's clients know. */

@@ -44,10 +44,17 @@ export function newTokenKey(): Buffer {
   return randomBytes(HASH_BYTES);
 }
 
-/** It is valid as long as the user has this password. */
-export function makeToken({ tokenKey }: Rights, name: string, user: User): string {
+/** It is valid as long as the user has this password. It ends with the revision of the rights, which earlier versions ignore. */
+export function makeToken({ tokenKey, revision }: Rights, name: string, user: User): string {
   const said = Buffer.from(name).toString('base64url');
-  return `${said}.${sign(tokenKey, said, user).toString('base64url')}`;
+  return `${said}.${sign(tokenKey, said, user).toString('base64url')}.${revision}`;
+}
+
+/** Whether the token says that it was made after these rights. That is not signed: it is a reason to catch up, and allows nothing. */
+export function isNewer(token: string, { isOn, revision }: Rights): boolean {
+  const made = Number(token.split('.')[2]);
+  // The revision rises when users are switched off, but not when they are switched on.
+  return isOn ? made > revision : made >= revision;
 }
 
 /** The user to whom this token was given. Throws a Refusal for one that this store did not sign, or that ended. */

@@ -62,8 +62,8 @@ export function watchService(store: ServedStore): ServedService {
   return service(METHODS, {
     watch: async (stream, call) => {
       store.led.add(stream, call);
-      // Nothing may be shown that is older than what this learner showed before.
-      await store.node.ready();
+      // Nothing may be shown that is older than what this learner showed before. The token is the same for all watches of the stream.
+      await store.ready(call);
       if (!stream.cancelled && !stream.destroyed) new WatchStream(store, stream, call, latest).start();
     },
   });
