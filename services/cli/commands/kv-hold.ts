@@ -1,15 +1,14 @@
 /** `synodctl kv lock`, `kv elect` and `kv lease`: what ends with the process that holds it, or soon after. */
-import { spawn } from 'node:child_process';
-import { constants } from 'node:os';
 import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../../shared/wire/gen-store/etcd/lock.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
-import { EXIT, PartialError, UsageError } from '../exit.ts';
+import { EXIT, PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { renewLeases, withStore } from '../store/client.ts';
 import type { StoreCall, StoreClient } from '../store/client.ts';
+import { runCommand } from '../store/command.ts';
 import { HeldLease } from '../store/held.ts';
 import type { StoreContext } from '../store/place.ts';
 import { formOf, jsonBytes, jsonKey, leaseText, readBytes, readLease, showBytes } from '../store/shown.ts';
@@ -28,8 +27,6 @@ const HELD_TTL_MAX = 3_600;
 const TTL_MAX = 9_000_000_000;
 /** One's turn may come after days; timers end at 24. Milliseconds. */
 const WAIT_MS = 20 * 24 * 3_600_000;
-/** How long a command may take to end once it was asked to. Milliseconds. */
-const END_MS = 10_000;
 
 export async function lock(
   name: string,
@@ -48,8 +45,10 @@ export async function lock(
     const [program, ...args] = command;
     if (program !== undefined) {
       // Those that etcdctl sets.
-      const env = { ETCD_LOCK_KEY: showBytes(key), ETCD_LOCK_REV: String(revision) };
-      return runHolding(program, args, env, held, io);
+      const env = { ...io.env, ETCD_LOCK_KEY: showBytes(key), ETCD_LOCK_REV: String(revision) };
+      const code = await runCommand(program, args, { ...io, env }, held.lost);
+      if (held.lost.aborted) throw lostError();
+      return code;
     }
     io.out(
       json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showBytes(key)}, until Ctrl-C`,
@@ -153,35 +152,6 @@ function lostError(): ClientError {
     'the lease could not be renewed in time, and may have ended: somebody else may hold it now',
     'unknown',
   );
-}
-
-/** Runs a command, and ends it if the lease ends before. Resolves to its exit code. */
-function runHolding(
-  program: string,
-  args: readonly string[],
-  env: Readonly<Record<string, string>>,
-  { lost }: HeldLease,
-  io: Io,
-): Promise<number> {
-  return new Promise((resolve, reject) => {
-    const child = spawn(program, args, { stdio: 'inherit', env: { ...io.env, ...env } });
-    let kill: NodeJS.Timeout | undefined;
-    const end = (): void => {
-      child.kill('SIGTERM');
-      kill ??= setTimeout(() => child.kill('SIGKILL'), END_MS);
-    };
-    if (io.signal.aborted) end();
-    io.signal.addEventListener('abort', end);
-    lost.addEventListener('abort', end);
-    child.once('error', (error) => {
-      reject(new UsageError(`${program} cannot be run: ${error.message}`));
-    });
-    child.once('close', (code, signal) => {
-      clearTimeout(kill);
-      if (lost.aborted) reject(lostError());
-      else resolve(code ?? 128 + (signal === null ? 0 : constants.signals[signal]));
-    });
-  });
 }
 
 export async function grantLease(ttl: string, id: string | undefined, context: StoreContext): Promise<number> {
