@@ -2,9 +2,12 @@
  * Goal: people and scripts use a store by synodctl alone, and take it elsewhere. Method: command lines run in this process, against the services
  * of a learner on a log in memory.
  */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { SynodError } from '../../shared/base/errors.ts';
@@ -97,6 +100,41 @@ describe('keys', () => {
     expect(await kv('get', 'a')).toMatchObject({ code: 0 });
   });
 
+  test.each([
+    ['del', 'base64:', '--prefix'],
+    ['txn', '--then', 'del --prefix base64:'],
+    ['get', 'base64:'],
+  ])('are not named by base64 that is empty: %s %s', async (...args) => {
+    await kv('put', 'a', '1');
+    expect(await kv(...args)).toMatchObject({ code: 2 });
+    expect(await kv('get', 'a')).toMatchObject({ code: 0 });
+  });
+
+  test('are compacted to their latest revisions again and again, also where nothing has changed', async () => {
+    for (const value of ['1', '2', '3']) await kv('put', 'a', value);
+    expect(await json('kv', 'compact', '--keep', '1')).toEqual([{ compacted: 4 }]);
+    for (const keep of ['1', '2'])
+      expect(await kv('compact', '--keep', keep)).toMatchObject({ code: 0, out: [expect.stringContaining('no more')] });
+    expect(await kv('compact', '3')).toMatchObject({ code: 1 });
+  });
+
+  test('have a deletion at the revision of the compaction in their history', async () => {
+    await kv('put', 'a', '1');
+    await kv('del', 'a');
+    await kv('compact', '--keep', '1');
+    expect(await kv('history', 'a')).toEqual({ code: 0, out: ['3\tdel'], err: [] });
+  });
+
+  test('have a history that is larger than a message of gRPC', async () => {
+    for (const letter of 'abcd') await kv('put', 'a', letter.repeat(1_400_000));
+    const { code, out, err } = await kv('history', 'a');
+    expect([code, err, out.map((line) => line.slice(0, 7))]).toEqual([
+      0,
+      [],
+      ['2\tput\ta', '3\tput\tb', '4\tput\tc', '5\tput\td'],
+    ]);
+  });
+
   test('are watched from an earlier revision on', async () => {
     await kv('put', 'a', '1');
     await kv('del', 'a');
@@ -165,6 +203,43 @@ describe('what is held', () => {
     expect(await kv('lock', 'l', '--', process.execPath, '-e', program)).toEqual({ code: 7, out: [], err: [] });
     expect((await kv('get', 'l', '--prefix')).out).toEqual([]);
     expect(await kv('lock', 'l', '--', join(folder, 'nothing'))).toMatchObject({ code: 2 });
+  });
+
+  test('a lock that is given up stays until the processes that its command started have ended', async () => {
+    const [started, ended, worker] = [join(folder, 'started'), join(folder, 'ended'), join(folder, 'worker.cjs')];
+    // Asked to end, it waits until its script is gone, and notes what the store has then.
+    writeFileSync(
+      worker,
+      `const { writeFileSync } = require('node:fs');
+      const script = process.ppid;
+      process.on('SIGTERM', async () => {
+        while (process.ppid === script) await new Promise(setImmediate);
+        const body = JSON.stringify({ key: btoa(process.env.ETCD_LOCK_KEY) });
+        const answer = await fetch('http://${store.address}/v3/kv/range', { method: 'POST', body });
+        writeFileSync(${JSON.stringify(ended)}, (await answer.json()).count ?? '0');
+        process.exit();
+      });
+      setTimeout(() => undefined, 60_000);
+      writeFileSync(${JSON.stringify(started)}, '');`,
+    );
+    const abort = new AbortController();
+    const script = ['sh', '-c', '"$0" "$1" >/dev/null 2>&1; exit', process.execPath, worker];
+    const locked = synodctl(['kv', 'lock', 'l', '--', ...script], { piped: true, signal: abort.signal });
+    await until(() => existsSync(started));
+    abort.abort();
+    expect(await locked).toMatchObject({ code: 143 });
+    expect(readFileSync(ended, 'utf8')).toBe('1');
+  });
+
+  test('the processes of a command do not outlive a holder of the lock that is killed', async () => {
+    const program = fileURLToPath(new URL('../../bin/synodctl.mjs', import.meta.url));
+    const script = ['sh', '-c', 'sleep 600 & echo started; wait'];
+    const args = [program, 'kv', 'lock', 'l', '--endpoint', store.address, '--ttl', '600', '--', ...script];
+    const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    await once(holder.stdout, 'data');
+    holder.kill('SIGKILL');
+    // It comes once no process has the output open any more.
+    expect(await once(holder, 'close')).toEqual([null, 'SIGKILL']);
   });
 
   test('a lock that somebody else has is waited for no longer than asked', async () => {

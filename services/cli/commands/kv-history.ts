@@ -74,7 +74,8 @@ async function* changesOf(
       // What the key was then is kept, whenever it was written.
       const { kv } = await at(client, key, error.revision);
       if (kv !== undefined) yield { revision: kv.modRevision, kv };
-      from = error.revision + 1n;
+      // Only a watch tells of a deletion at that very revision.
+      from = kv === undefined && from < error.revision ? error.revision : error.revision + 1n;
     }
   }
 }

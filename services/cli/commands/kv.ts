@@ -67,7 +67,7 @@ export async function getKeys(given: string, options: KeysOptions, context: Stor
   const { prefix: isPrefix = false, keysOnly = false, local = false } = options;
   const limit = options.limit === undefined ? Infinity : parseNumber(options.limit, '--limit', 1);
   const revision = revisionOf(options.rev);
-  const span = spanOf(isPrefix && given === '' ? new Uint8Array(0) : requireKey(given), isPrefix);
+  const span = spanOf(isPrefix ? readKey(given) : requireKey(given), isPrefix);
   let found = 0;
   await withStore(context.place, async (client) => {
     for await (const { kvs } of pagesOf(client, span, { revision, limit, keysOnly, local })) {
@@ -108,10 +108,11 @@ export async function deleteKeys(given: string, options: KeysOptions, context: S
   const { io, json, place } = context;
   const { prefix: isPrefix = false, all = false } = options;
   if (all && given !== '') throw new UsageError('a KEY or --all, not both');
-  // An empty prefix may be a variable of the shell that is not set.
-  if (!all && given === '')
+  const key = readKey(given);
+  // An empty prefix may be a variable of the shell that is not set, also after `base64:`.
+  if (!all && key.length === 0)
     throw new UsageError('a KEY is needed, and it is empty; to delete all keys: synodctl kv del --all');
-  const request = DeleteRangeRequest.fromPartial(spanOf(all ? new Uint8Array(0) : readKey(given), all || isPrefix));
+  const request = DeleteRangeRequest.fromPartial(spanOf(key, all || isPrefix));
   io.changing?.();
   const { deleted, header } = await withStore(place, (client) => client.call(KVService.deleteRange, request));
   const revision = Number(header?.revision ?? 0n);
@@ -154,7 +155,14 @@ export async function compactStore(
     const first = fixed ?? (await now()) - kept + 1;
     if (first < 1) return undefined;
     io.changing?.();
-    await client.call(KVService.compact, { revision: BigInt(first), physical: false });
+    try {
+      await client.call(KVService.compact, { revision: BigInt(first), physical: false });
+    } catch (error) {
+      // No more than those are left, as after the last run on an idle store.
+      const isDone = error instanceof ClientError && error.message.startsWith('required revision has been compacted');
+      if (isDone && fixed === undefined) return undefined;
+      throw error;
+    }
     return first;
   });
   if (json) io.out(JSON.stringify({ compacted: revision ?? null }));
@@ -193,7 +201,7 @@ export async function watchKeys(given: string, options: KeysOptions, context: St
   const { io, place } = context;
   const form = formOf(options);
   const isPrefix = options.prefix ?? false;
-  const span = spanOf(isPrefix && given === '' ? new Uint8Array(0) : requireKey(given), isPrefix);
+  const span = spanOf(isPrefix ? readKey(given) : requireKey(given), isPrefix);
   const limit = options.limit === undefined ? Infinity : parseNumber(options.limit, '--limit', 1);
   let from = revisionOf(options.rev);
   let told = 0;
@@ -235,8 +243,9 @@ export function revisionOf(given: string | undefined): bigint {
 
 /** Throws UsageError. */
 export function requireKey(given: string): Uint8Array {
-  if (given === '') throw new UsageError('the KEY is empty');
-  return readKey(given);
+  const key = readKey(given);
+  if (key.length === 0) throw new UsageError('the KEY is empty');
+  return key;
 }
 
 function printEvent({ type, kv }: Event, form: Form, { io, json }: StoreContext): void {

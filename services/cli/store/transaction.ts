@@ -73,10 +73,10 @@ export function readOperation(given: string, form: Form, flag: string): RequestO
   const [verb, ...words] = wordsOf(given);
   const isPrefix = words[0] === '--prefix';
   const [name, value, ...rest] = isPrefix ? words.slice(1) : words;
-  // An empty name may be a variable of the shell that is not set, and as a prefix it stands for all keys.
-  const isEmpty = name === undefined || (verb === 'del' && name === '');
-  if (isEmpty || rest.length > 0) throw wrong(`${flag} ${OP}`, given);
+  if (name === undefined || rest.length > 0) throw wrong(`${flag} ${OP}`, given);
   const key = readKey(name);
+  // An empty key may be a variable of the shell that is not set, and as a prefix it stands for all keys.
+  if (verb === 'del' && key.length === 0) throw wrong(`${flag} ${OP}`, given);
   if (verb === 'put' && value !== undefined && !isPrefix)
     return { request: { $case: 'requestPut', value: PutRequest.fromPartial({ key, value: readBytes(value, form) }) } };
   const span = spanOf(key, isPrefix);

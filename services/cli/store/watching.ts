@@ -2,6 +2,7 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { ClientError } from '../../../shared/client/index.ts';
 import { messagesOf } from '../../../shared/client/errors.ts';
+import type { Event } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { WatchCreateRequest, WatchService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchRequest, WatchResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { StoreClient } from './client.ts';
@@ -44,20 +45,26 @@ export async function* watch(
   };
   if (signal.aborted) cancel();
   signal.addEventListener('abort', cancel);
-  const create = WatchCreateRequest.fromPartial({ ...span, startRevision: from });
+  // Without fragments, an answer may be larger than a message of gRPC.
+  const create = WatchCreateRequest.fromPartial({ ...span, startRevision: from, fragment: true });
   stream.write({ requestUnion: { $case: 'createRequest', value: create } });
   const ask = (): void => {
     stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
   };
   if (until !== undefined) ask();
   const timer = until === undefined ? undefined : setInterval(ask, ASK_MS);
+  let events: Event[] = [];
   try {
     for await (const response of messagesOf<WatchResponse>(stream, connection)) {
       if (response.compactRevision > 0n) throw new CompactedError(response.compactRevision);
       if (response.canceled)
         throw new ClientError('ABORTED', `the store ended the watch: ${response.cancelReason}`, 'none');
-      yield response;
-      const isProgress = !response.created && response.events.length === 0;
+      events = events.concat(response.events);
+      // A fragment may end within a revision, and a watch that breaks there can only go on at the start of one.
+      if (response.fragment) continue;
+      yield { ...response, events };
+      const isProgress = !response.created && events.length === 0;
+      events = [];
       if (until !== undefined && isProgress && (response.header?.revision ?? 0n) >= until) return;
     }
     const { address } = connection;

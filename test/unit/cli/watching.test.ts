@@ -71,6 +71,16 @@ test.each([
   expect([code, printed]).toEqual([0, ['put\ta\t2', 'put\ta\t3']]);
 });
 
+test('a watch that breaks between the fragments of a revision asks for all of it again', async () => {
+  const address = await storeOf((watch) => {
+    const kv = { key: utf8('a'), value: utf8('part'), modRevision: 3n };
+    watch.write(WatchResponse.fromPartial({ events: [{ kv }], fragment: true }));
+    watch.end();
+  });
+  const { out } = await synodctl(address, ['kv', 'watch', 'a', '--rev', '1', '--limit', '2']);
+  expect(out).toEqual(['put\ta\t2', 'put\ta\t3']);
+});
+
 test('a history whose stream ends too early is an error', async () => {
   const address = await storeOf((watch) => watch.end());
   const { code, err } = await synodctl(address, ['kv', 'history', 'a']);
