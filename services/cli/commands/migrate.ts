@@ -12,7 +12,7 @@ import { ALL_KEYS } from '../store/keys.ts';
 import { parseStore, parseUser, storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions, StorePlace } from '../store/place.ts';
 import { showBytes } from '../store/shown.ts';
-import { checkSnapshot, recordsOfFile, saveSnapshot } from '../store/snapshot-file.ts';
+import { checkSnapshot, isRestorable, recordsOfFile, saveSnapshot } from '../store/snapshot-file.ts';
 import { originOf, recordsOf } from '../store/source.ts';
 import { StoreWriter } from '../store/writer.ts';
 import type { Written } from '../store/writer.ts';
@@ -45,6 +45,10 @@ export async function saveStore(path: string, { io, json, place }: StoreContext)
     withStore(place, (client) => saveSnapshot(client, path, io.signal)),
   );
   io.out(json ? JSON.stringify({ file: path, bytes }) : `${path} holds a snapshot of the store: ${bytesText(bytes)}`);
+  if (!(await isRestorable(path)))
+    io.err(
+      `${path} has a format that this synodctl cannot restore. If the store is an etcd, use etcdutl snapshot restore; to copy it to Synod, use synodctl import`,
+    );
   return OK;
 }
 
@@ -111,7 +115,8 @@ function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace
     ...(key === undefined ? {} : { key }),
   };
   const tls = Object.keys(files).length === 0 ? undefined : files;
-  return { ...parseStore(from, '--from', tls), user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS };
+  const place = { ...parseStore(from, '--from', tls), tlsSetting: '--from-tls-ca' };
+  return { ...place, user: parseUser(user, '--user', io.env), timeoutMs: SOURCE_MS };
 }
 
 /** Throws FAILED_PRECONDITION if the store is not empty, and may not be changed. */
@@ -172,10 +177,10 @@ async function copy(
 }
 
 function report(done: Written, { io, json, place }: StoreContext): number {
-  const { keys, written, deleted, bytes, leases, ended, users, otherUsers, refused } = done;
+  const { keys, written, deleted, bytes, leases, ended, users, otherUsers, keptRoot, refused } = done;
   const code = refused.length === 0 ? OK : EXIT.refused;
   if (json) {
-    io.out(JSON.stringify({ keys, written, deleted, bytes, leases, ended, users, otherUsers, refused }));
+    io.out(JSON.stringify({ keys, written, deleted, bytes, leases, ended, users, otherUsers, keptRoot, refused }));
     return code;
   }
   io.out(
@@ -191,9 +196,7 @@ function report(done: Written, { io, json, place }: StoreContext): number {
       ? []
       : ['whether users must log in: they need not, until you switch it on (etcdctl auth enable)']),
     ...refused.slice(0, LINES_MAX),
-    ...(refused.length > LINES_MAX
-      ? [`and ${countText(refused.length - LINES_MAX, 'key')} more (--json lists all)`]
-      : []),
+    ...(refused.length > LINES_MAX ? [`and ${String(refused.length - LINES_MAX)} more (--json lists all)`] : []),
   ];
   io.out('not taken over:');
   for (const line of left) io.out(showLine(`- ${line}`));
@@ -201,6 +204,12 @@ function report(done: Written, { io, json, place }: StoreContext): number {
     io.out(
       showLine(
         `users that the source does not have keep their rights here: ${listed(otherUsers)} (etcdctl user delete NAME)`,
+      ),
+    );
+  if (keptRoot.length > 0)
+    io.out(
+      showLine(
+        `users that keep the role root here, although the source does not give it to them: ${listed(keptRoot)} (etcdctl user revoke-role NAME root)`,
       ),
     );
   return code;

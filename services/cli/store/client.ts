@@ -75,13 +75,13 @@ export class StoreClient {
 
   /** A connection that stands, logged in. */
   async connection(): Promise<Connection> {
-    const { addresses, tls, timeoutMs } = this.#place;
+    const { addresses, tls, tlsSetting, timeoutMs } = this.#place;
     const address = addresses[this.#at] ?? '';
     const connection =
       this.#connections.get(address) ??
       connect(address, {
         ...FOR_VALUES,
-        fromStatus: readerOf(address),
+        fromStatus: readerOf(address, tlsSetting),
         secured: securedBy(tls),
         metadata: () => this.#metadata(),
       });
@@ -94,6 +94,12 @@ export class StoreClient {
     this.#token ??= await this.#logIn(connection);
     if (addresses.length > 1 && !this.#stores.has(address)) await this.#requireSame(address, connection);
     return connection;
+  }
+
+  /** Whether the calls may count as those of this user. Only the store knows for whom a certificate stands. */
+  mayActAs(name: string): boolean {
+    const { user, tls } = this.#place;
+    return user === undefined ? tls?.cert !== undefined : user.name === name;
   }
 
   close(): void {
@@ -175,8 +181,8 @@ const WAYS_OUT: Readonly<Record<string, string>> = {
 };
 
 /** Errors without etcd's prefixes. etcd names no outcome, but what it refuses has no effect. */
-function readerOf(address: string): (status: ReceivedStatus) => ClientError {
-  const read = errorReader(address, 'store with the API of etcd');
+function readerOf(address: string, tlsSetting: string | undefined): (status: ReceivedStatus) => ClientError {
+  const read = errorReader(address, 'store with the API of etcd', tlsSetting);
   return (status) => {
     const error = read(status);
     const [, said] = /^(?:etcdserver: (?:mvcc: )?|(?=election: |mutex: ))(.*)$/.exec(status.details) ?? [];

@@ -19,6 +19,8 @@ export interface StorePlace {
   readonly addresses: readonly string[];
   /** Undefined: no TLS. */
   readonly tls: TlsFiles | undefined;
+  /** What switches TLS on for this store, for errors. Default: the usual setting. */
+  readonly tlsSetting?: string;
   readonly user: { readonly name: string; readonly password: string } | undefined;
   readonly timeoutMs: number;
 }

@@ -6,7 +6,7 @@ import type { FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { messagesOf } from '../../../shared/client/errors.ts';
-import { CHECKSUM_BYTES, isWhole, SnapshotReader } from '../../../shared/store/snapshot.ts';
+import { CHECKSUM_BYTES, isWhole, SNAPSHOT_START, SnapshotReader } from '../../../shared/store/snapshot.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -95,6 +95,13 @@ async function writeAll(file: FileHandle, messages: AsyncIterable<SnapshotRespon
   if (!isWhole(size) || !sum.digest().equals(last))
     throw new SynodError('DATA_LOSS', 'the snapshot did not arrive whole, and was not saved: try again');
   return size;
+}
+
+/** Whether the file begins as the snapshots do that this version restores. */
+export async function isRestorable(path: string): Promise<boolean> {
+  const start: Buffer[] = [];
+  for await (const piece of piecesOf(path, 0, SNAPSHOT_START.length)) start.push(piece);
+  return Buffer.concat(start).equals(SNAPSHOT_START);
 }
 
 /** Throws INVALID_ARGUMENT unless the file is a whole snapshot of Synod. */

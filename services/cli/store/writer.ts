@@ -8,7 +8,9 @@ import { compareBytes } from '../../../shared/base/batch.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { ClientError } from '../../../shared/client/index.ts';
+import { ROOT } from '../../../shared/store/rights.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
+import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { Permission, Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
@@ -40,6 +42,8 @@ export interface Written {
   readonly users: string[];
   /** Users of the store that the records do not have. They stay: the one who writes may be among them. */
   otherUsers: string[];
+  /** Users that keep the role root, although the records do not give it to them: without it, the copy could not go on. */
+  readonly keptRoot: string[];
   /** What the store refused, with its reason. */
   readonly refused: string[];
 }
@@ -59,6 +63,8 @@ const PATIENCE_MS = 60_000;
 const AGAIN_MS = 200;
 const TICK_MS = 500;
 const NO_LEASE = 'requested lease not found';
+/** Refusals of one role, user or grant that another run would get as well. */
+const FOR_GOOD = /too large|larger than max|^(too many users|role name not found|invalid auth management)/;
 
 /** A lease that was granted in the store. */
 interface Lease {
@@ -78,6 +84,7 @@ export class StoreWriter {
     ended: 0,
     users: [],
     otherUsers: [],
+    keptRoot: [],
     refused: [],
   };
   readonly #client: StoreClient;
@@ -299,26 +306,20 @@ export class StoreWriter {
 
   async #addRole({ name: bytes, keyPermission }: Role): Promise<void> {
     const name = decodeText(bytes);
-    // It may do everything, and exists by itself.
-    if (name === 'root') return;
-    await this.#unlessThere('role name already exists', () => this.#client.call(AuthService.roleAdd, { name }));
+    const isThere = await this.#isAdded(`role ${name}`, this.#client.call(AuthService.roleAdd, { name }));
+    // Root may do everything, whatever its permissions are.
+    if (!isThere || name === ROOT) return;
     const { perm } = await this.#client.call(AuthService.roleGet, { role: name }, { repeatable: true });
-    const has = (list: readonly Permission[], { key, rangeEnd, permType }: Permission): boolean =>
-      list.some(
-        (each) =>
-          each.permType === permType &&
-          compareBytes(each.key, key) === 0 &&
-          compareBytes(each.rangeEnd, rangeEnd) === 0,
-      );
-    for (const each of perm)
-      if (!has(keyPermission, each))
-        await this.#client.call(AuthService.roleRevokePermission, {
-          role: name,
-          key: each.key,
-          rangeEnd: each.rangeEnd,
-        });
-    for (const each of keyPermission)
-      if (!has(perm, each)) await this.#client.call(AuthService.roleGrantPermission, { name, perm: each });
+    const [there, wanted] = [byRange(perm), byRange(keyPermission)];
+    for (const [range, { key, rangeEnd, permType }] of there)
+      if (wanted.get(range)?.permType !== permType)
+        await this.#client.call(AuthService.roleRevokePermission, { role: name, key, rangeEnd });
+    for (const [range, each] of wanted)
+      if (there.get(range)?.permType !== each.permType)
+        await this.#isAdded(
+          `permission of role ${name} for ${showBytes(each.key)}`,
+          this.#client.call(AuthService.roleGrantPermission, { name, perm: each }),
+        );
   }
 
   async #addUser({ name: bytes, roles, options }: User): Promise<void> {
@@ -328,21 +329,30 @@ export class StoreWriter {
     // Nobody knows it: the user cannot log in before it gets another one.
     const password = noPassword ? '' : randomBytes(32).toString('base64url');
     const request = { name, password, hashedPassword: '', options: { noPassword } };
-    await this.#unlessThere('user name already exists', () => this.#client.call(AuthService.userAdd, request));
+    if (!(await this.#isAdded(`user ${name}`, this.#client.call(AuthService.userAdd, request)))) return;
     if (!noPassword) this.done.users.push(name);
     const there = await this.#client.call(AuthService.userGet, { name }, { repeatable: true });
-    for (const role of there.roles)
-      if (!roles.includes(role)) await this.#client.call(AuthService.userRevokeRole, { name, role });
-    for (const role of roles)
-      if (!there.roles.includes(role)) await this.#client.call(AuthService.userGrantRole, { user: name, role });
+    for (const role of there.roles.filter((each) => !roles.includes(each)))
+      if (role === ROOT && (name === ROOT || this.#client.mayActAs(name))) this.done.keptRoot.push(name);
+      else await this.#client.call(AuthService.userRevokeRole, { name, role });
+    for (const role of roles.filter((each) => !there.roles.includes(each)))
+      await this.#isAdded(
+        `role ${role} of user ${name}`,
+        this.#client.call(AuthService.userGrantRole, { user: name, role }),
+      );
   }
 
-  async #unlessThere(refusal: string, add: () => Promise<unknown>): Promise<void> {
+  /** Awaits a call that adds a role, a user or a grant. Resolves to whether the store has it now; if not, the report names it. */
+  async #isAdded(what: string, adding: Promise<unknown>): Promise<boolean> {
     this.hasBegun = true;
     try {
-      await add();
+      await adding;
+      return true;
     } catch (error) {
-      if (!isRefusal(error, refusal)) throw error;
+      if (isRefusal(error, 'role name already exists') || isRefusal(error, 'user name already exists')) return true;
+      if (!(error instanceof ClientError) || !FOR_GOOD.test(error.message)) throw error;
+      this.done.refused.push(`${what}: ${error.message}`);
+      return false;
     }
   }
 
@@ -415,6 +425,17 @@ class Operations {
     this.#ops.push(op);
     if (this.#ops.length === OPS_MAX) await this.end();
   }
+}
+
+/** One permission for each range. etcd may keep several, which add up; granted one after the other, the last would replace the others. */
+function byRange(permissions: readonly Permission[]): Map<string, Permission> {
+  const joined = new Map<string, Permission>();
+  for (const each of permissions) {
+    const range = JSON.stringify([nameOf(each.key), nameOf(each.rangeEnd)]);
+    const isMixed = (joined.get(range) ?? each).permType !== each.permType;
+    joined.set(range, isMixed ? { ...each, permType: Permission_Type.READWRITE } : each);
+  }
+  return joined;
 }
 
 /** 0: none. */

@@ -65,11 +65,15 @@ const NO_GRPC = /protocol error|parse error|PROTOCOL_ERROR/i;
 const LAST_ERROR = /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT[^)]*\))?\. Resolution note/;
 
 /** The reader of statuses for a connection to this address, where a member of this role should be. */
-export function errorReader(address: string, role = 'member of a cluster'): (status: ReceivedStatus) => ClientError {
+export function errorReader(
+  address: string,
+  role = 'member of a cluster',
+  tlsSetting = 'tls.ca',
+): (status: ReceivedStatus) => ClientError {
   return (status) => {
     const { error, leader } = errorOf(status);
     if (error.code === 'UNAVAILABLE' && NOT_SENT.test(status.details))
-      return new ClientError('UNAVAILABLE', notSent(address, status.details), 'none', {
+      return new ClientError('UNAVAILABLE', notSent(address, status.details, tlsSetting), 'none', {
         address,
         unreachable: true,
         cause: error,
@@ -110,7 +114,7 @@ export function errorReader(address: string, role = 'member of a cluster'): (sta
   };
 }
 
-function notSent(address: string, details: string): string {
+function notSent(address: string, details: string, tlsSetting: string): string {
   if (details.includes('ECONNREFUSED')) return `nobody answers at ${address}: the connection is refused`;
   if (NO_GRPC.test(details))
     return `what listens at ${address} does not speak gRPC: is it a member's HTTP port, or another program's?`;
@@ -119,7 +123,7 @@ function notSent(address: string, details: string): string {
     return `no TLS connection to ${address}: ${shortened(last.replace(/^Error: /, ''))}`;
   // There is no error where the other end closed the connection.
   if (last === 'null') return `nobody answers at ${address}: the connection ended`;
-  return `nobody answers at ${address}: ${last === 'Failed to connect' ? 'the connection is cut at once; does it need TLS (tls.ca)?' : shortened(last)}`;
+  return `nobody answers at ${address}: ${last === 'Failed to connect' ? `the connection is cut at once; does it need TLS (${tlsSetting})?` : shortened(last)}`;
 }
 
 function a(noun: string): string {
