@@ -176,7 +176,7 @@ export function parseSize(given: string, name: string, min = 1): number {
   const bytes = readSize(given);
   if (bytes !== undefined && bytes >= min) return bytes;
   const from = min > 1 ? ` from ${sizeText(min)} on,` : '';
-  throw new UsageError(`${name} must be a size${from} such as 512KiB or 64MiB, not ${JSON.stringify(given)}`);
+  throw new UsageError(`${name} must be a size${from} such as 64MiB or 2GiB, not ${JSON.stringify(given)}`);
 }
 
 export const OK = EXIT.ok;

@@ -123,7 +123,8 @@ export function size(about: RangeAbout): Setting<number> {
   return setting('SIZE', about, (given) => {
     const value = readSize(given);
     if (value !== undefined && value >= min && value <= max) return { value };
-    return { must: `must be a size such as 512KiB or 64MiB, from ${sizeText(min)} to ${sizeText(max)}` };
+    const examples = min > 512 * 1024 ? '64MiB or 2GiB' : '512KiB or 64MiB';
+    return { must: `must be a size such as ${examples}, from ${sizeText(min)} to ${sizeText(max)}` };
   });
 }
 
