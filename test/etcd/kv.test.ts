@@ -233,9 +233,11 @@ describe('what is held', () => {
 
   test('the processes of a command do not outlive a holder of the lock that is killed', async () => {
     const program = fileURLToPath(new URL('../../bin/synodctl.mjs', import.meta.url));
-    const script = ['sh', '-c', 'sleep 600 & echo started; wait'];
+    const script = ['sh', '-c', 'trap "echo asked" TERM; (trap "" TERM; echo started; exec sleep 600) & wait; wait'];
     const args = [program, 'kv', 'lock', 'l', '--endpoint', store.address, '--ttl', '600', '--', ...script];
     const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
+    await once(holder.stdout, 'data');
+    holder.kill('SIGTERM');
     await once(holder.stdout, 'data');
     holder.kill('SIGKILL');
     // It comes once no process has the output open any more.
