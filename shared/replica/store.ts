@@ -11,7 +11,7 @@
  */
 import { bytesEqual } from '../base/batch.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
-import { LIMITS } from '../base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { toHex } from '../machine/bytes.ts';
 import type { Command } from '../machine/entry.ts';
 import { Sessions } from '../machine/sessions.ts';
@@ -555,7 +555,7 @@ export class LearnerStore {
   #entryOf(log: string): LogEntry | string {
     const known = this.#logs.get(log);
     if (known !== undefined) return known;
-    if (this.#logs.size >= LIMITS.logsMax && log !== RETENTION_LOG)
+    if (this.#logs.size >= LIMITS.logsMax && !log.startsWith(RESERVED_LOG_PREFIX))
       return `log "${log}" has no place at this learner, which keeps ${String(this.#logs.size)} logs (the limit): write on in one of those`;
     const entry = newEntry(log, ++this.#lastNumber);
     this.#logs.set(log, entry);

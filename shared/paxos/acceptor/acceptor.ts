@@ -6,7 +6,7 @@
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import type { Batch } from '../../base/batch.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import type { RangeMap } from '../../base/range-map.ts';
 import { Tombstones } from './ended.ts';
 import {
@@ -203,8 +203,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     };
     const { ballot } = prepare;
     const known = this.#logs.get(prepare.log);
-    // The log whose commands end others always has a place, or nobody could make room.
-    if (known === undefined && this.#logs.size >= this.#options.logsMax && prepare.log !== this.#options.relief)
+    // Synod's own logs are few and always have a place: without them, nobody could make room.
+    if (known === undefined && this.#logs.size >= this.#options.logsMax && !prepare.log.startsWith(RESERVED_LOG_PREFIX))
       return refuse('logs', undefined);
     const log = known ?? newLog(prepare.log);
     if (prepare.to !== undefined && prepare.to <= log.floor) return refuse('floor', log);
@@ -280,7 +280,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       this.#reject(event.from, accept, first, reason, log);
     };
     const known = this.#logs.get(accept.log);
-    if (known === undefined && this.#logs.size >= this.#options.logsMax && accept.log !== this.#options.relief)
+    if (known === undefined && this.#logs.size >= this.#options.logsMax && !accept.log.startsWith(RESERVED_LOG_PREFIX))
       return refuse('logs', undefined);
     const log = known ?? newLog(accept.log);
     if (first < log.floor) return refuse('floor', log);

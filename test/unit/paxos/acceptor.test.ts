@@ -719,11 +719,11 @@ describe('full journals and many logs', () => {
     expect(a.answer(accept(classic(1), 0, 'x')).kind).toBe('accepted');
   });
 
-  test('the log whose commands end others has a place also at the limit of logs', () => {
-    const a = new AcceptorRig({ logsMax: 1, relief: 'retention' });
+  test('Synod’s own logs have a place also at the limit of logs', () => {
+    const a = new AcceptorRig({ logsMax: 1 });
     a.answer(accept(classic(1), 0, 'x'));
-    expect(a.answer({ ...prepare(classic(1)), log: 'retention' }).kind).not.toBe('rejected');
-    expect(a.answer({ ...accept(classic(1), 0, 'x'), log: 'retention' }).kind).toBe('accepted');
+    expect(a.answer({ ...prepare(classic(1)), log: 'synod.machine.retention' }).kind).not.toBe('rejected');
+    expect(a.answer({ ...accept(classic(1), 0, 'x'), log: 'synod.machine.stores' }).kind).toBe('accepted');
     expect(refusal(a.answer({ ...prepare(classic(1)), log: 'other' })).reason).toBe('logs');
   });
 });
