@@ -218,7 +218,8 @@ class LearnerProcess implements RunningLearner {
       checks: {
         acceptors: () => acceptors.hears(this.#quorum, (acceptor) => this.#acceptors.trouble(acceptor)),
         lag: () => {
-          const { lag } = this.#node;
+          // Nothing more will come of a lost log, and the others must be served.
+          const lag = this.#node.lag(this.#node.lost(this.#peers.links.map(({ id }) => id)));
           return lag <= LAG_SLOTS_MAX || `catching up: ${String(lag)} slots are missing`;
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
@@ -344,7 +345,7 @@ class LearnerProcess implements RunningLearner {
     const { machine, applier, agreement, waiting, stopped, acceptors } = this.#node;
     const sum = (of: 'next' | 'held'): number => [...store.logs()].reduce((total, progress) => total + progress[of], 0);
     return new LearnerMetrics(this.#host.metrics, [...this.#config.acceptors.keys()], {
-      lag_slots: () => this.#node.lag,
+      lag_slots: () => this.#node.lag(),
       applied_slots: () => sum('next'),
       held_slots: () => sum('held'),
       logs: () => [...store.logs()].length,

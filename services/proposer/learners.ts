@@ -26,6 +26,8 @@ const HEDGE_MS = 100;
 const LOAD_MS = 2_000;
 /** What a learner has instead of the session table of a log that was ended. */
 const ENDED = 'ended';
+/** No learner can apply anything more of such a log, so it is as good as stopped. */
+const LOST = 'acceptors have dropped values that no learner has any more. Continue in another log';
 /** Session tables that are loaded at once. */
 const LOADS_MAX = 64;
 /** How often learners are asked for their status, and how long an answer counts. Milliseconds. */
@@ -213,12 +215,15 @@ export class LearnerLinks {
     member.connection
       .unary(LearnerServiceService.status, request, { timeoutMs: LOOK_MS })
       .then(
-        ({ stopped }) => {
+        ({ stopped, lost }) => {
           member.heard();
           member.works();
           link.said = {
             at: this.#ports.clock.now(),
-            stopped: new Map(stopped.map(({ log, reason }) => [log, reason])),
+            stopped: new Map([
+              ...lost.map((log) => [log, LOST] as const),
+              ...stopped.map(({ log, reason }) => [log, reason] as const),
+            ]),
           };
         },
         (error: unknown) => {

@@ -195,10 +195,12 @@ export class LearnerNode {
     return why !== '' && this.applier.lacksSpace(log) ? NO_SPACE : why;
   }
 
-  /** Slots that are known to have votes and are not applied here, over all logs. */
-  get lag(): number {
+  /** Slots that are known to have votes and are not applied here, over all logs but those in `without`. */
+  lag(without: readonly string[] = []): number {
+    const left = new Set(without);
     let lag = 0;
-    for (const { head, applied } of this.machine.status()) lag += Math.max(0, head + 1 - applied);
+    for (const { log, head, applied } of this.machine.status())
+      lag += left.has(log) ? 0 : Math.max(0, head + 1 - applied);
     return lag;
   }
 

@@ -204,6 +204,13 @@ test('acceptors hear that a log is stopped, and that it goes on, unless a copy w
   expect(await toldAfter(stopped.breaks.bind(stopped, LOG, 100, 'R9'))).toBe(true);
 });
 
+test('the slots of a log that no learner has can be left out of the lag', async () => {
+  const learners = new Learners();
+  const [, second] = [await learners.start(1), await learners.start(2)];
+  await learners.copy(second, 100);
+  expect([second.lost([1]), second.lag(), second.lag(second.lost([1]))]).toEqual([[LOG], 100, 0]);
+});
+
 test('a damaged log is mended by a learner at which a command stopped it', async () => {
   const { learners, first } = await withOne(100);
   const disk = new MemoryDisk();

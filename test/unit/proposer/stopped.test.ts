@@ -54,8 +54,11 @@ afterEach(() => {
   for (const cleanup of cleanups.splice(0)) cleanup();
 });
 
-/** A learner that only says which logs are stopped at it. */
-async function learnerWith(stopped: readonly string[]): Promise<{ readonly address: string; isAway: boolean }> {
+/** A learner that only says which logs are stopped at it, and which are lost. */
+async function learnerWith(
+  stopped: readonly string[],
+  lost: string[] = [],
+): Promise<{ readonly address: string; isAway: boolean }> {
   const server = new Server();
   const learner = { address: '', isAway: false };
   const { status } = LearnerServiceService;
@@ -65,7 +68,8 @@ async function learnerWith(stopped: readonly string[]): Promise<{ readonly addre
     {
       status: (_call: unknown, answer: sendUnaryData<LearnerServiceStatusResponse>) => {
         if (learner.isAway) answer({ code: codes.UNAVAILABLE, details: 'it starts again' });
-        else answer(null, { ...empty, stopped: stopped.map((log) => ({ log, slot: 0, reason: `${log} is bad` })) });
+        else
+          answer(null, { ...empty, lost, stopped: stopped.map((log) => ({ log, slot: 0, reason: `${log} is bad` })) });
       },
     },
   );
@@ -81,8 +85,8 @@ async function learnerWith(stopped: readonly string[]): Promise<{ readonly addre
   return Object.assign(learner, { address: `127.0.0.1:${String(port)}` });
 }
 
-test('a log takes no values once every learner has stopped it; one that starts again counts for a minute by what it said last', async () => {
-  const [one, two] = [await learnerWith(['x', 'y']), await learnerWith(['y'])];
+test('a log takes no values once every learner has stopped or lost it; one that starts again counts for a minute by what it said last', async () => {
+  const [one, two] = [await learnerWith(['x', 'y'], ['z']), await learnerWith(['y'], ['z'])];
   const clock = new ManualClock();
   const header = {
     cluster: 'c',
@@ -116,6 +120,7 @@ test('a log takes no values once every learner has stopped it; one that starts a
     return ['x', 'y'].map((log) => links.stoppedBecause(log) !== undefined);
   };
   expect(await stoppedAfter(1_000, [1, 2])).toEqual([false, true]);
+  expect(links.stoppedBecause('z')).toContain('no learner has');
   two.isAway = true;
   // Its new address is known before anything is heard from there.
   links.place(2, two.address);
