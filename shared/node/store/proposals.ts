@@ -9,6 +9,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { Shares } from '../../base/shares.ts';
 import { ByteWriter, varintSize } from '../../machine/bytes.ts';
 import type { Clock } from '../../ports/clock.ts';
+import { countOps } from '../../store/checks.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Result } from '../../wire/gen-store/synod/store/v1/store.ts';
@@ -37,12 +38,21 @@ const BYTES_MAX = 64 * 1024 * 1024;
  * backup can put again what somebody else once put.
  */
 const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024 - 2 * 1024;
+/**
+ * An operation of a transaction takes a few bytes, but every learner may look at dozens of rows for it, which no limit of a command counts. So
+ * it weighs as much as so many bytes, in the share of its caller and in a command.
+ */
+const OP_BYTES = 1024;
+/** A transaction of up to so many operations weighs only its bytes: the limit on requests is enough for these. */
+const ORDINARY_OPS_MAX = 8;
 /** The field `requests` of a command, with its length before the bytes. */
 const REQUESTS_TAG = 0x2a;
 
 interface Waiting {
   readonly caller: string;
   readonly bytes: Uint8Array;
+  /** The bytes that it counts as; never fewer than it has. */
+  readonly weight: number;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -74,13 +84,14 @@ export class Proposals {
       isTooLarge(Request.encode({ ...whole, user: '', authRevision: 0n }).finish().length)
     )
       return Promise.reject(new Refusal('request is too large'));
+    const weight = weightOf(whole, bytes.length);
     if (!this.#requests.take(caller)) return Promise.reject(new Refusal('too many requests'));
-    if (!this.#bytes.take(caller, bytes.length)) {
+    if (!this.#bytes.take(caller, weight)) {
       this.#requests.giveBack(caller);
       return Promise.reject(new Refusal('too many requests'));
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ caller, bytes, resolve, reject });
+      this.#waiting.push({ caller, bytes, weight, resolve, reject });
       this.#schedule();
     });
   }
@@ -113,20 +124,20 @@ export class Proposals {
       for (const { reject } of batch) reject(error);
     } finally {
       this.#inFlight--;
-      for (const { caller, bytes } of batch) {
+      for (const { caller, weight } of batch) {
         this.#requests.giveBack(caller);
-        this.#bytes.giveBack(caller, bytes.length);
+        this.#bytes.giveBack(caller, weight);
       }
       if (this.#waiting.length > 0) this.#schedule();
     }
   }
 
-  /** As many requests as fit into one value; the first always does. */
+  /** As many requests as fit into one value by their weights; the first always does. */
   #take(): Waiting[] {
     const batch: Waiting[] = [];
     for (let size = 0; ;) {
       const next = this.#waiting.peek();
-      size += next?.bytes.length ?? 0;
+      size += next?.weight ?? 0;
       if (next === undefined || (batch.length > 0 && size > LIMITS.batchBytesMax)) return batch;
       this.#waiting.shift();
       batch.push(next);
@@ -155,6 +166,11 @@ export class Proposals {
     if (now > 0n) time.moved(Number(now), until);
     return results;
   }
+}
+
+function weightOf({ request }: Partial<Request>, bytes: number): number {
+  const ops = request?.$case === 'txn' ? countOps(request.value) : 0;
+  return ops > ORDINARY_OPS_MAX ? Math.max(bytes, ops * OP_BYTES) : bytes;
 }
 
 /** A message is the sum of its fields, so the requests need not be encoded again. */

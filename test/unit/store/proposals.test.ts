@@ -1,0 +1,83 @@
+/**
+ * Goal: transactions of many operations cannot queue more work than their caller's share allows, and small ones go as they are. Method:
+ * requests that wait for a log which the test stands in for.
+ */
+import { describe, expect, test } from '@jest/globals';
+import { Proposals } from '../../../shared/node/store/proposals.ts';
+import { Timekeeper } from '../../../shared/node/store/timekeeper.ts';
+import { TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import type { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+function txnOf(ops: number, key = Uint8Array.of(1)): Partial<Request> {
+  const range = { request: { $case: 'requestRange' as const, value: { key } } };
+  const inner = { success: Array.from({ length: ops - 1 }, () => range) };
+  const value = TxnRequest.fromPartial({ success: [{ request: { $case: 'requestTxn', value: inner } }] });
+  return { request: { $case: 'txn', value } };
+}
+
+function setUp(): {
+  /** Returns how many of the requests were taken. */
+  offer: (count: number, request: Partial<Request>, caller: string) => number;
+  /** Lets all commands fail. Returns how many requests each had. */
+  drain: () => Promise<number[]>;
+} {
+  const due: (() => void)[] = [];
+  const sizes: number[] = [];
+  const proposals = new Proposals({
+    clock: new ManualClock(),
+    soon: (callback) => {
+      due.push(callback);
+    },
+    execute: (command) => {
+      sizes.push(Command.decode(command).requests.length);
+      return Promise.resolve(undefined);
+    },
+    time: new Timekeeper(),
+    version: () => 2,
+    round: () => 0,
+  });
+  return {
+    offer: (count, request, caller) => {
+      const before = proposals.length;
+      for (let at = 0; at < count; at++) proposals.submit(request, caller).catch(() => undefined);
+      return proposals.length - before;
+    },
+    drain: async () => {
+      while (proposals.length > 0) {
+        due.shift()?.();
+        await Promise.resolve();
+      }
+      return sizes.splice(0);
+    },
+  };
+}
+
+describe('the requests that wait for a command', () => {
+  test('hold a limited number of operations of one caller, who gets the whole share back', async () => {
+    const { offer, drain } = setUp();
+    expect(offer(33, txnOf(1_024), 'a')).toBe(32);
+    expect(offer(1, txnOf(1_024), 'b')).toBe(1);
+    await drain();
+    expect(offer(33, txnOf(1_024), 'a')).toBe(32);
+  });
+
+  test('go into commands of a limited number of operations', async () => {
+    const { offer, drain } = setUp();
+    offer(20, txnOf(128), 'a');
+    expect(await drain()).toEqual([8, 8, 4]);
+  });
+
+  test('count by their bytes alone if they are small transactions', async () => {
+    const { offer, drain } = setUp();
+    offer(500, txnOf(8), 'a');
+    expect(await drain()).toEqual([500]);
+  });
+
+  test('include a transaction with the most operations and nearly the most bytes', async () => {
+    const { offer, drain } = setUp();
+    offer(1, txnOf(1_024, new Uint8Array(1_520)), 'a');
+    expect(await drain()).toEqual([1]);
+  });
+});
