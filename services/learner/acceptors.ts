@@ -1,4 +1,5 @@
 /** The streams to all acceptors. Their messages go to the node, which decides what counts. */
+import { SynodError } from '../../shared/base/errors.ts';
 import type { Acceptors } from '../../shared/node/learner/acceptors.ts';
 import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { Member } from '../../shared/platform/member.ts';
@@ -14,6 +15,8 @@ export interface AcceptorStreamsPorts {
   readonly acceptors: () => Acceptors;
   /** Counts the slots of votes that came from an acceptor. */
   readonly onVotes: (acceptor: number, slots: number) => void;
+  /** Called once, when the first acceptor has welcomed this start. */
+  readonly onWelcomed: () => void;
 }
 
 export interface AcceptorStream {
@@ -28,6 +31,7 @@ export class AcceptorStreams {
   readonly #ports: AcceptorStreamsPorts;
   /** By position in the configuration. */
   readonly links: readonly AcceptorStream[];
+  #isWelcomed = false;
 
   constructor(addresses: ReadonlyMap<number, string>, host: MemberPorts, ports: AcceptorStreamsPorts) {
     this.#host = host;
@@ -55,8 +59,21 @@ export class AcceptorStreams {
     return this.links[acceptor]?.member.trouble;
   }
 
+  /**
+   * Throws UNAVAILABLE until an acceptor has welcomed this start. Only acceptors can notice that the disk is left over from an earlier
+   * cluster with the same id. Other members would take its slots for chosen ones.
+   */
+  requireWelcome(): void {
+    if (this.#isWelcomed) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `no acceptor has welcomed learner ${String(this.#host.header.id)} since its start, so it tells other members nothing of its logs. ` +
+        'If this lasts, see its /readyz and the logs of the acceptors',
+    );
+  }
+
   #link(id: number, address: string, position: number): AcceptorStream {
-    const { learnerDisk, acceptors, onVotes } = this.#ports;
+    const { learnerDisk, acceptors, onVotes, onWelcomed } = this.#ports;
     const { header } = this.#host;
     const member = new Member('acceptor', id, address, this.#host, FOR_VALUES);
     const stream: AcceptorStream['stream'] = member.stream({
@@ -74,6 +91,10 @@ export class AcceptorStreams {
         acceptors().heard(position, frame);
         // R5: votes of an acceptor that contradicts itself do not count.
         if (acceptors().all[position]?.state !== 'heard') return;
+        if (!this.#isWelcomed) {
+          this.#isWelcomed = true;
+          onWelcomed();
+        }
         for (const message of frame.messages) if (message.kind === 'votes') onVotes(id, message.count);
       },
     });

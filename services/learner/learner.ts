@@ -267,6 +267,9 @@ class LearnerProcess implements RunningLearner {
       copies: this.#node.copies,
       status: this.#status,
       metrics: this.#counts,
+      requireWelcome: () => {
+        this.#acceptors.requireWelcome();
+      },
     });
   }
 
@@ -282,6 +285,9 @@ class LearnerProcess implements RunningLearner {
       acceptors: () => this.#node.acceptors,
       onVotes: (acceptor, slots) => {
         this.#counts.votes(acceptor, slots);
+      },
+      onWelcomed: () => {
+        this.#peers.startComparing();
       },
     });
   }

@@ -43,6 +43,7 @@ export class Peers {
   readonly #host: MemberPorts;
   readonly #node: LearnerNode;
   readonly #machines: ReadonlyMap<string, StateMachine>;
+  #isComparing = false;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
   constructor(directory: Directory, host: MemberPorts, node: LearnerNode, machines: ReadonlyMap<string, StateMachine>) {
@@ -62,6 +63,12 @@ export class Peers {
       },
       answers: (id) => this.isUp(id),
     });
+  }
+
+  /** An acceptor has welcomed this start: from now on the others are told of its logs. */
+  startComparing(): void {
+    this.#isComparing = true;
+    for (const { id, stream } of this.links) if (stream.up) this.#node.comparison.up(id);
   }
 
   close(): void {
@@ -136,8 +143,12 @@ export class Peers {
     this.links.find(({ id }) => id === learner)?.stream.send(comparisons);
   }
 
-  /** The answering side of another learner's stream. */
-  serve(stream: ServerDuplexStream<CompareRequest, CompareResponse>, call: StreamContext): void {
+  /** The answering side of another learner's stream. `requireWelcome` throws while this learner must tell nothing of its logs. */
+  serve(
+    stream: ServerDuplexStream<CompareRequest, CompareResponse>,
+    call: StreamContext,
+    requireWelcome: () => void,
+  ): void {
     const { header, log } = this.#host;
     const { comparison } = this.#node;
     const writer = new StreamWriter<Comparisons, CompareResponse>(stream, {
@@ -154,7 +165,9 @@ export class Peers {
       try {
         if (request instanceof SynodError) throw request;
         if (from === undefined) {
-          from = this.#introduced(request, call);
+          const link = this.#introduced(request, call);
+          requireWelcome();
+          from = link;
           from.inbound++;
           stream.write({
             welcome: writeHeader(header),
@@ -232,7 +245,7 @@ export class Peers {
       read: (response) => response,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : readHeader(welcome)),
       onUp: () => {
-        comparison.up(id);
+        if (this.#isComparing) comparison.up(id);
       },
       onDown: () => {
         comparison.down(id);

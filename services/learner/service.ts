@@ -34,10 +34,13 @@ export interface ServiceParts {
   readonly forgetting: Forgetting;
   readonly status: StatusPages;
   readonly metrics: LearnerMetrics;
+  /** Throws while this learner must tell other members nothing of its logs. */
+  readonly requireWelcome: () => void;
 }
 
 export function learnerService(parts: ServiceParts): ServedService {
   const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forgetting, status, metrics } = parts;
+  const { requireWelcome } = parts;
   const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: CallContext): T => {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
     return request;
@@ -45,6 +48,7 @@ export function learnerService(parts: ServiceParts): ServedService {
   const present = oncePerTurn(async () => ({ ...status.status(), activity: await metrics.activity() }));
   const proposer = (request: SessionsRequest, call: CallContext): SessionsRequest => {
     checkHeader(readHeader(request.header), expected, ['proposer'], call);
+    requireWelcome();
     return request;
   };
   return service(served(LearnerServiceService), {
@@ -69,10 +73,11 @@ export function learnerService(parts: ServiceParts): ServedService {
     sessions: (request, stream, call) =>
       counted(metrics, 'sessions', sessionTables.send(proposer(request, call), stream, call.timeoutMs)),
     compare: (stream, call) => {
-      peers.serve(stream, call);
+      peers.serve(stream, call, requireWelcome);
     },
     catchUp: (request, stream, call) => {
       checkHeader(readHeader(request.header), expected, ['learner'], call);
+      requireWelcome();
       return serveCopy(copies, request, stream);
     },
   });

@@ -8,6 +8,7 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
+import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { MemoryDisk, openMemoryStore } from '../support/memory-learner-store.ts';
 import { TestCluster, command, open } from '../support/learner.ts';
@@ -196,6 +197,46 @@ test('an address that leads to another learner gives nobody a second word (R11)'
   voteMany(300);
   await until(() => agreed().includes(300));
   expect(diskOf(await pageWhere(watching, isThirdOut), 3)).toBeUndefined();
+});
+
+test('a learner that no acceptor has welcomed since its start tells other members nothing of its logs', async () => {
+  cluster = await TestCluster.start(2);
+  const before = await cluster.startLearner(1);
+  voteMany(300);
+  await until(() => applied(before) === 300);
+  await cluster.stopLearner(1);
+  const addresses = cluster.acceptors.map(({ id, address }) => [id, address] as const);
+  for (const acceptor of cluster.acceptors) await acceptor.close();
+  const learner = await cluster.startLearner(1, { acceptors: new Map(addresses) });
+  const { configuration } = await pageWhere(learner, () => true);
+  const client = cluster.client(learner);
+  const own = { cluster: 'test', configuration, id: 2 };
+  const header = writeHeader({ ...own, role: 'learner', incarnation: undefined });
+  const proposer = writeHeader({ ...own, role: 'proposer', incarnation: '00'.repeat(8) });
+  const firstOf = (stream: NodeJS.EventEmitter): Promise<string> =>
+    new Promise((resolve) => {
+      stream.on('data', () => {
+        resolve('an answer');
+      });
+      stream.on('error', (error: unknown) => {
+        const { code, message } = client.errorOf(error as never);
+        resolve(`${code}: ${message}`);
+      });
+    });
+  const ask = (): Promise<string[]> => {
+    const compare = client.bidi(service.compare);
+    compare.write({ hello: header, disk: Buffer.alloc(16, 1), digests: [], learned: [], machines: [] });
+    const streams = [
+      compare,
+      client.serverStream(service.catchUp, { header, log: 'x', from: 0, layout: COPY_LAYOUT, whole: false }),
+      client.serverStream(service.sessions, { header: proposer, log: 'x', atLeast: 1, sums: true }),
+    ];
+    return Promise.all(streams.map(firstOf));
+  };
+  for (const said of await ask()) expect(said).toMatch(/^UNAVAILABLE: .*no acceptor has welcomed learner 1/);
+  // The control: one acceptor is enough.
+  await cluster.acceptors[0]?.listen(addresses[0]?.[1]);
+  while ((await ask()).some((said) => said !== 'an answer'));
 });
 
 /** A copy counts once it is over, which is a moment after its last slot is applied. */
