@@ -44,7 +44,8 @@ export function lostRoster(own: Own, who: string, start: number | undefined): st
   return (
     `${name(own)}: ${who} ${known} the roster of the cluster, and it held none when this start began. ` +
     `It is empty, foreign or older than it once was, and cannot take the place of the right one. ` +
-    `Bring back its latest state, or leave this acceptor stopped: the others go on while they hold a quorum.`
+    `Bring back its latest state, or leave this acceptor stopped: the others go on while they hold a quorum.` +
+    leftOverLearner(who)
   );
 }
 
@@ -52,7 +53,17 @@ export function olderThanItWas(own: Own, who: string, why: string): string {
   return (
     `${name(own)}: ${who} ${why}. The disk was restored or copied, or a second process runs on a copy of it. ` +
     `Stop the other process, or bring back the latest state of the disk; otherwise leave this acceptor stopped. ` +
-    `If several acceptors say this of ${who}, its own data may be the copy, which went on in another cluster: put that right instead.`
+    `If several acceptors say this of ${who}, its own data may be the copy, which went on in another cluster: put that right instead.` +
+    leftOverLearner(who)
+  );
+}
+
+/** An acceptor cannot tell this cause from the loss of its own disk. After such a loss the learner may hold the only copy of the logs. */
+function leftOverLearner(who: string): string {
+  if (!who.startsWith('learner ')) return '';
+  return (
+    ` If no acceptor's disk was lost, replaced or restored, the disk of ${who} may be left over from an earlier cluster with the same id. ` +
+    `In that case stop ${who}, give it an empty data folder (keep the old one until you are sure), and start the acceptors again.`
   );
 }
 

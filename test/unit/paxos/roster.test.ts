@@ -260,6 +260,8 @@ describe('starts', () => {
     // A learner's memory counts as much.
     const b = new Bench(1).start(stored(COMPLETE)).feed({ kind: 'learner-remembers', learner: 'l1', remembered });
     expect(b.reason).toContain('learner l1');
+    expect(b.reason).toContain('the disk of learner l1 may be left over from an earlier cluster with the same id');
+    expect(a.reason).not.toContain('left over');
   });
 
   test('one that already speaks stops when it hears of a later start of its own disk', () => {
