@@ -2,10 +2,12 @@
  * Sessions with the acceptors: one stream to each.
  *
  * A message to all acceptors is encoded once, and every stream gets the same buffer. A stream whose queue is full is closed, and
- * loses what the queue held. When the acceptor is back, the machine sends again what still matters.
+ * loses what the queue held. When the acceptor is back, the machine sends again what still matters. Large values never fill a queue
+ * (`LargeAccepts`).
  */
 import { messageOf } from '../../shared/base/errors.ts';
-import type { ToAcceptor } from '../../shared/paxos/messages.ts';
+import { hasLargeValues } from '../../shared/node/proposer/load.ts';
+import type { Accept, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
@@ -15,6 +17,7 @@ import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
 import { raw } from '../../shared/wire/raw.ts';
+import { LargeAccepts } from './large-accepts.ts';
 
 export interface LinkPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
@@ -24,6 +27,7 @@ export interface LinkPorts extends MemberPorts {
 interface AcceptorLink {
   readonly position: number;
   readonly member: Member;
+  readonly large: LargeAccepts;
   readonly stream: MemberStream<Buffer, Buffer, Buffer, ReturnType<typeof decodeSessionResponse>>;
 }
 
@@ -62,9 +66,14 @@ export class AcceptorLinks {
       const item = gathered[i];
       const next = gathered[i + 1];
       if (item === undefined) break;
+      if (item.message.kind === 'accept' && isLarge(item.message)) {
+        this.#transmitLarge(item.to, item.message);
+        continue;
+      }
       run.push(item.message);
       bytes += sizeOf(item.message);
-      if (next?.to === item.to && next !== undefined && bytes + sizeOf(next.message) <= FRAME_BYTES) continue;
+      const joins = next !== undefined && next.to === item.to && !isLarge(next.message);
+      if (joins && bytes + sizeOf(next.message) <= FRAME_BYTES) continue;
       this.#transmit(item.to, encodeToAcceptor(run));
       run = [];
       bytes = 0;
@@ -132,9 +141,20 @@ export class AcceptorLinks {
     else for (const { stream } of this.#links) stream.send(frame);
   }
 
+  #transmitLarge(to: number | undefined, accept: Accept): void {
+    const now = this.#ports.clock.now();
+    let frame: Buffer | undefined;
+    for (const { position, stream, large } of this.#links) {
+      if ((to ?? position) !== position || !stream.up || !large.admit(accept, stream.queuedBytes, now)) continue;
+      frame ??= encodeToAcceptor([accept]);
+      stream.send(frame);
+    }
+  }
+
   #link(id: number, address: string, position: number): AcceptorLink {
     const { header, log, post, queueBytesMax } = this.#ports;
     const member = new Member('acceptor', id, address, this.#ports);
+    const large = new LargeAccepts(queueBytesMax);
     const hello = encodeSessionHello(header);
     const stream: AcceptorLink['stream'] = member.stream({
       method: raw(AcceptorServiceService.session),
@@ -149,14 +169,22 @@ export class AcceptorLinks {
         post({ kind: 'acceptor-up', acceptor: position });
       },
       onDown: () => {
+        large.clear();
         post({ kind: 'acceptor-down', acceptor: position });
       },
       onFrame: ({ messages }) => {
-        for (const message of messages) post({ kind: 'acceptor', from: position, message });
+        for (const message of messages) {
+          large.hear(message);
+          post({ kind: 'acceptor', from: position, message });
+        }
       },
     });
-    return { position, member, stream };
+    return { position, member, large, stream };
   }
+}
+
+function isLarge(message: ToAcceptor): boolean {
+  return message.kind === 'accept' && hasLargeValues(message.batch);
 }
 
 function sizeOf(message: ToAcceptor): number {

@@ -184,6 +184,7 @@ class ProposerProcess implements RunningProposer {
       proposers: links.peers.known,
       machine: machineOptions(config),
       openMs: config['call.deadline'],
+      queueBytes: config['stream.queue.bytes'],
       history: {
         proposalsMax: config['history.proposals'],
         bytesMax: config['history.bytes'],

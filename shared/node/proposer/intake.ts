@@ -6,6 +6,7 @@ import type { Answer, Progress, Refused } from '../../paxos/peers.ts';
 import type { ProposerEvent } from '../../paxos/proposer/proposer.ts';
 import { PROPOSER_DEFAULTS } from '../../paxos/proposer/types.ts';
 import type { Protocol } from '../../wire/codec/client.ts';
+import type { Pacing } from './pacing.ts';
 
 /** Waits for answers. `submit` returns the token that an answer carries. */
 export interface Caller {
@@ -75,6 +76,8 @@ export interface IntakePorts {
   readonly post: (event: ProposerEvent) => void;
   /** Why no learner continues a log; undefined if one does. */
   readonly stoppedBecause: (log: string) => string | undefined;
+  /** Default: every proposal goes to the machine at once. */
+  readonly pacing?: Pacing | undefined;
 }
 
 export class Intake {
@@ -93,12 +96,34 @@ export class Intake {
 
   /** Proposes. The caller gets exactly one answer, after this call has returned. Tokens count up by one. */
   submit(demand: Demand, caller: Caller): number {
-    const { log, entry, protocol, retry, timeoutMs, decree = protocol === 'basic', progress = false } = demand;
+    const { log, entry, retry, timeoutMs } = demand;
+    const { pacing } = this.#ports;
     const token = this.#next++;
     this.#callers.set(token, caller);
+    if (pacing?.holds(log, entry.length) === true)
+      pacing.add({
+        token,
+        log,
+        bytes: entry.length,
+        timeoutMs,
+        start: (leftMs) => {
+          this.#post(token, demand, leftMs);
+        },
+        expire: () => {
+          const message = `not proposed within ${String(Math.round(timeoutMs))} ms: it waited behind large values that are not chosen yet; send fewer at once, or allow more time`;
+          // R15: an earlier attempt may have taken effect.
+          const outcome = retry ? 'unknown' : 'none';
+          this.settle(token, { kind: 'refused', code: 'DEADLINE_EXCEEDED', message, outcome, leader: undefined });
+        },
+      });
+    else this.#post(token, demand, timeoutMs);
+    return token;
+  }
+
+  #post(token: number, demand: Demand, timeoutMs: number): void {
+    const { log, entry, protocol, retry, decree = protocol === 'basic', progress = false } = demand;
     const stopped = this.#ports.stoppedBecause(log);
     this.#ports.post({ kind: 'propose', token, log, entry, protocol, decree, retry, timeoutMs, progress, stopped });
-    return token;
   }
 
   /** The same as a promise. */
@@ -147,6 +172,7 @@ export class Intake {
   settle(token: number, answer: Answer): void {
     const caller = this.#callers.get(token);
     this.#callers.delete(token);
+    this.#ports.pacing?.answered(token, answer.kind === 'refused' && answer.code === 'DEADLINE_EXCEEDED');
     caller?.onAnswer(token, answer);
   }
 }

@@ -25,7 +25,9 @@ import { traced } from '../trace/role-trace.ts';
 import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
+import { Load } from './load.ts';
 import { OwnSessions } from './own-sessions.ts';
+import { Pacing } from './pacing.ts';
 
 export interface ProposerNodeOptions {
   readonly self: Owner;
@@ -36,6 +38,8 @@ export interface ProposerNodeOptions {
   /** How long it may take to open a session. Milliseconds. */
   readonly openMs: number;
   readonly history: HistoryOptions;
+  /** Bytes that the stream to an acceptor holds. Default: the streams cost nothing, so large values neither wait nor add time. */
+  readonly queueBytes?: number;
 }
 
 export interface ProposerNodePorts {
@@ -73,29 +77,38 @@ export class ProposerNode {
   readonly history: History;
   readonly #ports: ProposerNodePorts;
   readonly #inbox: Inbox<ProposerEvent, ProposerEffect>;
+  readonly #pacing: Pacing | undefined;
+  readonly #load: Load | undefined;
   #stopTicks = (): void => undefined;
   #onDrained = (): void => undefined;
 
   constructor(options: ProposerNodeOptions, ports: ProposerNodePorts) {
-    const { self, quorum, proposers, machine, openMs } = options;
+    const { self, quorum, proposers, machine, openMs, queueBytes } = options;
     const { clock, newId, stoppedBecause } = ports;
     this.#ports = ports;
     this.machine = new Proposer(self, quorum, [...proposers], encodeEntry({ kind: 'no-op' }), machine);
     this.#inbox = this.#makeInbox();
     this.history = new History(options.history);
-    this.intake = new Intake({ post: this.post.bind(this), stoppedBecause });
+    this.#pacing = queueBytes === undefined ? undefined : new Pacing(clock, queueBytes);
+    this.#load = queueBytes === undefined ? undefined : new Load();
+    this.intake = new Intake({ post: this.post.bind(this), stoppedBecause, pacing: this.#pacing });
     const waitingMax = machine.inFlightMax ?? LIMITS.inFlightMax;
     this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs, waitingMax });
   }
 
   start(): void {
     this.#stopTicks = everyMs(this.#ports.clock, TICK_MS, () => {
+      const extraMs = this.#load?.tick(this.#ports.clock.now());
+      if (extraMs !== undefined) this.post({ kind: 'load', extraMs });
       this.post({ kind: 'tick' });
       this.ownSessions.tick();
+      this.#pacing?.tick();
     });
   }
 
   post(event: ProposerEvent): void {
+    if (event.kind === 'finish' && this.#load?.takesFinish(this.#ports.clock.now()) === false) return;
+    if (event.kind === 'acceptor' || event.kind === 'peer') this.#load?.count(event.message);
     this.#inbox.post(event);
   }
 
@@ -135,9 +148,11 @@ export class ProposerNode {
   #perform(effect: ProposerEffect): void {
     switch (effect.kind) {
       case 'to-acceptor':
+        this.#load?.count(effect.message);
         this.#ports.toAcceptor(effect.to, effect.message);
         return;
       case 'to-peer':
+        this.#load?.count(effect.message);
         this.#ports.toPeer(effect.to, effect.message);
         return;
       case 'answer':

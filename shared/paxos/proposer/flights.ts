@@ -21,7 +21,7 @@ export function flightEnd(flight: Flight): number {
 }
 
 /** An acceptor that takes fewer bytes in a millisecond counts as broken. */
-const BYTES_A_MS = 4_096;
+export const BYTES_A_MS = 4_096;
 
 /**
  * Milliseconds that values in flight add to a time limit. Large values take long on a slow disk or link, and sending them again too early

@@ -45,6 +45,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   readonly #decrees: Decrees;
   readonly #finishing: Finishing;
   readonly #probe: Probe;
+  /** The options without what `load` adds. */
+  readonly #options: ProposerOptions;
   #internalToken = -1;
   #tickAt: number | undefined;
   #wasPaused = false;
@@ -58,6 +60,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   ) {
     const ctx = createContext(self, quorum, noOp, options);
     this.#ctx = ctx;
+    this.#options = ctx.options;
     this.#election = new Election(ctx, proposers);
     this.#leaders = new Leaders(ctx, this.#election);
     this.#routing = new Routing(ctx, this.#election, this.#leaders);
@@ -132,6 +135,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
         return this.#moves.move(event);
       case 'drain':
         return this.#moves.drain();
+      case 'load':
+        return this.#onLoad(event.extraMs);
       case 'tick':
         return this.#onTick();
       case 'turn':
@@ -245,6 +250,11 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     });
     this.#election.announce();
     this.#moves.endTurn();
+  }
+
+  #onLoad(extraMs: number): void {
+    const { timeoutMs, resendMs } = this.#options;
+    this.#ctx.options = { ...this.#options, timeoutMs: timeoutMs + extraMs, resendMs: resendMs + extraMs };
   }
 
   #onTick(): void {

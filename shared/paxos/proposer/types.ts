@@ -179,6 +179,8 @@ export type ProposerEvent =
   | { readonly kind: 'move'; readonly token: number; readonly log: string; readonly to: number }
   /** Resign from all logs and hand them over; ends in `drained`. */
   | { readonly kind: 'drain' }
+  /** Large values are on their way: from now on, `timeoutMs` and `resendMs` are so much longer. */
+  | { readonly kind: 'load'; readonly extraMs: number }
   | { readonly kind: 'tick' }
   /** The inbox is empty: the values that have gathered can be sent. */
   | { readonly kind: 'turn' };
@@ -202,7 +204,8 @@ export type ProposerEffect =
 
 export interface Context {
   readonly self: Owner;
-  readonly options: ProposerOptions;
+  /** Replaced on `load`: do not keep it. */
+  options: ProposerOptions;
   readonly quorum: QuorumSystem;
   /** The entry that fills a free slot below a voted slot. */
   readonly noOp: Uint8Array;

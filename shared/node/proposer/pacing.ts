@@ -1,0 +1,171 @@
+/**
+ * Lets large proposals into the machine a few at a time (R14).
+ *
+ * The machine limits what is in flight for each log, but all logs share one stream to each acceptor. If many logs send large values at
+ * once, no vote comes in time: every leader sends again and campaigns again, and the streams never empty. So the values wait here, where
+ * no round is timed. The proposals of a log keep their order, and logs take turns.
+ */
+import { Fifo } from '../../base/fifo.ts';
+import { isStoreLog } from '../../machine/stores.ts';
+import type { Clock } from '../../ports/clock.ts';
+
+/** Entries up to this size are not counted, because the limit on the number of proposals bounds their bytes. */
+export const SMALL_BYTES = 2 * 1024;
+/** Entries up to this size do not wait for larger ones of other logs. */
+const MEDIUM_BYTES = 64 * 1024;
+/** After so long without an answer, a proposal no longer holds up other logs: its own log may be stuck. Milliseconds. */
+const OVERDUE_MS = 4_000;
+
+export interface Paced {
+  readonly token: number;
+  readonly log: string;
+  readonly bytes: number;
+  readonly timeoutMs: number;
+  /** Its turn has come, and so many milliseconds of its time are left. */
+  readonly start: (timeoutMs: number) => void;
+  /** Its time ended before its turn came. */
+  readonly expire: () => void;
+}
+
+/** Proposals that compete with each other. */
+class Lane {
+  bytes = 0;
+  overdueBytes = 0;
+  /** The logs whose next proposal waits for this lane, in the order of their turns. */
+  readonly turns = new Set<PacedLog>();
+}
+
+interface PacedLog {
+  readonly name: string;
+  readonly waiting: Fifo<{ readonly proposal: Paced; readonly deadline: number }>;
+  /** Of its proposals that have started, overdue or not. */
+  bytes: number;
+}
+
+interface Started {
+  readonly log: PacedLog;
+  readonly lane: Lane;
+  readonly bytes: number;
+  readonly at: number;
+  state: 'open' | 'overdue' | 'given-up';
+}
+
+export class Pacing {
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #logBytes: number;
+  /** More than one log can take, so that a single stuck log holds up nobody. */
+  readonly #laneBytes: number;
+  readonly #lanes = { stores: new Lane(), medium: new Lane(), large: new Lane() };
+  readonly #logs = new Map<string, PacedLog>();
+  readonly #started = new Map<number, Started>();
+
+  /** `queueBytes`: what the stream to an acceptor holds. It must also have room for what peers forward, and for what is sent again. */
+  constructor(clock: Pick<Clock, 'now'>, queueBytes: number) {
+    this.#clock = clock;
+    this.#logBytes = queueBytes / 4;
+    this.#laneBytes = 1.5 * this.#logBytes;
+  }
+
+  /** Whether a proposal must go through `add`. */
+  holds(log: string, bytes: number): boolean {
+    return bytes > SMALL_BYTES || (this.#logs.get(log)?.waiting.length ?? 0) > 0;
+  }
+
+  /** Starts the proposal, now or later, or lets it expire in a later `tick`. */
+  add(proposal: Paced): void {
+    const log = this.#logs.get(proposal.log) ?? { name: proposal.log, waiting: new Fifo(), bytes: 0 };
+    this.#logs.set(log.name, log);
+    log.waiting.push({ proposal, deadline: this.#clock.now() + proposal.timeoutMs });
+    this.#lineUp(log);
+    this.#pump();
+  }
+
+  /** The machine has answered. If it only ran out of time, the value may still be on its way, and counts a little longer. */
+  answered(token: number, isLate: boolean): void {
+    const started = this.#started.get(token);
+    if (started === undefined) return;
+    if (isLate && started.state === 'open') started.state = 'given-up';
+    else this.#release(token, started);
+    this.#pump();
+  }
+
+  /** To be called regularly. */
+  tick(): void {
+    if (this.#logs.size === 0) return;
+    const now = this.#clock.now();
+    const expired = [...this.#logs.values()].flatMap((log) => this.#takeExpired(log, now));
+    for (const [token, started] of this.#started) {
+      const { lane, bytes, at, state } = started;
+      if (state === 'given-up' && now - at >= OVERDUE_MS) this.#release(token, started);
+      // The more is overdue, the likelier it is that all logs are stuck. What starts then is sent at once when they go on.
+      if (state !== 'open' || now - at < OVERDUE_MS * 2 ** Math.floor(lane.overdueBytes / this.#laneBytes)) continue;
+      started.state = 'overdue';
+      lane.bytes -= bytes;
+      lane.overdueBytes += bytes;
+    }
+    this.#pump();
+    for (const proposal of expired) proposal.expire();
+  }
+
+  #takeExpired(log: PacedLog, now: number): Paced[] {
+    const expired: Paced[] = [];
+    const first = log.waiting.peek();
+    for (let left = log.waiting.length; left > 0; left--) {
+      const each = log.waiting.shift();
+      if (each === undefined) break;
+      if (each.deadline <= now) expired.push(each.proposal);
+      else log.waiting.push(each);
+    }
+    if (first === undefined || first === log.waiting.peek()) return expired;
+    this.#laneOf(first.proposal).turns.delete(log);
+    this.#lineUp(log);
+    return expired;
+  }
+
+  #release(token: number, { log, lane, bytes, state }: Started): void {
+    this.#started.delete(token);
+    if (state === 'overdue') lane.overdueBytes -= bytes;
+    else lane.bytes -= bytes;
+    log.bytes -= bytes;
+    this.#lineUp(log);
+  }
+
+  /** Starts the small proposals that are next in the log, and lines the log up for the one after them. */
+  #lineUp(log: PacedLog): void {
+    let next = log.waiting.peek();
+    for (; next !== undefined && next.proposal.bytes <= SMALL_BYTES; next = log.waiting.peek()) this.#startNext(log);
+    if (next === undefined && log.bytes === 0) this.#logs.delete(log.name);
+    if (next !== undefined && log.bytes < this.#logBytes) this.#laneOf(next.proposal).turns.add(log);
+  }
+
+  #pump(): void {
+    for (let lane = this.#readyLane(); lane !== undefined; lane = this.#readyLane()) {
+      const [log] = lane.turns;
+      const proposal = log?.waiting.peek()?.proposal;
+      if (log === undefined || proposal === undefined) return;
+      const { token, bytes } = proposal;
+      lane.turns.delete(log);
+      lane.bytes += bytes;
+      log.bytes += bytes;
+      this.#started.set(token, { log, lane, bytes, at: this.#clock.now(), state: 'open' });
+      this.#startNext(log);
+      this.#lineUp(log);
+    }
+  }
+
+  #readyLane(): Lane | undefined {
+    return Object.values(this.#lanes).find(({ turns, bytes }) => turns.size > 0 && bytes < this.#laneBytes);
+  }
+
+  #startNext(log: PacedLog): void {
+    const next = log.waiting.shift();
+    next?.proposal.start(Math.max(1, next.deadline - this.#clock.now()));
+  }
+
+  /** Stores have their own lane, so that clients of other logs cannot hold up writes to them. */
+  #laneOf({ log, bytes }: Paced): Lane {
+    const { stores, medium, large } = this.#lanes;
+    if (isStoreLog(log)) return stores;
+    return bytes <= MEDIUM_BYTES ? medium : large;
+  }
+}

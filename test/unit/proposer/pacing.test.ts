@@ -1,0 +1,123 @@
+/** Large proposals enter the machine a few at a time, whatever their logs (R14). */
+import { describe, expect, test } from '@jest/globals';
+import { STORE_LOG_PREFIX } from '../../../shared/machine/stores.ts';
+import { Intake } from '../../../shared/node/proposer/intake.ts';
+import { Pacing } from '../../../shared/node/proposer/pacing.ts';
+import type { Answer } from '../../../shared/paxos/peers.ts';
+
+const MIB = 1024 * 1024;
+const LARGE = new Uint8Array(1.5 * MIB);
+const DAY_MS = 86_400_000;
+const CHOSEN: Answer = { kind: 'chosen', slot: 0, ballot: undefined, entry: undefined, leader: 1 };
+const LATE: Answer = { kind: 'refused', code: 'DEADLINE_EXCEEDED', message: '', outcome: 'unknown', leader: undefined };
+
+function rig() {
+  let now = 0;
+  const posted: { token: number; log: string; timeoutMs: number }[] = [];
+  const answers: Answer[] = [];
+  const pacing = new Pacing({ now: () => now }, 16 * MIB);
+  const intake = new Intake({
+    post: (event) => {
+      if (event.kind === 'propose') posted.push(event);
+    },
+    stoppedBecause: () => undefined,
+    pacing,
+  });
+  const propose = (log: string, bytes = LARGE.length, timeoutMs = DAY_MS, retry = false): number =>
+    intake.submit(
+      { log, entry: LARGE.subarray(0, bytes), protocol: 'multi', retry, timeoutMs },
+      { onAnswer: (_token, answer) => answers.push(answer) },
+    );
+  const burst = (logs: number, bytes = LARGE.length): number[] =>
+    Array.from({ length: logs }, (_, i) => propose(`burst-${String(i)}`, bytes));
+  const pass = (ms: number): void => {
+    for (const end = now + ms; now < end; pacing.tick()) now += 100;
+  };
+  return { intake, posted, answers, propose, burst, pass };
+}
+
+describe('pacing', () => {
+  test.each([
+    [LARGE.length, 4],
+    [64 * 1024, 96],
+  ])('of a burst of values of %i bytes to many logs, %i are under way at once, and all get a turn', (bytes, most) => {
+    const { intake, posted, burst } = rig();
+    const tokens = burst(200, bytes);
+    for (const [answered, token] of tokens.entries()) {
+      expect(posted).toHaveLength(Math.min(answered + most, tokens.length));
+      intake.settle(token, CHOSEN);
+    }
+    expect(posted.map(({ token }) => token)).toEqual(tokens);
+  });
+
+  test('smaller values and writes to a store do not wait behind a burst', () => {
+    const { posted, propose, burst } = rig();
+    burst(40);
+    const tokens = [propose('a', 1), propose('b', 10_000), propose(`${STORE_LOG_PREFIX}c`)];
+    expect(posted.slice(4).map(({ token }) => token)).toEqual(tokens);
+  });
+
+  test('the proposals of a log keep their order, whatever their sizes', () => {
+    const { intake, posted, propose, burst } = rig();
+    burst(4);
+    const tokens = [propose('a'), propose('a', 1), propose('a', 10_000), propose('a', 1)];
+    expect(posted).toHaveLength(4);
+    intake.settle(1, CHOSEN);
+    expect(posted.slice(4).map(({ token }) => token)).toEqual(tokens);
+  });
+
+  test('logs take turns', () => {
+    const { intake, posted, propose, burst } = rig();
+    const first = burst(4);
+    for (const log of ['a', 'a', 'a', 'b']) propose(log);
+    for (const token of first) intake.settle(token, CHOSEN);
+    expect(posted.slice(4).map(({ log }) => log)).toEqual(['a', 'b', 'a', 'a']);
+  });
+
+  test('one stuck log holds up no other, and is given no more', () => {
+    const { posted, propose, pass } = rig();
+    for (let i = 0; i < 20; i++) propose('stuck');
+    propose('other');
+    expect(posted.at(-1)?.log).toBe('other');
+    pass(60_000);
+    expect(posted).toHaveLength(4);
+  });
+
+  test('several stuck logs hold up the others for four seconds, which count against their time', () => {
+    const { posted, propose, burst, pass } = rig();
+    burst(4);
+    propose('other', LARGE.length, 5_000);
+    pass(4_000);
+    expect(posted.slice(4)).toMatchObject([{ log: 'other', timeoutMs: 1_000 }]);
+  });
+
+  test('little gathers in the machine while all logs are stuck', () => {
+    const { posted, burst, pass } = rig();
+    burst(80);
+    pass(60_000);
+    expect(posted.length).toBeLessThanOrEqual(20);
+  });
+
+  test('a value whose time ended in the machine counts a little longer, so short deadlines let no burst through', () => {
+    const { intake, posted, burst, pass } = rig();
+    for (const token of burst(40).slice(0, 4)) intake.settle(token, LATE);
+    expect(posted).toHaveLength(4);
+    pass(4_000);
+    expect(posted).toHaveLength(8);
+  });
+
+  test('a proposal whose time ends while it waits is refused and never sent, and the next of its log goes on', () => {
+    const { intake, posted, answers, propose, burst, pass } = rig();
+    const first = burst(4);
+    propose('a', LARGE.length, 500);
+    propose('a', LARGE.length, 500, true);
+    const next = propose('a', 1);
+    pass(500);
+    expect(answers).toMatchObject([
+      { code: 'DEADLINE_EXCEEDED', outcome: 'none' },
+      { code: 'DEADLINE_EXCEEDED', outcome: 'unknown' },
+    ]);
+    for (const token of first) intake.settle(token, CHOSEN);
+    expect(posted.slice(4).map(({ token }) => token)).toEqual([next]);
+  });
+});
