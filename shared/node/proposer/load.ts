@@ -15,7 +15,8 @@ import { SMALL_BYTES } from './pacing.ts';
 const EXTRA_MS_MAX = 4_000;
 /** How long an addition lasts, so that the rounds that began under it end under it. Milliseconds. */
 const HOLD_MS = 2 * EXTRA_MS_MAX;
-/** While at least so much is added, only one request to finish slots is taken in this time. Milliseconds. */
+/** While at least `LOADED_MS` are added, only one request to finish slots is taken in `FINISH_MS`. */
+const LOADED_MS = 100;
 const FINISH_MS = 1_000;
 
 export class Load {
@@ -52,7 +53,7 @@ export class Load {
    * fetch the values from all acceptors and send them to all again.
    */
   takesFinish(now: number): boolean {
-    if (this.#extraMs >= FINISH_MS && now - this.#finishAt < FINISH_MS) return false;
+    if (this.#extraMs >= LOADED_MS && now - this.#finishAt < FINISH_MS) return false;
     this.#finishAt = now;
     return true;
   }

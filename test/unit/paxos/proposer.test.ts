@@ -628,3 +628,21 @@ describe('a decree', () => {
     expect(rig.answerTo(late)).toEqual(expect.objectContaining({ outcome: 'unknown' }));
   });
 });
+
+describe('a proposer under load', () => {
+  test.each([
+    [0, true],
+    [4_000, false],
+  ])('with %i ms added, it takes a forwarded proposal back within two seconds: %s', (extraMs, takesBack) => {
+    const rig = two();
+    rig.step({ kind: 'load', extraMs: 4_000 });
+    rig.step({ kind: 'load', extraMs });
+    const entry = bytes('a');
+    rig.step({ kind: 'propose', token: 1, log: HERS, entry, protocol: 'multi', retry: false, timeoutMs: 60_000 });
+    for (let i = 0; i < 20; i++) {
+      rig.hear(2);
+      rig.tick(100);
+    }
+    expect(kindsToAcceptors(rig).includes('prepare')).toBe(takesBack);
+  });
+});

@@ -53,7 +53,7 @@ describe('the time that large values add', () => {
   test('requests to finish slots are all taken without load, and one a second under load', () => {
     const load = new Load();
     expect([0, 0].map((now) => load.takesFinish(now))).toEqual([true, true]);
-    for (let i = 0; i < 4; i++) load.count(ACCEPT);
+    load.count(ACCEPT);
     load.tick(0);
     expect([999, 1_000, 1_001].map((now) => load.takesFinish(now))).toEqual([false, true, false]);
   });
