@@ -74,7 +74,8 @@ test('the list of logs is right when one ends while another begins', () => {
     node: {
       store: { logs: () => logs.map((log) => ({ log })), progress: NOTHING, sessionCount: NOTHING },
       stopped: { list: () => [], of: NOTHING },
-      machine: { seen: () => 0, waitsFor: () => '' },
+      machine: { seen: () => 0 },
+      waitsFor: () => '',
       agreement: { agreed: () => 0 },
     },
   } as unknown as StatusOptions);

@@ -5,6 +5,7 @@ import { Propose } from '../../../services/proposer/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/propose.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
+import { Protocol } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 
 /** How many of a hundred calls have their answers after one turn of the event loop. All get one in the end. */
@@ -16,7 +17,12 @@ async function answeredAtOnce(bytes: number): Promise<number> {
     intake: { ask: () => Promise.resolve({ kind: 'chosen', slot: 0, entry }) },
     roomFor: () => ({ take: () => undefined, giveBack: () => undefined }),
   } as unknown as ProposePorts);
-  const request = { ...ProposeRequest.decode(new Uint8Array(0)), log: 'd', protocol: 1, payload: Buffer.of(1) };
+  const request = {
+    ...ProposeRequest.decode(new Uint8Array(0)),
+    log: 'd',
+    protocol: Protocol.PROTOCOL_BASIC,
+    payload: Buffer.of(1),
+  };
   let answered = 0;
   const calls = Array.from({ length: 100 }, async () => {
     await propose.propose(request, { source: 'a', timeoutMs: 1_000 } as CallContext);
