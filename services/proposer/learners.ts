@@ -7,7 +7,7 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { Connection } from '../../shared/platform/grpc/connection.ts';
+import type { CallTuning, Connection } from '../../shared/platform/grpc/connection.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts } from '../../shared/platform/member.ts';
 import { hexOf, ID_BYTES } from '../../shared/wire/codec/fields.ts';
@@ -24,6 +24,8 @@ import { createAdmission } from '../../shared/node/proposer/admission.ts';
 const HEDGE_MS = 100;
 /** How long a learner may take to apply the slot. The machine asks again while it needs the table. Milliseconds. */
 const LOAD_MS = 2_000;
+/** A large table takes longer, and each attempt costs the learners the same work: the time doubles up to this. Milliseconds. */
+const LOAD_MS_MAX = 16_000;
 /** What a learner has instead of the session table of a log that was ended. */
 const ENDED = 'ended';
 /** No learner can apply anything more of such a log, so it is as good as stopped. */
@@ -65,6 +67,8 @@ export class LearnerLinks {
   readonly #loads = new Map<string, Load>();
   /** The slots of tables that are wanted when others have come, by log. */
   readonly #laterLoads = new Map<string, number>();
+  /** The time for the next load of each log whose table did not come in time. Milliseconds. */
+  readonly #loadMs = new Map<string, number>();
   /** The index of the learner that is asked first. Each proposer begins with another one. */
   #first: number;
   #stopLooking = (): void => undefined;
@@ -115,14 +119,18 @@ export class LearnerLinks {
     running?.abort.abort();
     const load: Load = { slot, abort: new AbortController() };
     this.#loads.set(log, load);
-    this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, slot, signal))
+    const timeoutMs = this.#loadMs.get(log) ?? LOAD_MS;
+    this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, slot, { timeoutMs, signal }))
       .then(
         (table) => {
+          this.#loadMs.delete(log);
           if (table === ENDED) post({ kind: 'log-ended', log });
           else
             post({ kind: 'sessions', log, next: table.next, admission: createAdmission(Sessions.import(table.bytes)) });
         },
         (error: unknown) => {
+          if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED')
+            this.#loadMs.set(log, Math.min(LOAD_MS_MAX, 2 * timeoutMs));
           this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the session table of a log');
         },
       )
@@ -276,10 +284,15 @@ export class LearnerLinks {
   }
 
   // Async, because a connection that was closed in the meantime throws at once.
-  async #fetchTable(link: LearnerLink, log: string, slot: number, signal: AbortSignal): Promise<Table | typeof ENDED> {
+  async #fetchTable(
+    link: LearnerLink,
+    log: string,
+    slot: number,
+    { timeoutMs, signal }: Required<CallTuning>,
+  ): Promise<Table | typeof ENDED> {
     const request = { header: writeHeader(this.#ports.header), log, atLeast: slot, sums: true };
     const { connection } = link.member;
-    const stream = connection.serverStream(LearnerServiceService.sessions, request, { timeoutMs: LOAD_MS });
+    const stream = connection.serverStream(LearnerServiceService.sessions, request, { timeoutMs });
     const cancel = (): void => {
       stream.cancel();
     };

@@ -2,12 +2,13 @@
  * Goal: what a proposer asks of learners is answered by one that has it, or that gets it.
  * Method: a real learner on acceptors with faults to plant, real gRPC in one process; every wait is for a condition.
  */
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { LearnerLinks } from '../../services/proposer/learners.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
+import { Connection } from '../../shared/platform/grpc/connection.ts';
 import { MembershipSecret } from '../../shared/platform/membership-secret.ts';
 import { Faults } from '../../shared/platform/faults/faults.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -59,4 +60,16 @@ test('the entry of a slot that nobody voted for is not there', async () => {
   links.readSlot('x', 0);
   await until(() => posted.length === 1);
   expect(posted[0]).toEqual({ kind: 'slot', log: 'x', slot: 0, entry: undefined });
+});
+
+test('a session table that did not come in time gets twice as long: every attempt costs the learner the same work', async () => {
+  const asking = jest.spyOn(Connection.prototype, 'serverStream');
+  const timeouts = (): unknown[] => asking.mock.calls.map(([, , call]) => call?.timeoutMs);
+  // The learner waits for this slot as long as it may.
+  await until(() => {
+    links.loadSessions('x', 1);
+    return timeouts().length === 2;
+  });
+  expect(timeouts()).toEqual([2_000, 4_000]);
+  asking.mockRestore();
 });
