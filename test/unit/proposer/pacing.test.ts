@@ -31,7 +31,10 @@ function rig() {
   const burst = (logs: number, bytes = LARGE.length): number[] =>
     Array.from({ length: logs }, (_, i) => propose(`burst-${String(i)}`, bytes));
   const pass = (ms: number): void => {
-    for (const end = now + ms; now < end; pacing.tick()) now += 100;
+    for (let left = ms; left > 0; left -= 100) {
+      now += 100;
+      pacing.tick();
+    }
   };
   return { intake, posted, answers, propose, burst, pass };
 }
