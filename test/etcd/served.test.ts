@@ -464,6 +464,8 @@ describe('with users', () => {
     expect(await client.call(KVService.txn, TxnRequest.fromPartial({ compare, success: [...success] }))).toEqual(
       nobody,
     );
+    const empty = TxnRequest.fromPartial({ success: [{ request: { $case: 'requestTxn', value: {} } }] });
+    expect(await client.call(KVService.txn, empty)).toEqual(nobody);
     expect(await client.call(AuthService.roleAdd, { name: 'r' })).toEqual(nobody);
     expect(store.log.entries).toHaveLength(length);
   });

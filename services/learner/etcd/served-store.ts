@@ -182,7 +182,10 @@ export class ServedStore {
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
   async #admit(call: CallContext, request: Change): Promise<void> {
     const check = (rows: ReadableRows): void => {
-      admit(readHead(rows), request, this.permitsOf(rows, call));
+      const permits = this.permitsOf(rows, call);
+      admit(readHead(rows), request, permits);
+      // One that names no key needs no permission, and would still take space and time at all learners.
+      if (request.$case === 'txn') permits.identify();
     };
     if (!ADMITTED_LOCALLY.has(request.$case)) return this.look(call, false, check);
     try {

@@ -11,9 +11,14 @@ interface AnyCall {
   once(event: 'cancelled', listener: () => void): unknown;
 }
 
+/** With `tls.clients anybody`, the caller that shows none. */
+export const NO_CERTIFICATE: Caller = { role: 'client', id: undefined, name: 'a client without a certificate' };
+
 /** Whose use of this process counts together: that of a certificate, or of a connection where there is none. */
 export function sourceOf(call: Pick<AnyCall, 'identity' | 'getPeer'>, caller: Caller | undefined): string {
-  return call.identity === undefined || caller === undefined ? call.getPeer() : caller.name;
+  return call.identity === undefined || caller === undefined || caller === NO_CERTIFICATE
+    ? call.getPeer()
+    : caller.name;
 }
 
 /** What a handler may ask about the call that it answers. */

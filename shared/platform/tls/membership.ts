@@ -14,6 +14,7 @@ import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
 import type { CallHead } from '../grpc/guard.ts';
 import type { ConnectOptions } from '../grpc/connection.ts';
+import { NO_CERTIFICATE } from '../grpc/context.ts';
 import type { Membership, MemberRole, ServedPort } from '../membership.ts';
 import { Certificates } from './certificates.ts';
 import { Identities, isMember } from './identity.ts';
@@ -35,9 +36,6 @@ export interface TlsConfig {
 type Known = { readonly caller: Caller } | { readonly unknown: string };
 
 const OPEN = /^\/grpc\.(health|reflection)\./;
-
-/** A caller without a certificate, where that is allowed. */
-const ANYBODY: Caller = { role: 'client', id: undefined, name: 'a client without a certificate' };
 
 /** Whether a role is to use TLS. Throws INVALID_ARGUMENT where only some of its files are named. */
 export function usesTls(config: Partial<TlsConfig>): config is TlsConfig {
@@ -136,7 +134,7 @@ export class TlsMembership implements Membership {
 
   /** At the port of clients. */
   #client(socket: TLSSocket): Known {
-    if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: ANYBODY };
+    if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
     const known = this.#known(socket);
     if ('unknown' in known || !isMember(known.caller.role)) return known;
     return {
