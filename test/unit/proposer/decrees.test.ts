@@ -25,7 +25,7 @@ async function answeredAtOnce(bytes: number): Promise<number> {
   };
   let answered = 0;
   const calls = Array.from({ length: 100 }, async () => {
-    await propose.propose(request, { source: 'a', timeoutMs: 1_000 } as CallContext);
+    await propose.propose(request, { source: 'a', timeoutMs: 1_000 } as unknown as CallContext);
     answered++;
   });
   await nextTurn();
