@@ -26,6 +26,7 @@ const HEDGE_MS = 100;
 const LOAD_MS = 2_000;
 /** A large table takes longer, and each attempt costs the learners the same work: the time doubles up to this. Milliseconds. */
 const LOAD_MS_MAX = 16_000;
+const SLOW_LOGS_MAX = 1_000;
 /** What a learner has instead of the session table of a log that was ended. */
 const ENDED = 'ended';
 /** No learner can apply anything more of such a log, so it is as good as stopped. */
@@ -120,6 +121,8 @@ export class LearnerLinks {
     const load: Load = { slot, abort: new AbortController() };
     this.#loads.set(log, load);
     const timeoutMs = this.#loadMs.get(log) ?? LOAD_MS;
+    // Logs that were given up would stay for ever.
+    if (this.#loadMs.size > SLOW_LOGS_MAX) this.#loadMs.clear();
     this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, slot, { timeoutMs, signal }))
       .then(
         (table) => {

@@ -3,7 +3,8 @@
  *
  * All logs share the streams, so every round waits behind the large values of all of them. A round that is given up too early sends its
  * values again, and its Prepare fetches them again. That delays the other rounds until they are given up, too. The repeats count here as
- * well, so the time limits rise until the repeats end.
+ * well, so the time limits rise until the repeats end. A few logs add nothing: each allows for its own values (`transferMs`), and a
+ * leader that hangs is noticed as soon as ever.
  */
 import type { Batch } from '../../base/batch.ts';
 import type { FromAcceptor, ToAcceptor } from '../../paxos/messages.ts';
@@ -15,6 +16,8 @@ import { SMALL_BYTES } from './pacing.ts';
 const EXTRA_MS_MAX = 4_000;
 /** How long an addition lasts, so that the rounds that began under it end under it. Milliseconds. */
 const HOLD_MS = 2 * EXTRA_MS_MAX;
+/** Bytes count only if more than so many logs had large values within so many milliseconds. */
+const FEW = { logs: 3, ms: 4_000 };
 /** While at least `LOADED_MS` are added, only one request to finish slots is taken in `FINISH_MS`. */
 const LOADED_MS = 100;
 const FINISH_MS = 1_000;
@@ -22,6 +25,9 @@ const FINISH_MS = 1_000;
 export class Load {
   /** Bytes since the last tick. */
   #bytes = 0;
+  /** When each log last had large values, as of the tick before. */
+  readonly #logs = new Map<string, number>();
+  #now = 0;
   /** When the slowest acceptor that still counts as working would be done with all earlier bytes. */
   #doneAt = 0;
   #extraMs = 0;
@@ -30,14 +36,18 @@ export class Load {
 
   /** To be called for each message that is sent or received. */
   count(message: ToAcceptor | FromAcceptor | PeerMessage): void {
-    if (message.kind === 'accept') this.#countBatch(message.batch);
-    else if (message.kind === 'promised') for (const { batch } of message.votes) this.#countBatch(batch);
-    else if (message.kind === 'forward' && message.entry.length > SMALL_BYTES) this.#bytes += message.entry.length;
+    if (message.kind === 'accept') this.#countBatch(message.log, message.batch);
+    else if (message.kind === 'promised') for (const { batch } of message.votes) this.#countBatch(message.log, batch);
+    else if (message.kind === 'forward' && message.entry.length > SMALL_BYTES)
+      this.#add(message.log, message.entry.length);
   }
 
   /** The milliseconds to add to time limits from now on; undefined if they have not changed. */
   tick(now: number): number | undefined {
-    const backlogMs = Math.min(EXTRA_MS_MAX, Math.max(0, this.#doneAt - now) + this.#bytes / BYTES_A_MS);
+    const bytes = this.#logs.size > FEW.logs ? this.#bytes : 0;
+    for (const [log, at] of this.#logs) if (now - at > FEW.ms) this.#logs.delete(log);
+    this.#now = now;
+    const backlogMs = Math.min(EXTRA_MS_MAX, Math.max(0, this.#doneAt - now) + bytes / BYTES_A_MS);
     this.#bytes = 0;
     this.#doneAt = now + backlogMs;
     const before = this.#extraMs;
@@ -58,8 +68,13 @@ export class Load {
     return true;
   }
 
-  #countBatch(batch: Batch): void {
-    if (hasLargeValues(batch)) this.#bytes += batch.bytes.length;
+  #countBatch(log: string, batch: Batch): void {
+    if (hasLargeValues(batch)) this.#add(log, batch.bytes.length);
+  }
+
+  #add(log: string, bytes: number): void {
+    this.#logs.set(log, this.#now);
+    this.#bytes += bytes;
   }
 }
 

@@ -117,6 +117,7 @@ export class ProposerNode {
     return new Promise((resolve) => {
       this.#onDrained = resolve;
       this.post({ kind: 'drain' });
+      this.#pacing?.flush();
     });
   }
 

@@ -47,6 +47,11 @@ interface Started {
   readonly lane: Lane;
   readonly bytes: number;
   readonly at: number;
+  /**
+   * It started with half of its time or more. Otherwise its running out says nothing about the streams. If it still counted, those behind
+   * it would start with no time left as well, and a log under steady load would never recover from one stall.
+   */
+  readonly hadTime: boolean;
   state: 'open' | 'overdue' | 'given-up';
 }
 
@@ -84,9 +89,15 @@ export class Pacing {
   answered(token: number, isLate: boolean): void {
     const started = this.#started.get(token);
     if (started === undefined) return;
-    if (isLate && started.state === 'open') started.state = 'given-up';
+    if (isLate && started.state === 'open' && started.hadTime) started.state = 'given-up';
     else this.#release(token, started);
     this.#pump();
+  }
+
+  /** Starts everything that waits, for a machine that is shutting down and refuses it with a reason. */
+  flush(): void {
+    for (const lane of Object.values(this.#lanes)) lane.turns.clear();
+    for (const log of this.#logs.values()) while (log.waiting.length > 0) this.#startNext(log);
   }
 
   /** To be called regularly. */
@@ -141,13 +152,14 @@ export class Pacing {
   #pump(): void {
     for (let lane = this.#readyLane(); lane !== undefined; lane = this.#readyLane()) {
       const [log] = lane.turns;
-      const proposal = log?.waiting.peek()?.proposal;
-      if (log === undefined || proposal === undefined) return;
-      const { token, bytes } = proposal;
+      const next = log?.waiting.peek();
+      if (log === undefined || next === undefined) return;
+      const { token, bytes, timeoutMs } = next.proposal;
+      const at = this.#clock.now();
       lane.turns.delete(log);
       lane.bytes += bytes;
       log.bytes += bytes;
-      this.#started.set(token, { log, lane, bytes, at: this.#clock.now(), state: 'open' });
+      this.#started.set(token, { log, lane, bytes, at, hadTime: next.deadline - at >= timeoutMs / 2, state: 'open' });
       this.#startNext(log);
       this.#lineUp(log);
     }

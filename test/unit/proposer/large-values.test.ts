@@ -10,6 +10,7 @@ const MIB = 1024 * 1024;
 const ballot = { ...BALLOT_ZERO, round: 1 };
 const batch = Batch.of([new Uint8Array(MIB)]);
 const ACCEPT: Accept = { kind: 'accept', log: 'a', ballot, first: 7, batch, watermark: 0 };
+const MANY = ['a', 'b', 'c', 'd'];
 const VOTE: Accepted = { kind: 'accepted', log: 'a', ballot, first: 6, count: 2 };
 
 describe('large Accepts on a stream', () => {
@@ -53,15 +54,23 @@ describe('the time that large values add', () => {
   test('requests to finish slots are all taken without load, and one a second under load', () => {
     const load = new Load();
     expect([0, 0].map((now) => load.takesFinish(now))).toEqual([true, true]);
-    load.count(ACCEPT);
+    for (const log of MANY) load.count({ ...ACCEPT, log });
     load.tick(0);
     expect([999, 1_000, 1_001].map((now) => load.takesFinish(now))).toEqual([false, true, false]);
   });
 
+  test('a steady stream of large values to a few logs adds nothing, so failover stays fast', () => {
+    const load = new Load();
+    for (let now = 0; now < 10_000; now += 25) {
+      for (const log of MANY.slice(1)) load.count({ ...ACCEPT, log });
+      expect(load.tick(now)).toBeUndefined();
+    }
+  });
+
   test('it grows with the bytes of all logs, up to four seconds, and ends when they have passed', () => {
     const load = new Load();
-    for (const log of ['a', 'b']) load.count({ ...ACCEPT, log });
-    expect(load.tick(0)).toBe(512);
+    for (const log of MANY) load.count({ ...ACCEPT, log });
+    expect(load.tick(0)).toBe(1_024);
     for (let i = 0; i < 100; i++) load.count(ACCEPT);
     expect(load.tick(0)).toBe(4_000);
     expect(load.tick(7_999)).toBeUndefined();

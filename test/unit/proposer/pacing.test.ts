@@ -36,7 +36,7 @@ function rig() {
       pacing.tick();
     }
   };
-  return { intake, posted, answers, propose, burst, pass };
+  return { pacing, intake, posted, answers, propose, burst, pass };
 }
 
 describe('pacing', () => {
@@ -123,4 +123,23 @@ describe('pacing', () => {
     for (const token of first) intake.settle(token, CHOSEN);
     expect(posted.slice(4).map(({ token }) => token)).toEqual([next]);
   });
+});
+
+test('a proposal that had hardly any time left when it started does not hold up the next one', () => {
+  const { intake, posted, propose, burst, pass } = rig();
+  const first = burst(4);
+  const late = ['a', 'b', 'c', 'd'].map((log) => propose(log, LARGE.length, 1_000));
+  const next = propose('e');
+  pass(900);
+  for (const token of first) intake.settle(token, CHOSEN);
+  for (const token of late) intake.settle(token, LATE);
+  expect(posted.at(-1)?.token).toBe(next);
+});
+
+test('at a shutdown, the machine gets everything that waits, and so its callers get an answer', () => {
+  const { pacing, posted, burst } = rig();
+  burst(10);
+  expect(posted).toHaveLength(4);
+  pacing.flush();
+  expect(posted).toHaveLength(10);
 });
