@@ -95,6 +95,8 @@ export class Peers {
     const link = this.#link(id, address);
     // It may not run yet at its new address, and is no older than it was.
     link.machines = before?.machines ?? link.machines;
+    // A learner that is replaced often moves as well, and only its old disk shows that it was.
+    link.disk = before?.disk;
     this.links.push(link);
     this.links.sort((a, b) => a.id - b.id);
     this.count();

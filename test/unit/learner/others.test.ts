@@ -63,6 +63,13 @@ test('a learner that moved, and does not run yet, is no older than it was', () =
   expect(peers.versionOf('seats')).toBe(2);
 });
 
+test('the disk of a learner that moved is remembered, so that another one ends the dispute with it (R11)', () => {
+  const { peers, move } = learner([2]);
+  peers.links[0]!.disk = 'cd'.repeat(16);
+  move(2);
+  expect(peers.links.map(({ disk }) => disk)).toEqual(['cd'.repeat(16)]);
+});
+
 test('a learner that has found no other one does not take itself for the only one before there was time', () => {
   expect(learner([], false).peers.versionOf('seats')).toBe(1);
   expect(learner([], true).peers.versionOf('seats')).toBe(2);
