@@ -139,11 +139,14 @@ function fullDisk({ crew, workload, signal, violation }: Ground, member: Member,
     },
     async end() {
       rmSync(ballast, { force: true });
-      const room = await within(END_MS_MAX, signal, async () =>
-        (await hasRoom(crew, member)) === true ? true : undefined,
-      );
+      let what = 'never says whether it takes new slots';
+      const room = await within(END_MS_MAX, signal, async () => {
+        const said = await hasRoom(crew, member);
+        if (said === false) what = 'still takes no new slots';
+        return said === true ? true : undefined;
+      });
       if (room === undefined && pid !== undefined && crew.pid(member) === pid && !signal.aborted)
-        violation(`${nameOf(member)} has space again and still takes no new slots: ${crew.lastWords(member)}`);
+        violation(`${nameOf(member)} has space again and ${what}: ${crew.lastWords(member)}`);
       return undefined;
     },
   };
