@@ -3,8 +3,8 @@
  *
  * All logs share the streams, so every round waits behind the large values of all of them. A round that is given up too early sends its
  * values again, and its Prepare fetches them again. That delays the other rounds until they are given up, too. The repeats count here as
- * well, so the time limits rise until the repeats end. A few logs add nothing: each allows for its own values (`transferMs`), and a
- * leader that hangs is noticed as soon as ever.
+ * well, so the time limits rise until the repeats end. A few logs add nothing: each allows for its own values (`transferMs`), and more time
+ * would only delay a failover.
  */
 import type { Batch } from '../../base/batch.ts';
 import type { FromAcceptor, ToAcceptor } from '../../paxos/messages.ts';
