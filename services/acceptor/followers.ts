@@ -251,8 +251,7 @@ export class Followers {
         'FAILED_PRECONDITION',
         `this is acceptor ${String(own)}, and learner ${String(id)} has its address for acceptor ${String(acceptor)}: correct --acceptors there`,
       );
-    if (remembered !== undefined) core.membership.learnerRemembers(String(id), remembered);
-    core.membership.admit();
+    core.membership.admitLearner(String(id), remembered, hello.roster);
     const greeted = { learner: id, disk: learnerDisk };
     const before = this.#replace(greeted);
     follower.greeted = greeted;

@@ -60,7 +60,7 @@ export class AcceptorStreams {
   }
 
   /**
-   * Throws UNAVAILABLE until an acceptor has welcomed this start. Only acceptors can notice that the disk is left over from an earlier
+   * Throws UNAVAILABLE until an acceptor has welcomed this start. Only a welcome shows that the disk is not left over from an earlier
    * cluster with the same id. Other members would take its slots for chosen ones.
    */
   requireWelcome(): void {

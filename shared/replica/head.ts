@@ -4,7 +4,7 @@ import { decodeText } from '../base/text.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import { MACHINE_LOG_PREFIX } from '../machine/machines.ts';
 import { RowSum } from '../machine/row-sum.ts';
-import type { Remembered } from '../paxos/membership/introduction.ts';
+import type { Disks, Remembered } from '../paxos/membership/introduction.ts';
 import { Damage } from './damage.ts';
 import type { LogProgress, Stopped, StoreIdentity } from './types.ts';
 import { keys, lastNumberIn, logInKey, numberInKey } from './rows.ts';
@@ -190,4 +190,15 @@ export function writeAcceptor(id: number, memory: Remembered): Change {
     .varint(memory.draw)
     .varint(memory.position + 1);
   return { key: keys.acceptor(id), value: to.done() };
+}
+
+/** Undefined if no acceptor has welcomed this disk yet. A damaged row counts as none, and is written again at the next welcome. */
+export function readRoster(rows: Pick<Rows, 'get'>): Disks | undefined {
+  const row = rows.get(keys.roster());
+  if (row === undefined || row.length === 0) return undefined;
+  return new Map(JSON.parse(decodeText(row)) as [number, string][]);
+}
+
+export function writeRoster(disks: Disks): Uint8Array {
+  return new TextEncoder().encode(JSON.stringify([...disks]));
 }

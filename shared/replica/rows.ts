@@ -9,6 +9,7 @@
  *   acceptor   id                       → start, draw, position
  *   machine    log number, key          → a row of the log's state machine
  *   leftover   log number               → nothing of this number is needed any more: its rows are being removed
+ *   roster                              → the disks of the acceptors that the logs were learned from
  */
 import { numberAt, putNumber, putUint32, uint32At } from '../base/bytes.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
@@ -56,6 +57,7 @@ export const KINDS = {
   acceptor: 5,
   machine: 6,
   leftover: 7,
+  roster: 8,
 } as const;
 
 /** The kinds of rows that make up the contents of a log. Its progress is in its state row. */
@@ -74,6 +76,7 @@ export const keys = {
   batch: (log: number, slot: number): Uint8Array => key(KINDS.batch, log, 8, slot),
   checkpoint: (log: number, k: number): Uint8Array => key(KINDS.checkpoint, log, 8, k),
   acceptor: (id: number): Uint8Array => key(KINDS.acceptor, 0, 8, id),
+  roster: (): Uint8Array => key(KINDS.roster, 0, 0),
   leftover: (log: number): Uint8Array => key(KINDS.leftover, log, 0),
   session: (log: number, client: string): Uint8Array => {
     const bytes = key(KINDS.session, log, 16);

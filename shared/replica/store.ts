@@ -19,7 +19,7 @@ import type { SessionLimits } from '../machine/sessions.ts';
 import type { Retention } from '../machine/retention.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
-import type { Remembered } from '../paxos/membership/introduction.ts';
+import type { Disks, Remembered } from '../paxos/membership/introduction.ts';
 import { RowBuffer } from './buffer.ts';
 import { CopyIn, openCopyOut } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
@@ -28,7 +28,17 @@ import type { Hash } from './digest.ts';
 import { checkLog } from './disk-check.ts';
 import { Dropping } from './dropping.ts';
 import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
-import { newEntry, openIdentity, progressOf, readAcceptors, readLogs, writeAcceptor, writeState } from './head.ts';
+import {
+  newEntry,
+  openIdentity,
+  progressOf,
+  readAcceptors,
+  readLogs,
+  readRoster,
+  writeAcceptor,
+  writeRoster,
+  writeState,
+} from './head.ts';
 import type { LogEntry } from './head.ts';
 import { LoadedLogs, readDigest, saveSessions } from './loaded.ts';
 import type { ApplySink, LogState } from './log-state.ts';
@@ -413,6 +423,16 @@ export class LearnerStore {
 
   remembered(acceptor: number): Remembered | undefined {
     return this.#acceptors.get(acceptor);
+  }
+
+  /** The roster that the logs were learned from (R5); undefined before the first welcome. */
+  roster(): Disks | undefined {
+    return readRoster(this.#buffer);
+  }
+
+  /** Durable no later than anything that is applied after this call. */
+  keepRoster(disks: Disks): void {
+    this.#buffer.put(keys.roster(), writeRoster(disks));
   }
 
   // ── copies ─────────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -212,7 +212,7 @@ test('the restored learner lets no acceptors speak that were all wiped, so that 
   cpSync(untouched, whole, { recursive: true });
   wipeAcceptors();
   await expect(Harness.start({ data: untouched, learners: 1, proposers: 1 })).rejects.toThrow(
-    /does not take part with disk \w{32}: learner 1 remembers start 1000000 of it/,
+    /does not take part with disk \w{32}: learner 1 (remembers start 1000000 of it|has learned from other disks)/,
   );
 });
 
@@ -230,6 +230,7 @@ test('the control: acceptors that do not know the ends, and a learner that does 
     keyEncoding: 'binary',
   });
   for (const id of [1, 2, 3]) await db.remove(keys.acceptor(id));
+  await db.remove(keys.roster());
   await db.close();
   const unsafe = await Harness.start({ data: untouched, learners: 1, proposers: 1 });
   const writer = clientOf(unsafe);

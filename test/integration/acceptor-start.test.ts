@@ -136,6 +136,37 @@ describe('a disk that is not what it was', () => {
     expect(honest.errors).toHaveLength(1);
   });
 
+  const EARLIER = { roster: new Map([[1, 'ee'.repeat(16)]]), remembered: { start: 7, draw: 1, position: 3 } };
+
+  test('a learner of an earlier cluster with the same id is refused alone, also after a restart', async () => {
+    const disk = new MemoryDisk();
+    const first = await start(configOf(), disk);
+    const before = Buffer.from(disk.bytesOf('roster'));
+    const healthy = follow(to(first.acceptor));
+    await until(() => healthy.welcomes.length === 1);
+    await until(() => !before.equals(disk.bytesOf('roster')));
+    await first.acceptor.stop(100);
+    const started = await start(configOf(), disk);
+    const foreign = follow(to(started.acceptor), EARLIER);
+    await until(() => foreign.errors.length === 1);
+    expect(foreign.errors[0]).toMatchObject({
+      code: 'FAILED_PRECONDITION',
+      message: expect.stringMatching(/has learned from acceptors with other disks \(1 on e{32}\)/),
+    });
+    expect([foreign.welcomes, started.refusals]).toEqual([[], []]);
+    // The control: with the right roster it is welcome.
+    const right = follow(to(started.acceptor), { roster: healthy.welcomes[0]?.roster });
+    await until(() => right.welcomes.length === 1);
+  });
+
+  test('an acceptor that only a learner of another roster wants to follow ends: all acceptors may have been wiped', async () => {
+    const started = await start();
+    const foreign = follow(to(started.acceptor), EARLIER);
+    await until(() => foreign.errors.length === 1 && started.refusals.length === 1);
+    expect(started.refusals[0]).toMatch(/learner 1 has learned from other disks .* no learner has followed this one/);
+    expect(foreign.welcomes).toEqual([]);
+  });
+
   test('what a learner remembers of another acceptor, whose address it has wrong, refuses that learner alone', async () => {
     const started = await start();
     const follower = follow(to(started.acceptor), { acceptor: 2, remembered: { start: 7, draw: 1, position: 3 } });

@@ -239,6 +239,27 @@ test('a learner that no acceptor has welcomed since its start tells other member
   while ((await ask()).some((said) => said !== 'an answer'));
 });
 
+test.each([
+  [
+    'another roster counts no vote of them',
+    '2',
+    300,
+    /0 of 3 are heard(.*has learned from acceptors with other disks){3}/s,
+  ],
+  ['the same roster goes on', '1', 400, /\[\+\] acceptors/],
+])('a learner that meets acceptors of %s', async (_, digit, end, said) => {
+  cluster = await TestCluster.start(1);
+  const before = await cluster.startLearner(1);
+  voteMany(300);
+  await until(() => applied(before) === 300);
+  await cluster.stopLearner(1);
+  for (const acceptor of cluster.acceptors) acceptor.roster = new Map([[1, digit.repeat(32)]]);
+  voteMany(400, cluster.acceptors, 'x', 300);
+  const learner = await cluster.startLearner(1);
+  while (!said.test(await (await fetch(`http://${learner.http}/readyz?verbose`)).text()));
+  await until(() => applied(learner) === end);
+});
+
 /** A copy counts once it is over, which is a moment after its last slot is applied. */
 async function counted(learner: RunningLearner, line: RegExp): Promise<void> {
   while (!line.test(await (await fetch(`http://${learner.http}/metrics`)).text()));

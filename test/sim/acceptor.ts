@@ -16,7 +16,7 @@ import {
   type Remembered,
 } from '../../shared/paxos/membership/introduction.ts';
 import type { Journal } from '../../shared/ports/journal.ts';
-import type { FollowFrame, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
+import type { FollowFrame, FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { SimDisk } from './disk.ts';
 import type { SimLearner } from './learner.ts';
@@ -385,13 +385,18 @@ export class SimAcceptor extends SimNode {
   /** A learner opens its stream: it tells what it remembers, and hears which start this is and how far the logs reach. */
   follow(
     learner: SimLearner,
-    { values, remembered }: { readonly values: boolean; readonly remembered: Remembered | undefined },
+    { values, remembered, roster }: Pick<FollowHello, 'values' | 'remembered' | 'roster'>,
     answer: (start: number, frame: FollowFrame) => void,
   ): void {
     const core = this.#core;
     if (core === undefined) return;
     this.world.stir();
-    if (remembered !== undefined) core.membership.learnerRemembers(learner.name, remembered);
+    try {
+      core.membership.admitLearner(learner.name, remembered, roster);
+    } catch (error) {
+      if (error instanceof SynodError) return;
+      throw error;
+    }
     if (!this.isSpeaking) return;
     const welcome = core.welcome();
     this.#followers.set(learner.name, { learner, values });

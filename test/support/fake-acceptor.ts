@@ -12,6 +12,7 @@ import type { ServedService } from '../../shared/platform/grpc/methods.ts';
 import { serve } from '../../shared/platform/grpc/server.ts';
 import type { RunningServer } from '../../shared/platform/grpc/server.ts';
 import { hexOf } from '../../shared/wire/codec/fields.ts';
+import type { Disks } from '../../shared/paxos/membership/introduction.ts';
 import { decodeFollowRequest, encodeFollowWelcome, encodeToLearner } from '../../shared/wire/codec/learner.ts';
 import type { ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -59,6 +60,8 @@ export class FakeAcceptor {
   readonly #floors = new Map<string, number>();
   #server: RunningServer | undefined;
   #names = 0;
+  /** What it welcomes learners with. It checks none of theirs. */
+  roster: Disks = new Map([[1, '1'.repeat(32)]]);
 
   constructor(id: number) {
     this.id = id;
@@ -175,9 +178,11 @@ export class FakeAcceptor {
           if (hello !== undefined) {
             follower = { disk: hello.learnerDisk, values: hello.values, write: (frame) => stream.write(frame) };
             this.#followers.set(name, follower);
-            const { id, start, draw } = this;
+            const { id, start, draw, roster } = this;
             const position = this.#records.length - 1;
-            stream.write(encodeFollowWelcome({ acceptor: id, disk: String(id).repeat(32), start, draw, position }));
+            stream.write(
+              encodeFollowWelcome({ acceptor: id, disk: String(id).repeat(32), start, draw, position, roster }),
+            );
             this.#step({ kind: 'learner-joined', from: name, disk: 'joined' });
           }
           if (follower === undefined) return;

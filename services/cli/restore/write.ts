@@ -15,7 +15,7 @@ import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../../../shared/machine/machi
 import { isLimit } from '../../../shared/machine/retention.ts';
 import type { Retention } from '../../../shared/machine/retention.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
-import type { Remembered } from '../../../shared/paxos/membership/introduction.ts';
+import type { Disks, Remembered } from '../../../shared/paxos/membership/introduction.ts';
 import { newId } from '../../../shared/platform/clock.ts';
 import { diskErrorText } from '../../../shared/platform/disk-error.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
@@ -82,7 +82,7 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
     );
   }
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
-  await writeLearner(folders.learner, identity, remembered, source);
+  await writeLearner(folders.learner, identity, { disks, remembered }, source);
   if (isLocal(plan)) writeClusterFile(plan);
 }
 
@@ -95,11 +95,12 @@ export function isLocal({ cluster, acceptors }: Plan): boolean {
 async function writeLearner(
   folder: string,
   identity: StoreIdentity,
-  remembered: ReadonlyMap<number, Remembered>,
+  { disks, remembered }: { readonly disks: Disks; readonly remembered: ReadonlyMap<number, Remembered> },
   source: Source,
 ): Promise<void> {
   const store = await openLearnerStore({ folder, identity });
   const fill = async (): Promise<void> => {
+    store.keepRoster(disks);
     for (const [id, memory] of remembered) store.remember(id, memory);
     await store.save();
     for (const [log, end] of source.ends)

@@ -14,6 +14,7 @@ import type { Note } from '../../paxos/notes.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Journal } from '../../ports/journal.ts';
 import type { Log } from '../../ports/telemetry.ts';
+import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Welcome } from '../../wire/codec/introduction.ts';
 import { encodeRecord, voteReader } from '../../wire/codec/record.ts';
 import type { AcceptorTrace } from '../trace/acceptor-trace.ts';
@@ -182,8 +183,8 @@ export class Core {
 
   /** What a new stream is answered with. */
   welcome(): Welcome {
-    const { acceptor, disk, start, draw } = this.membership.present;
-    return { acceptor, disk, start, draw, position: this.journal.synced };
+    const { acceptor, disk, start, draw, roster } = this.membership.present;
+    return { acceptor, disk, start, draw, position: this.journal.synced, roster: disksOf(roster) };
   }
 
   /** Stops all sending, also of messages whose records become durable later. */

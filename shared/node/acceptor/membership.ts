@@ -4,8 +4,15 @@
  */
 import { assertNever } from '../../base/assert.ts';
 import { messageOf, SynodError } from '../../base/errors.ts';
-import type { Introduction, IntroductionAnswer, Remembered, RosterState } from '../../paxos/membership/introduction.ts';
-import { formatDisks } from '../../paxos/membership/introduction.ts';
+import type {
+  Disks,
+  Introduction,
+  IntroductionAnswer,
+  Remembered,
+  RosterState,
+} from '../../paxos/membership/introduction.ts';
+import { disksOf, formatDisks, sameDisks } from '../../paxos/membership/introduction.ts';
+import { foreignLearner } from '../../paxos/membership/refusals.ts';
 import { RosterKeeper } from '../../paxos/membership/roster.ts';
 import type { RosterEffect, RosterEvent, RosterNote, RosterSettings, Standing } from '../../paxos/membership/roster.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
@@ -109,9 +116,19 @@ export class Membership {
     });
   }
 
-  /** A learner said what it remembers of this acceptor. It may prove that the disk is older than it once was. */
-  learnerRemembers(learner: string, remembered: Remembered): void {
-    this.#step({ kind: 'learner-remembers', learner, remembered });
+  /**
+   * R5: lets a learner in. What it remembers may prove that this disk is older than it once was, which ends the process. Throws
+   * FAILED_PRECONDITION for a learner of another roster, and UNAVAILABLE as `admit` does.
+   */
+  admitLearner(learner: string, remembered: Remembered | undefined, roster: Disks | undefined): void {
+    const mine = disksOf(this.present.roster);
+    if (roster !== undefined && mine !== undefined && !sameDisks(roster, mine)) {
+      // Its record is about another disk, and says nothing against this one.
+      this.#step({ kind: 'foreign-learner', learner, disks: roster });
+      if (this.standing.kind !== 'refused') throw new SynodError('FAILED_PRECONDITION', foreignLearner(roster, mine));
+    } else if (remembered !== undefined) this.#step({ kind: 'learner-remembers', learner, remembered });
+    this.admit();
+    this.#step({ kind: 'followed' });
   }
 
   /** From now on nothing but introductions is answered. */

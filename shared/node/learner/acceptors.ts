@@ -2,7 +2,8 @@
  * What this learner knows of each acceptor: whether it hears it, in which start, and whether that start may count (R5). One acceptor
  * sends values with its votes, the others send votes alone; the learner's number decides which one, so that learners spread over them.
  */
-import { remember, sameStart } from '../../paxos/membership/introduction.ts';
+import { remember, sameDisks, sameStart } from '../../paxos/membership/introduction.ts';
+import { foreignLearner } from '../../paxos/membership/refusals.ts';
 import type { Remembered } from '../../paxos/membership/introduction.ts';
 import type { Tip, ToLearner } from '../../paxos/messages.ts';
 import { bitCount } from '../../paxos/quorum/quorum.ts';
@@ -10,7 +11,7 @@ import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { LearnerStore } from '../../replica/store.ts';
-import type { FollowFrame, FromLearner } from '../../wire/codec/learner.ts';
+import type { FollowFrame, FollowHello, FromLearner } from '../../wire/codec/learner.ts';
 import type { Welcome } from '../../wire/codec/introduction.ts';
 
 export interface AcceptorsPorts {
@@ -35,7 +36,7 @@ export interface AcceptorsPorts {
 export interface HeardAcceptor {
   readonly position: number;
   readonly id: number;
-  /** `contradicted`: it is an earlier start, or its disk holds less than it once sent here, so it does not count (R5). */
+  /** `contradicted`: it has another roster, is an earlier start, or its disk holds less than it once sent here, so it does not count (R5). */
   state: 'down' | 'heard' | 'contradicted';
   /** This start of it, while it is heard. */
   start: Remembered | undefined;
@@ -93,13 +94,15 @@ export class Acceptors {
   }
 
   /** What a new stream to an acceptor begins with. */
-  hello(acceptor: number): {
-    readonly acceptor: number;
-    readonly values: boolean;
-    readonly remembered: Remembered | undefined;
-  } {
+  hello(acceptor: number): Omit<FollowHello, 'header' | 'learnerDisk'> {
+    const { store } = this.#ports;
     const id = this.all[acceptor]?.id ?? 0;
-    return { acceptor: id, values: acceptor === this.#source, remembered: this.#ports.store.remembered(id) };
+    return {
+      acceptor: id,
+      values: acceptor === this.#source,
+      remembered: store.remembered(id),
+      roster: store.roster(),
+    };
   }
 
   /** Sends a message to an acceptor. False, and nothing is sent, while that acceptor is not heard. */
@@ -152,27 +155,37 @@ export class Acceptors {
 
   #onWelcome(from: HeardAcceptor, welcome: Welcome): void {
     const { store, log, onFatal, onUp } = this.#ports;
+    const roster = store.roster();
+    // The acceptor checks this as well, but a hello may have left before the first roster was known here.
+    if (roster !== undefined && welcome.roster !== undefined && !sameDisks(roster, welcome.roster))
+      return this.#ignore(from, foreignLearner(roster, welcome.roster));
     const told: Remembered = { start: welcome.start, draw: welcome.draw, position: welcome.position };
     const before = store.remembered(from.id);
     const kept = remember(before, told);
     if (!sameStart(kept, told)) {
       // R5: an earlier start, or a disk that holds less than it once sent here. What it says counts for nothing.
-      from.state = 'contradicted';
-      from.reason = `it is start ${String(told.start)} at journal position ${String(told.position)}, and start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
-      log.error({ acceptor: from.id, reason: from.reason }, 'an acceptor is ignored');
-      return;
+      const reason = `it is start ${String(told.start)} at journal position ${String(told.position)}, and start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
+      return this.#ignore(from, reason);
     }
     from.state = 'heard';
     from.start = kept;
     from.reason = '';
     log.info({ acceptor: from.id, start: told.start }, 'an acceptor is heard');
-    if (kept !== before) {
+    const first = roster === undefined ? welcome.roster : undefined;
+    if (first !== undefined) store.keepRoster(first);
+    if (kept !== before || first !== undefined) {
       store.remember(from.id, kept);
       // Durable at once, not only with the next transaction: a log may be idle for long (R5).
       store.save().catch(onFatal);
     }
     this.#chooseSource();
     onUp(from.position);
+  }
+
+  #ignore(from: HeardAcceptor, reason: string): void {
+    from.state = 'contradicted';
+    from.reason = reason;
+    this.#ports.log.error({ acceptor: from.id, reason }, 'an acceptor is ignored');
   }
 
   /** Takes the first acceptor from the preferred one on that is heard and not slow. If there is none, the source stays. */

@@ -29,6 +29,8 @@ export interface RosterState {
   readonly start: number;
   /** By acceptor id. Contains only acceptors on the stored roster, and only starts that had the same roster. */
   readonly remembered: ReadonlyMap<number, Remembered>;
+  /** A learner has followed this roster, so a learner of another roster is the one that does not belong. */
+  readonly isFollowed?: true;
 }
 
 /** A disk that was never used. */
@@ -78,6 +80,10 @@ export function contradiction(own: Remembered, remembered: Remembered): string |
 
 export function sameStart(a: Remembered, b: Remembered): boolean {
   return a.start === b.start && a.draw === b.draw;
+}
+
+export function disksOf(roster: Roster): Disks | undefined {
+  return roster.kind === 'none' ? undefined : roster.disks;
 }
 
 export function sameDisks(a: Disks, b: Disks): boolean {

@@ -58,6 +58,23 @@ export function olderThanItWas(own: Own, who: string, why: string): string {
   );
 }
 
+export function onlyForeignLearners(own: Own, learner: string, theirs: Disks): string {
+  return (
+    `${name(own)}: learner ${learner} has learned from other disks (${formatDisks(theirs)}), and no learner has followed this one. ` +
+    `If the acceptors have lost their disks, bring those back, or restore the cluster from a learner (synodctl cluster restore).` +
+    leftOverLearner(`learner ${learner}`)
+  );
+}
+
+/** For the learner, which is refused while the acceptor goes on. */
+export function foreignLearner(theirs: Disks, mine: Disks): string {
+  return (
+    `the learner's disk has learned from acceptors with other disks (${formatDisks(theirs)}) than these have (${formatDisks(mine)}). ` +
+    'If it is left over from an earlier cluster with the same id, stop the learner and give it an empty data folder. ' +
+    'If all acceptors have lost their disks instead, it may hold the only copy of the logs: restore from it (synodctl cluster restore).'
+  );
+}
+
 /** An acceptor cannot tell this cause from the loss of its own disk. After such a loss the learner may hold the only copy of the logs. */
 function leftOverLearner(who: string): string {
   if (!who.startsWith('learner ')) return '';

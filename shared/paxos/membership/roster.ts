@@ -53,7 +53,11 @@ export type RosterEvent =
   /** Report start and position to all acceptors now, for example before the process ends. */
   | { readonly kind: 'announce'; readonly position: number }
   /** A connecting learner reported its durable record about this acceptor. */
-  | { readonly kind: 'learner-remembers'; readonly learner: string; readonly remembered: Remembered };
+  | { readonly kind: 'learner-remembers'; readonly learner: string; readonly remembered: Remembered }
+  /** A connecting learner has learned from `disks`, which is not the roster of this disk. */
+  | { readonly kind: 'foreign-learner'; readonly learner: string; readonly disks: Disks }
+  /** A learner of this roster, or one with an empty disk, was welcomed. */
+  | { readonly kind: 'followed' };
 
 export type RosterEffect =
   | { readonly kind: 'ask'; readonly to: number; readonly introduction: Introduction }
@@ -168,6 +172,11 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
         return;
       case 'learner-remembers':
         return this.#object(`learner ${event.learner}`, event.remembered, out);
+      case 'foreign-learner':
+        return this.#onForeignLearner(event.learner, event.disks, out);
+      case 'followed':
+        if (this.#state().isFollowed !== true) this.#want({ ...this.#state(), isFollowed: true });
+        return;
       default:
         assertNever(event);
     }
@@ -303,6 +312,11 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       return this.#refuse(refusals.lostRoster(this.#own, who, remembered.start), out);
     const why = this.contradiction(own, remembered);
     if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out);
+  }
+
+  /** If no learner ever followed this roster, it may have been formed by empty disks after the loss of all, and would decide slots anew. */
+  #onForeignLearner(learner: string, disks: Disks, out: RosterEffect[]): void {
+    if (this.#state().isFollowed !== true) this.#refuse(refusals.onlyForeignLearners(this.#own, learner, disks), out);
   }
 
   #advance(moment: Moment, out: RosterEffect[]): void {

@@ -8,6 +8,7 @@ import type {
   Roster,
   RosterState,
 } from '../../paxos/membership/introduction.ts';
+import { disksOf } from '../../paxos/membership/introduction.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
 import type { IntroduceResponse } from '../gen/synod/v1/acceptor_service.ts';
 import type { Remembered as WireRemembered } from '../gen/synod/v1/common.ts';
@@ -18,10 +19,13 @@ import { bytesOf, hexOf, ID_BYTES, member, need, parse, readOrNone, refuse, whol
 export interface Welcome extends Remembered {
   readonly acceptor: number;
   readonly disk: string;
+  /** Undefined where an earlier version does not say. */
+  readonly roster?: Disks | undefined;
 }
 
 export function writeWelcome(w: Welcome): wire.Welcome {
-  return { acceptor: w.acceptor, disk: bytesOf(w.disk, ID_BYTES, 'disk'), now: writeRemembered(w) };
+  const disk = bytesOf(w.disk, ID_BYTES, 'disk');
+  return { acceptor: w.acceptor, disk, now: writeRemembered(w), roster: writeDisks(w.roster) };
 }
 
 export function readWelcome(w: wire.Welcome): Welcome {
@@ -29,6 +33,7 @@ export function readWelcome(w: wire.Welcome): Welcome {
     acceptor: member(w.acceptor, 'welcome.acceptor'),
     disk: hexOf(w.disk, ID_BYTES, 'welcome.disk'),
     ...readRemembered(need(w.now, 'welcome.now'), 'welcome.now'),
+    roster: readDisks(w.roster, 'welcome.roster'),
   };
 }
 
@@ -54,7 +59,7 @@ export function writeIntroduction(i: Introduction): wire.Introduction {
     acceptor: i.acceptor,
     disk: bytesOf(i.disk, ID_BYTES, 'disk'),
     now: writeRemembered(i),
-    roster: { state: stateOf(i.roster), members: writeDisks(i.roster) },
+    roster: { state: stateOf(i.roster), members: writeDisks(disksOf(i.roster)) },
   };
 }
 
@@ -90,7 +95,8 @@ export function encodeRosterState(state: RosterState): Buffer {
   const remembered = [...state.remembered]
     .sort(([a], [b]) => a - b)
     .map(([acceptor, r]) => ({ acceptor, start: r.start, draw: r.draw, position: writeOrNone(r.position) }));
-  const record = { state: stateOf(state.roster), members: writeDisks(state.roster), start: state.start, remembered };
+  const { roster, start, isFollowed: followed = false } = state;
+  const record = { state: stateOf(roster), members: writeDisks(disksOf(roster)), start, remembered, followed };
   return Buffer.from(RosterRecord.encode(record).finish());
 }
 
@@ -107,6 +113,7 @@ export function decodeRosterState(bytes: Uint8Array): RosterState {
     roster: readRoster(record.state, record.members, 'roster'),
     start: whole(record.start, 'start'),
     remembered,
+    ...(record.followed && { isFollowed: true }),
   };
 }
 
@@ -123,9 +130,8 @@ function stateOf(roster: Roster): 1 | 2 | 3 {
   }
 }
 
-function writeDisks(roster: Roster): wire.RosterMember[] {
-  if (roster.kind === 'none') return [];
-  return [...roster.disks]
+export function writeDisks(disks: Disks | undefined): wire.RosterMember[] {
+  return [...(disks ?? [])]
     .sort(([a], [b]) => a - b)
     .map(([acceptor, disk]) => ({ acceptor, disk: bytesOf(disk, ID_BYTES, 'disk') }));
 }
@@ -134,13 +140,17 @@ function readRoster(state: number, members: readonly wire.RosterMember[], field:
   if (state === 1)
     return members.length === 0 ? { kind: 'none' } : refuse(`${field} has members and says that it is none`);
   if (state !== 2 && state !== 3) return refuse(`${field}.state is ${String(state)}, which is not known here`);
+  const disks = readDisks(members, field) ?? refuse(`${field} is empty`);
+  return { kind: state === 2 ? 'pending' : 'complete', disks };
+}
+
+/** Undefined for an empty list. */
+export function readDisks(members: readonly wire.RosterMember[], field: string): Disks | undefined {
   const disks = new Map<number, string>();
   for (const m of members) {
     const acceptor = member(m.acceptor, `${field}.acceptor`);
     if (disks.has(acceptor)) refuse(`${field} names acceptor ${String(acceptor)} twice`);
     disks.set(acceptor, hexOf(m.disk, ID_BYTES, `${field}.disk`));
   }
-  if (disks.size === 0) refuse(`${field} is empty`);
-  const read: Disks = disks;
-  return { kind: state === 2 ? 'pending' : 'complete', disks: read };
+  return disks.size === 0 ? undefined : disks;
 }

@@ -1,7 +1,7 @@
 /** Between learners and acceptors: converts domain messages to and from frames of AcceptorService.Follow. */
 import { assertNever } from '../../base/assert.ts';
 import type { Batch } from '../../base/batch.ts';
-import type { Remembered } from '../../paxos/membership/introduction.ts';
+import type { Disks, Remembered } from '../../paxos/membership/introduction.ts';
 import type {
   Ended,
   Fetch,
@@ -39,7 +39,7 @@ import { joinFrames, lengthTag, withValues } from './framing.ts';
 import type { Nesting } from './framing.ts';
 import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
-import { readRemembered, readWelcome, writeRemembered, writeWelcome } from './introduction.ts';
+import { readDisks, readRemembered, readWelcome, writeDisks, writeRemembered, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
 
 /** The first message of a learner to an acceptor. */
@@ -53,6 +53,8 @@ export interface FollowHello {
   readonly remembered: Remembered | undefined;
   /** The acceptor that it is meant for; 0 where an earlier version does not say. */
   readonly acceptor: number;
+  /** The roster that the learner's disk has learned from, if any. */
+  readonly roster?: Disks | undefined;
 }
 
 export type FromLearner = LearnerToAcceptor | TipQuestion;
@@ -77,6 +79,7 @@ export function encodeFollowHello(hello: FollowHello): Buffer {
     values,
     remembered: remembered === undefined ? undefined : writeRemembered(remembered),
     acceptor,
+    roster: writeDisks(hello.roster),
   };
   return asBuffer(FollowRequest.encode({ hello: wireHello, messages: [] }).finish());
 }
@@ -147,6 +150,7 @@ function readHello(hello: wire.FollowHello): FollowHello {
     values: hello.values,
     remembered: hello.remembered === undefined ? undefined : readRemembered(hello.remembered, 'hello.remembered'),
     acceptor: hello.acceptor,
+    roster: readDisks(hello.roster, 'hello.roster'),
   };
 }
 

@@ -153,6 +153,8 @@ export interface RosterRecord {
   start: number;
   /** Its records of the other acceptors, in their order. */
   remembered: RememberedAcceptor[];
+  /** A learner has followed this roster. */
+  followed: boolean;
 }
 
 export interface RosterMember {
@@ -1006,7 +1008,7 @@ export const LogRecord: MessageFns<LogRecord> = {
 };
 
 function createBaseRosterRecord(): RosterRecord {
-  return { state: 0, members: [], start: 0, remembered: [] };
+  return { state: 0, members: [], start: 0, remembered: [], followed: false };
 }
 
 export const RosterRecord: MessageFns<RosterRecord> = {
@@ -1022,6 +1024,9 @@ export const RosterRecord: MessageFns<RosterRecord> = {
     }
     for (const v of message.remembered) {
       RememberedAcceptor.encode(v!, writer.uint32(34).fork()).join();
+    }
+    if (message.followed !== false) {
+      writer.uint32(40).bool(message.followed);
     }
     return writer;
   },
@@ -1069,6 +1074,14 @@ export const RosterRecord: MessageFns<RosterRecord> = {
             }
 
             message.remembered.push(RememberedAcceptor.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.followed = reader.bool();
             continue;
           }
         }

@@ -298,7 +298,11 @@ export interface Welcome {
   /** 16 random bytes, generated when the disk was first used. */
   disk: Uint8Array;
   /** This start, and the newest durable journal position. */
-  now: Remembered | undefined;
+  now:
+    | Remembered
+    | undefined;
+  /** The complete roster. A learner keeps the first one that it hears (R5). Empty: from an earlier version. */
+  roster: RosterMember[];
 }
 
 export interface FollowHello {
@@ -321,6 +325,8 @@ export interface FollowHello {
    * record. 0: from an earlier version, which does not say.
    */
   acceptor: number;
+  /** The roster that the learner's disk has learned from. An acceptor with another one refuses the stream (R5). Empty: none yet. */
+  roster: RosterMember[];
 }
 
 export interface FollowRequest {
@@ -1920,7 +1926,7 @@ export const FromAcceptor: MessageFns<FromAcceptor> = {
 };
 
 function createBaseWelcome(): Welcome {
-  return { acceptor: 0, disk: new Uint8Array(0), now: undefined };
+  return { acceptor: 0, disk: new Uint8Array(0), now: undefined, roster: [] };
 }
 
 export const Welcome: MessageFns<Welcome> = {
@@ -1933,6 +1939,9 @@ export const Welcome: MessageFns<Welcome> = {
     }
     if (message.now !== undefined) {
       Remembered.encode(message.now, writer.uint32(26).fork()).join();
+    }
+    for (const v of message.roster) {
+      RosterMember.encode(v!, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -1974,6 +1983,14 @@ export const Welcome: MessageFns<Welcome> = {
             message.now = Remembered.decode(reader, reader.uint32());
             continue;
           }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.roster.push(RosterMember.decode(reader, reader.uint32()));
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -1988,7 +2005,14 @@ export const Welcome: MessageFns<Welcome> = {
 };
 
 function createBaseFollowHello(): FollowHello {
-  return { header: undefined, learnerDisk: new Uint8Array(0), values: false, remembered: undefined, acceptor: 0 };
+  return {
+    header: undefined,
+    learnerDisk: new Uint8Array(0),
+    values: false,
+    remembered: undefined,
+    acceptor: 0,
+    roster: [],
+  };
 }
 
 export const FollowHello: MessageFns<FollowHello> = {
@@ -2007,6 +2031,9 @@ export const FollowHello: MessageFns<FollowHello> = {
     }
     if (message.acceptor !== 0) {
       writer.uint32(40).uint32(message.acceptor);
+    }
+    for (const v of message.roster) {
+      RosterMember.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -2062,6 +2089,14 @@ export const FollowHello: MessageFns<FollowHello> = {
             }
 
             message.acceptor = reader.uint32();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.roster.push(RosterMember.decode(reader, reader.uint32()));
             continue;
           }
         }
