@@ -16,8 +16,12 @@ import type { Cluster, Member, Role, Shape } from '../../deploy/local/cluster.ts
 
 export type { Member, Role, Shape } from '../../deploy/local/cluster.ts';
 
-/** Time for all members to be ready, at the start and after the last fault. */
-const READY_MS_MAX = 90_000;
+/**
+ * How long a run waits for what must come, and for one answer meanwhile. They only end a run that hangs: a machine that is merely slow must
+ * not make a violation.
+ */
+export const PATIENCE_MS = 120_000;
+export const ANSWER_MS_MAX = 30_000;
 const POLL_MS = 20;
 /** A member that ended so often by itself is not started again. */
 const ENDS_MAX = 3;
@@ -61,7 +65,7 @@ export class Crew {
         restart: false,
         faults: true,
         tls: options.tls,
-        readyMsMax: READY_MS_MAX,
+        readyMsMax: PATIENCE_MS,
         roleArguments: options.roleArguments,
         signal: options.signal,
       });

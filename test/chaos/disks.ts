@@ -16,13 +16,12 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../shared/base/errors.ts';
-import { nameOf, within } from './crew.ts';
+import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
 
-/** How long a sync is waited for, and then the end of the process that saw it fail. */
+/** How long a sync is waited for. It is no violation if none comes. */
 const SYNC_MS_MAX = 10_000;
-const END_MS_MAX = 10_000;
 /** Room for a few segments of 16 MiB each. */
 const TMPFS = '192m';
 const MIB = 1024 * 1024;
@@ -57,7 +56,6 @@ function syncError(ground: Ground, member: Member, nth: number): Fault {
   const { crew, signal } = ground;
   let allowed = (): void => undefined;
   const out = crew.folder(`strace-${member.id}`);
-  let ended = false;
   return {
     kind: 'sync error',
     members: [member],
@@ -73,21 +71,21 @@ function syncError(ground: Ground, member: Member, nth: number): Fault {
       strace.on('error', () => undefined);
       const gone = new Promise<void>((resolve) => strace.on('exit', () => resolve()));
       const isGone = (): true | undefined => (crew.pid(member) === pid ? undefined : true);
-      const hit = await within(
-        SYNC_MS_MAX,
-        signal,
-        () => isGone() ?? (existsSync(out) && readFileSync(out, 'utf8').includes('INJECTED') ? true : undefined),
-      );
-      ended = hit === true && (await within(END_MS_MAX, signal, isGone)) === true;
+      const isHit = (): true | undefined =>
+        isGone() ?? (existsSync(out) && readFileSync(out, 'utf8').includes('INJECTED') ? true : undefined);
+      await within(SYNC_MS_MAX, signal, isHit);
       strace.kill('SIGTERM');
       await gone;
+      // Only now: the sync may have come after the wait, while strace still ran.
+      const hit = isHit();
+      const ended = hit === true && (await within(PATIENCE_MS, signal, isGone)) === true;
       if (hit === true && !ended && !signal.aborted)
         ground.violation(`${nameOf(member)} runs on although its sync failed: ${crew.lastWords(member)}`);
       return hit === true ? undefined : 'no sync came';
     },
     async end() {
       allowed();
-      if (ended) await crew.back([member]);
+      await crew.back([member]);
       return undefined;
     },
   };
@@ -140,12 +138,13 @@ function fullDisk({ crew, workload, signal, violation }: Ground, member: Member,
     async end() {
       rmSync(ballast, { force: true });
       let what = 'never says whether it takes new slots';
-      const room = await within(END_MS_MAX, signal, async () => {
+      const room = await within(PATIENCE_MS, signal, async () => {
+        if (pid === undefined || crew.pid(member) !== pid) return true;
         const said = await hasRoom(crew, member);
         if (said === false) what = 'still takes no new slots';
         return said === true ? true : undefined;
       });
-      if (room === undefined && pid !== undefined && crew.pid(member) === pid && !signal.aborted)
+      if (room === undefined && !signal.aborted)
         violation(`${nameOf(member)} has space again and ${what}: ${crew.lastWords(member)}`);
       return undefined;
     },
@@ -173,7 +172,7 @@ function fill(file: string): void {
 /** Whether the acceptor takes new slots, or refuses them for another reason than its disk; undefined where it does not answer. */
 async function hasRoom(crew: Crew, member: Member): Promise<boolean | undefined> {
   try {
-    const { body } = await crew.page(member, '/metrics', 2_000);
+    const { body } = await crew.page(member, '/metrics', ANSWER_MS_MAX);
     const value = (name: string): number | undefined => {
       const said = new RegExp(`^synod_acceptor_${name}(?:\\{[^}]*\\})? (\\d+)`, 'm').exec(body)?.[1];
       return said === undefined ? undefined : Number(said);

@@ -147,10 +147,11 @@ async function healed(crew: Crew, members: readonly Member[]): Promise<string | 
 }
 
 /** Undoes what the members do that can be reached; returns the others. At those it ends by itself, after a while. */
-export async function heal(crew: Crew, members: readonly Member[]): Promise<Member[]> {
+export async function heal(crew: Crew, members: readonly Member[], timeoutMs?: number): Promise<Member[]> {
   const healed = await Promise.all(
     members.map(async (member) =>
-      crew.pid(member) !== undefined && (await reached(() => faults.heal(member.grpc, [], ...toldWith(crew))))
+      crew.pid(member) !== undefined &&
+      (await reached(() => faults.heal(member.grpc, [], ...toldWith(crew, timeoutMs))))
         ? []
         : [member],
     ),
@@ -158,8 +159,8 @@ export async function heal(crew: Crew, members: readonly Member[]): Promise<Memb
   return healed.flat();
 }
 
-function toldWith({ cluster: { tls } }: Crew): [timeoutMs: number, tls: TlsFiles | undefined] {
-  return [tls === undefined ? TIMEOUT_MS : TLS_TIMEOUT_MS, tls];
+function toldWith({ cluster: { tls } }: Crew, timeoutMs?: number): [timeoutMs: number, tls: TlsFiles | undefined] {
+  return [timeoutMs ?? (tls === undefined ? TIMEOUT_MS : TLS_TIMEOUT_MS), tls];
 }
 
 async function reached(call: () => Promise<unknown>): Promise<boolean> {

@@ -6,11 +6,10 @@ import type { CounterList } from '../../shared/machine/counters.ts';
 import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { Learned } from '../e2e/history.ts';
+import { PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import { nameIn } from './values.ts';
 import type { Copy } from './verify.ts';
-
-const TIMEOUT_MS = 30_000;
 
 /**
  * Reads up to what one learner has applied after a linearizable read, which lies above everything that was acknowledged. What was on its way
@@ -41,7 +40,7 @@ export async function readBack(crew: Crew, logs: readonly string[]): Promise<Cop
 /** Asks this learner alone. */
 function connectOnly({ cluster }: Crew, learner: string): SynodClient {
   const { id, tls } = cluster;
-  return connect({ learners: [learner], cluster: id, tls, timeoutMs: TIMEOUT_MS, ownConnections: true });
+  return connect({ learners: [learner], cluster: id, tls, timeoutMs: PATIENCE_MS, ownConnections: true });
 }
 
 /** Where a log ends that a learner has just read up to the tip; 0 where a quorum knows no such log. */
@@ -54,8 +53,16 @@ async function appliedEnd(client: SynodClient | undefined, log: string): Promise
   }
 }
 
-/** Learners that still show a log that was removed, as sentences. */
-export async function notRemoved(crew: Crew, logs: readonly string[]): Promise<string[]> {
+/** Learners that go on showing a log that was removed, as sentences. One that lags behind gets its time. */
+export async function notRemoved(crew: Crew, logs: readonly string[], signal: AbortSignal): Promise<string[]> {
+  let found: string[] = [];
+  await within(PATIENCE_MS, signal, async () =>
+    (found = await stillShown(crew, logs)).length === 0 ? true : undefined,
+  );
+  return found;
+}
+
+async function stillShown(crew: Crew, logs: readonly string[]): Promise<string[]> {
   const found: string[] = [];
   for (const { id, grpc } of crew.of('learner')) {
     const client = connectOnly(crew, grpc);
@@ -116,7 +123,7 @@ export async function distrusted(crew: Crew): Promise<string[]> {
     const connection = connectTo(grpc, { fromStatus: errorReader(grpc), secured: securedBy(crew.cluster.tls) });
     try {
       const request = { header: clientHeader() };
-      const { stopped } = await connection.unary(LearnerServiceService.status, request, { timeoutMs: TIMEOUT_MS });
+      const { stopped } = await connection.unary(LearnerServiceService.status, request, { timeoutMs: PATIENCE_MS });
       return stopped.map(({ reason }) => `learner ${id} stopped a log: ${reason}`);
     } finally {
       connection.close();

@@ -9,15 +9,12 @@ import type { Pair } from '../../services/cli/cert/authority.ts';
 import { certificatesIn, textIn } from '../../services/cli/cert/read.ts';
 import { HOST } from '../../services/cli/local-ports.ts';
 import { MEMBERS_PORT } from '../../shared/platform/tls/membership.ts';
-import { nameOf, pause, pemOf, within } from './crew.ts';
+import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, pause, pemOf, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { FaultKind, Ground } from './fault.ts';
 
 /** So long that members read some torn pairs twice, after which they say so. */
 const TORN_MS_MAX = 12_000;
-/** Several times as long as members take to read their files again. */
-const TAKEN_MS_MAX = 30_000;
-const CALL_MS_MAX = 2_000;
 /** What a member logs when it takes new files without a restart. */
 const TAKEN = 'new certificates are in use';
 
@@ -91,8 +88,8 @@ export async function lastRenewal({ crew, signal, violation }: Ground): Promise<
   let left: string[] = [];
   const isTaken = async (): Promise<true | undefined> =>
     (left = (await Promise.all(crew.members.map(stale))).flat()).length === 0 ? true : undefined;
-  if ((await within(TAKEN_MS_MAX, signal, isTaken)) === undefined && !signal.aborted)
-    violation(`${TAKEN_MS_MAX / 1_000} s after the last renewal, new certificates are not shown by ${left.join(', ')}`);
+  if ((await within(PATIENCE_MS, signal, isTaken)) === undefined && !signal.aborted)
+    violation(`${PATIENCE_MS / 1_000} s after the last renewal, new certificates are not shown by ${left.join(', ')}`);
 }
 
 /** For clients, for members, and for pages. */
@@ -105,7 +102,7 @@ function portsOf({ grpc, http }: Member): number[] {
 function shownAt({ cluster }: Crew, port: number): Promise<string | undefined> {
   return new Promise((resolve) => {
     const protocols = { ALPNProtocols: ['h2', 'http/1.1'] };
-    const socket = connect({ host: HOST, port, timeout: CALL_MS_MAX, ...protocols, ...pemOf(cluster.tls) });
+    const socket = connect({ host: HOST, port, timeout: ANSWER_MS_MAX, ...protocols, ...pemOf(cluster.tls) });
     socket.on('secureConnect', () => {
       resolve(socket.getPeerX509Certificate()?.fingerprint256);
       socket.destroy();

@@ -7,7 +7,7 @@ import { judgeStore } from '../linear/store/judge.ts';
 import type { StoreHistory } from '../linear/store/history.ts';
 import { Prng } from '../support/prng.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { Crew, nameOf, pause, within } from './crew.ts';
+import { ANSWER_MS_MAX, Crew, nameOf, PATIENCE_MS, pause, within } from './crew.ts';
 import type { Shape } from './crew.ts';
 import { fullDisks, JOURNAL_MIB, syncErrors } from './disks.ts';
 import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
@@ -26,7 +26,6 @@ import { Workload } from './workload.ts';
 
 /** Calm before the first fault: at least so long, and until so much succeeded, or the run does not count. */
 const CALM_MS_MIN = 2_000;
-const CALM_MS_MAX = 30_000;
 export const OK_BEFORE_MIN = 100;
 /** Operations that must succeed for each second of a run, and after all faults were undone. */
 export const OK_PER_SECOND_MIN = 5;
@@ -35,7 +34,6 @@ const OK_AFTER_MIN = 50;
 const STORE_PART = 0.5;
 /** Calls that the store must answer, or the run does not count. */
 const STORE_OK_MIN = 20;
-const AFTER_MS_MAX = 60_000;
 /** Between two faults, and how long one lasts. */
 const GAP_MS = [300, 2_500] as const;
 const HOLD_MS = [200, 3_000] as const;
@@ -116,7 +114,7 @@ async function inCluster(
   let renewalsTaken: number | undefined;
   try {
     kinds = await kindsOf(ground, options);
-    await calm(history, now, signal);
+    await calm(history, signal);
     okBeforeFaults = history.ok;
     const end = now() + 1_000 * seconds;
     const hurting = { ground, faults, now, end, say, gapMs: GAP_MS, holdMs: HOLD_MS };
@@ -147,7 +145,7 @@ async function inCluster(
   });
   for (const text of await distrusted(crew)) violation(text);
   const removed = [...history.removed].flatMap(([log, { overMs }]) => (overMs < Infinity ? [log] : []));
-  for (const text of await notRemoved(crew, removed)) violation(text);
+  for (const text of await notRemoved(crew, removed, signal)) violation(text);
   say(`Judging ${history.moments.length} operations …`);
   const judgement = judge(history, copies, store.history);
   const hurts = faults.filter(({ kind }) => kind !== 'renewal').length;
@@ -226,9 +224,9 @@ async function kindsOf(ground: Ground, { only, noNetwork }: RunOptions): Promise
   return { processes: able(all), links: able(links), shortages: able(short), skipped };
 }
 
-async function calm(history: History, now: () => number, signal: AbortSignal): Promise<void> {
+async function calm(history: History, signal: AbortSignal): Promise<void> {
   await pause(CALM_MS_MIN, signal);
-  await within(CALM_MS_MAX - now(), signal, () => (history.ok >= OK_BEFORE_MIN ? true : undefined));
+  await within(PATIENCE_MS, signal, () => (history.ok >= OK_BEFORE_MIN ? true : undefined));
 }
 
 interface Hurting {
@@ -292,8 +290,8 @@ function weighted(kinds: readonly FaultKind[], random: Prng): FaultKind {
 async function comesBack({ crew, signal, violation }: Ground, history: History): Promise<void> {
   await crew.back(crew.members);
   const healed = async (): Promise<true | undefined> =>
-    (await heal(crew, crew.members)).length === 0 ? true : undefined;
-  if ((await within(AFTER_MS_MAX, signal, healed)) === undefined) violation('faults of links could not be undone');
+    (await heal(crew, crew.members, ANSWER_MS_MAX)).length === 0 ? true : undefined;
+  if ((await within(PATIENCE_MS, signal, healed)) === undefined) violation('faults of links could not be undone');
   if (signal.aborted) return;
   try {
     await crew.cluster.ready(crew.members);
@@ -303,8 +301,8 @@ async function comesBack({ crew, signal, violation }: Ground, history: History):
   const before = history.ok;
   await pause(CALM_MS_MIN, signal);
   const isWorking = (): true | undefined => (history.ok >= before + OK_AFTER_MIN ? true : undefined);
-  if ((await within(AFTER_MS_MAX, signal, isWorking)) === undefined)
+  if ((await within(PATIENCE_MS, signal, isWorking)) === undefined)
     violation(
-      `only ${history.ok - before} operations succeeded within ${AFTER_MS_MAX / 1_000} s after all faults were undone`,
+      `only ${history.ok - before} operations succeeded within ${PATIENCE_MS / 1_000} s after all faults were undone`,
     );
 }

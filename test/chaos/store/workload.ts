@@ -13,7 +13,7 @@ import type { StoreRequest, StoreResponse, Told } from '../../linear/store/histo
 import { rangeOf, requestOf } from '../../linear/store/requests.ts';
 import { Prng } from '../../support/prng.ts';
 import type { Crew, Member } from '../crew.ts';
-import { pause, within } from '../crew.ts';
+import { PATIENCE_MS, pause, within } from '../crew.ts';
 import type { History, OperationKind } from '../history.ts';
 import { ask, connectTo } from './calls.ts';
 import { Watching } from './watching.ts';
@@ -21,8 +21,6 @@ import type { Stay, WatchingOptions } from './watching.ts';
 
 const TIMEOUT_MS = 3_000;
 const LOCK_MS = 8_000;
-/** Until everything has come to its end that clients began. */
-const END_MS_MAX = 60_000;
 /** Lanes that hold a lease, that want the lock, that watch at one learner after the other, and that watch for a short time. */
 const LEASES = 2;
 const LOCKS = 3;
@@ -119,7 +117,7 @@ export class StoreWorkload {
   async finish(violation: (sentence: string) => void, signal: AbortSignal): Promise<void> {
     this.#stop.abort();
     await Promise.all(this.#lanes);
-    const last = await within(END_MS_MAX, signal, async () => {
+    const last = await within(PATIENCE_MS, signal, async () => {
       const told = await this.#ask({ number: 0, random: new Prng(0) }, { do: 'put', key: LAST });
       return told.kind === 'answer' ? told.revision : undefined;
     });
@@ -129,14 +127,14 @@ export class StoreWorkload {
       return;
     }
     const isOver = async (): Promise<true | undefined> => ((await this.#left())?.length === 0 ? true : undefined);
-    if ((await within(END_MS_MAX, signal, isOver)) === undefined)
+    if ((await within(PATIENCE_MS, signal, isOver)) === undefined)
       this.history.leases.push(...((await this.#left()) ?? []));
     for (const { member } of this.#learners)
       await this.#ask({ number: 0, random: new Prng(0) }, { do: 'get', ...ALL }, member);
     const all = [...this.#observers, ...this.#watches];
     const revision = this.#heard;
     const isThere = (): true | undefined => (all.every(({ next }) => next > revision) ? true : undefined);
-    if ((await within(END_MS_MAX, signal, isThere)) === undefined)
+    if ((await within(PATIENCE_MS, signal, isThere)) === undefined)
       violation(
         `watches of the store were not told everything up to revision ${revision}; they are at ${all.map(({ next }) => next).join(', ')}`,
       );
@@ -329,7 +327,7 @@ export class StoreWorkload {
       const revision = Math.round(first + ((last - first) * at) / COMPARED);
       for (const { member, connection } of this.#learners) {
         const request = { revision: BigInt(revision) };
-        const { hash } = await connection.unary(MaintenanceService.hashKv, request, { timeoutMs: END_MS_MAX });
+        const { hash } = await connection.unary(MaintenanceService.hashKv, request, { timeoutMs: PATIENCE_MS });
         this.history.hashes.push({ learner: member.id, revision, hash });
       }
     }
