@@ -5,7 +5,6 @@ export const KIND = {
   metadata: 0,
   path: 1,
   method: 2,
-  /** `:authority`, which is not looked at. */
   authority: 3,
   contentType: 4,
   timeout: 5,
@@ -90,6 +89,8 @@ export class RequestHeaders {
   path = '';
   method = '';
   scheme = '';
+  /** The address that the caller dialled. */
+  authority = '';
   contentType = '';
   /** Infinity if the caller gave none. */
   timeoutMs = Infinity;
@@ -149,6 +150,7 @@ export class RequestHeaders {
         this.scheme = value;
         return;
       case KIND.authority:
+        this.authority = value;
         return;
       case KIND.contentType:
         this.contentType = value;

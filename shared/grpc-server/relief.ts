@@ -1,4 +1,5 @@
 /** What a server does when callers leave too much of its memory in use. */
+import { Answers } from './answers.ts';
 import { Backlog } from './backlog.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
@@ -8,12 +9,12 @@ import { Turns } from './turns.ts';
 /** What callers hold of the memory at all servers that share this: their limits count for all ports together. */
 export class Room implements Held, Iterable<Connection> {
   unfinishedBytes = 0;
-  answerBytes = 0;
+  readonly answers = new Answers();
   socketBytes = 0;
   readonly backlog = new Backlog();
   readonly turns = new Turns();
-  /** Bytes of answers by HTTP/1 that wait to be taken, and how often there was no room for another one. */
-  http1Bytes = 0;
+  /** Answers by HTTP/1 that wait to be taken, and how often there was no room for another one. */
+  readonly http1Answers = new Answers();
   http1Refusals = 0;
   /** The open connections of each server. */
   readonly servers = new Set<Iterable<Connection>>();
@@ -39,10 +40,13 @@ export function relieve(connections: Iterable<Connection>, hub: RequestHub): voi
 
 /** Cuts off callers who let their answers wait for long, those with the most first, until there is room for the answers of others. */
 export function relieveAnswers(connections: Iterable<Connection>, hub: RequestHub, now: number): void {
-  while (hub.room.answerBytes > hub.limits.unfinishedBytesMax) {
-    const heaviest = mostOf(connections, (each) => each.stuckBytes(now));
+  const { room, limits } = hub;
+  for (;;) {
+    const heaviest = mostOf(connections, (each) =>
+      room.answers.isInTheWay(each.caller, limits.unfinishedBytesMax) ? each.stuckBytes(now) : 0,
+    );
     if (heaviest === undefined) return;
-    const why = `${heaviest.stuckBytes(now)} bytes of answers have been waiting for it, and others need the room; requests.size.max is ${hub.limits.unfinishedBytesMax}`;
+    const why = `${heaviest.stuckBytes(now)} bytes of answers have been waiting for it, and others need the room; requests.size.max is ${limits.unfinishedBytesMax}`;
     heaviest.refuse(new ConnectionError(CODE.calm, why, 'requests.size.max'));
   }
 }

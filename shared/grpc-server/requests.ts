@@ -1,4 +1,5 @@
 /** The calls of one connection, as far as its caller sends: from header blocks and data to whole requests, within the windows. */
+import type { Answers } from './answers.ts';
 import { Call } from './call.ts';
 import type { Carrier, Route } from './call.ts';
 import { unpadded } from './frame-reader.ts';
@@ -17,8 +18,8 @@ import type { Sending } from './sending.ts';
 export interface Held {
   /** Bytes of requests that are not complete, and of calls whose end waits to be sent. */
   unfinishedBytes: number;
-  /** Bytes of whole answers that wait to be taken. */
-  answerBytes: number;
+  /** Whole answers that wait to be taken. */
+  readonly answers: Answers;
   /** Bytes that were written to sockets, and that the system has not taken. */
   socketBytes: number;
 }
@@ -75,6 +76,8 @@ export class Requests {
   isTaking = true;
   /** What `admit` said. */
   isTrusted = false;
+  /** Of the first call. */
+  authority = '';
   /** Bytes of requests that are not complete. */
   heldBytes = 0;
   readonly #ports: RequestPorts;
@@ -124,6 +127,7 @@ export class Requests {
 
   /** The first call may show that there is a place for its connection. If there is none, the caller hears that the call was not begun. */
   #admit(stream: number, headers: RequestHeaders): void {
+    this.authority = headers.authority;
     try {
       this.isTrusted = this.#hub.admit(this.#ports.carrier.peer, headers);
     } catch (error) {
@@ -338,7 +342,13 @@ export class Requests {
   /** So many more bytes of answers wait to be sent, or fewer. */
   queued(bytes: number): void {
     this.queuedBytes += bytes;
-    this.#hub.room.answerBytes += bytes;
+    this.#hub.room.answers.add(this.#ports.carrier.caller, bytes, this.#hub.limits.unfinishedBytesMax);
+  }
+
+  whyNoRoom(): string | undefined {
+    const why = this.#hub.room.answers.refusal(this.#ports.carrier.caller, this.#hub.limits.unfinishedBytesMax);
+    if (why !== undefined) this.#hub.refused('requests.size.max');
+    return why;
   }
 
   /** The handler of a call that was cancelled has ended. */

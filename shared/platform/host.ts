@@ -24,6 +24,7 @@ import type { HostPort } from './config/values.ts';
 import { Room } from '../grpc-server/relief.ts';
 import { Arrival } from './discovery/arrival.ts';
 import type { ArrivalOptions } from './discovery/arrival.ts';
+import { Referral } from './discovery/referral.ts';
 import { Faults } from './faults/faults.ts';
 import type { CallHead } from './grpc/guard.ts';
 import { exposeCallers } from './grpc/callers.ts';
@@ -121,6 +122,7 @@ export class Host {
   readonly #timers: (() => void)[] = [];
   #checks: Checks = {};
   #arrival: Arrival | undefined;
+  #referral: Referral | undefined;
   #pages: AdminServer | undefined;
   /** One for each port; the first is for clients. */
   readonly #servers: RunningServer[] = [];
@@ -206,6 +208,13 @@ export class Host {
     const { header, log, clock } = this;
     const found = new Arrival({ ...arrival, role: header.role, id: header.id, clock, log });
     this.#arrival = found;
+    const refer = (): void => {
+      log.info({ notReady: this.notReady() }, 'clients that came through a balancer are told to connect again');
+      for (const each of this.#servers) each.refer();
+    };
+    // No acceptor can stand in for another one.
+    if (header.role !== 'acceptor')
+      this.#referral = new Referral({ role: header.role, others: arrival.others, clock, refer });
     this.#checks = { ...checks, found: () => found.check() };
     this.#pages = await serveAdmin({
       address: httpAddress(this.#options.config),
@@ -339,7 +348,9 @@ export class Host {
   }
 
   #updateHealth(): void {
-    for (const each of this.#servers) each.setServing(this.notReady().length === 0);
+    const isReady = this.notReady().length === 0;
+    for (const each of this.#servers) each.setServing(isReady);
+    void this.#referral?.look(isReady);
   }
 }
 

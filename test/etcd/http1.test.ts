@@ -68,7 +68,9 @@ test('while there is no room for the answers of others, who has let most of them
   expect(unread.hold(90)).toBeUndefined();
   http1.look(now + 11_000);
   expect(areOpen()).toEqual([true, true]);
-  expect(unread.hold(20)).toBe('90 bytes of answers wait here to be taken; requests.size.max is 100');
+  expect(unread.hold(20)).toMatch(
+    /^90 bytes of answers wait here for this caller.* is 100, of which one caller gets half$/,
+  );
   http1.look(now + 11_000);
   expect(areOpen()).toEqual([false, true]);
   unread.release(90);

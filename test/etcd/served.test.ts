@@ -835,9 +835,10 @@ describe('HTTP/1 at the same port', () => {
     for (const socket of sockets) socket.destroy();
   });
 
-  test('refuses answers while too many wait to be taken', () => {
+  test('refuses answers while too many wait to be taken, but not for those of one other caller', () => {
     const room = new Room();
-    const [unread, other] = [new Unread(100, room), new Unread(100, room)];
+    const of = (caller: string): Unread => new Unread(100, room, caller);
+    const [unread, other, third] = [of('a'), of('b'), of('c')];
     const answer = (): number => {
       const request = new IncomingMessage(new Socket());
       const response = new ServerResponse(request);
@@ -851,6 +852,8 @@ describe('HTTP/1 at the same port', () => {
     expect([answer(), answer()]).toEqual([200, 200]);
     // At another port of the same process.
     other.hold(99);
+    expect([other.hold(1) === undefined, answer()]).toEqual([false, 200]);
+    third.hold(50);
     expect(answer()).toBe(503);
     other.release(99);
     expect(answer()).toBe(200);

@@ -5,7 +5,8 @@ import type { Socket } from 'node:net';
 import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
 import { Pulse } from '../../grpc-server/pulse.ts';
 import { Room } from '../../grpc-server/relief.ts';
-import type { Turns } from '../../grpc-server/turns.ts';
+import { peerOf } from '../../grpc-server/connection.ts';
+import type { Hub } from '../../grpc-server/connection.ts';
 import { BOUNDED, inOrder } from '../http-server.ts';
 import { PacedSocket } from './paced-socket.ts';
 
@@ -31,40 +32,29 @@ const LOOK_MS = 1_000;
 /** How long a caller may have answers waiting when there is no room for those of others. Milliseconds. */
 const PATIENCE_MS = 10_000;
 
-/** Bytes of answers that wait to be taken, of all connections (R14). */
+/** The room for answers that wait to be taken, as one caller has it (R14). */
 export class Unread {
   readonly #bytesMax: number;
   readonly #room: Room;
-  /** Refusals that `takeWasFull` has told of. */
-  #told: number;
+  readonly #caller: string;
 
   /** `room`: perhaps shared with other servers. */
-  constructor(bytesMax: number, room = new Room()) {
+  constructor(bytesMax: number, room: Room, caller: string) {
     this.#bytesMax = bytesMax;
     this.#room = room;
-    this.#told = room.http1Refusals;
+    this.#caller = caller;
   }
 
   /** Counts an answer until `release`. Returns why there is no room for it. */
   hold(bytes: number): string | undefined {
-    const { http1Bytes: held } = this.#room;
-    if (held > 0 && held + bytes > this.#bytesMax) {
-      this.#room.http1Refusals++;
-      return `${String(held)} bytes of answers wait here to be taken; requests.size.max is ${String(this.#bytesMax)}`;
-    }
-    this.#room.http1Bytes += bytes;
-    return undefined;
+    const why = this.#room.http1Answers.refusal(this.#caller, this.#bytesMax);
+    if (why === undefined) this.#room.http1Answers.add(this.#caller, bytes, this.#bytesMax);
+    else this.#room.http1Refusals++;
+    return why;
   }
 
   release(bytes: number): void {
-    this.#room.http1Bytes -= bytes;
-  }
-
-  /** Whether somebody found no room since this was last asked. */
-  takeWasFull(): boolean {
-    const wasFull = this.#room.http1Refusals > this.#told;
-    this.#told = this.#room.http1Refusals;
-    return wasFull;
+    this.#room.http1Answers.add(this.#caller, -bytes, this.#bytesMax);
   }
 }
 
@@ -80,9 +70,11 @@ interface Reader {
 export class Http1 {
   readonly #server: Server;
   readonly #limits: Http1Limits;
-  readonly #unread: Unread;
-  readonly #turns: Turns;
-  readonly #identities = new WeakMap<Socket, unknown>();
+  readonly #room: Room;
+  readonly #callerOf: Hub['callerOf'];
+  /** Refusals by the last look. */
+  #refusals: number;
+  readonly #callers = new WeakMap<Socket, { readonly identity: unknown; readonly name: string }>();
   /**
    * Sockets whose next request is not complete, and when they are cut off: Node itself looks after slow requests only where it accepts
    * connections.
@@ -91,10 +83,11 @@ export class Http1 {
   readonly #readers = new Map<Socket, Reader>();
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(listener: Http1Listener, limits: Http1Limits, room = new Room()) {
-    this.#turns = room.turns;
+  constructor(listener: Http1Listener, limits: Http1Limits, room = new Room(), callerOf?: Hub['callerOf']) {
+    this.#room = room;
+    this.#callerOf = callerOf;
     this.#limits = limits;
-    this.#unread = new Unread(limits.answerBytesMax, room);
+    this.#refusals = room.http1Refusals;
     const onRequest = inOrder((request, response) => {
       const { socket } = request;
       request.once('end', () => {
@@ -104,20 +97,21 @@ export class Http1 {
       response.once('finish', () => {
         this.#await(socket);
       });
-      listener(request, response, this.#identities.get(socket), this.#unread);
+      const { identity, name = '' } = this.#callers.get(socket) ?? {};
+      listener(request, response, identity, new Unread(limits.answerBytesMax, room, name));
     });
     this.#server = createServer({ ...BOUNDED, keepAliveTimeout: KEPT_MS }, onRequest);
   }
 
   take(accepted: Socket, identity: unknown): void {
     // The server takes any duplex stream.
-    const socket = new PacedSocket(accepted, this.#turns) as unknown as Socket;
+    const socket = new PacedSocket(accepted, this.#room.turns) as unknown as Socket;
     // Not before: a server that cannot listen is never closed.
     this.#timer ??= setInterval(() => {
       this.look(performance.now());
     }, LOOK_MS).unref();
     const limits = { ...SERVER_LIMITS, stallMsMax: this.#limits.stallMsMax };
-    this.#identities.set(socket, identity);
+    this.#callers.set(socket, { identity, name: this.#callerOf?.(identity) ?? peerOf(accepted) });
     this.#readers.set(socket, {
       pulse: new Pulse(accepted, limits, performance.now()),
       since: undefined,
@@ -143,7 +137,8 @@ export class Http1 {
       else if (now - (reader.since ?? now) > PATIENCE_MS && writableLength > (heaviest?.writableLength ?? 0))
         heaviest = socket;
     }
-    if (this.#unread.takeWasFull()) heaviest?.destroy();
+    if (this.#room.http1Refusals > this.#refusals) heaviest?.destroy();
+    this.#refusals = this.#room.http1Refusals;
   }
 
   /** Ends connections without a request. */

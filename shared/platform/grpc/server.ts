@@ -62,6 +62,8 @@ export interface RunningServer {
   setServing(serving: boolean): void;
   /** New connections use the certificates of now. */
   renew(): void;
+  /** Clients that may have come through a balancer are told to connect again. */
+  refer(): void;
   /** Stops taking calls, ends streams, waits up to `graceMs` for calls in progress, then cuts them off. Never fails. */
   close(graceMs: number): Promise<void>;
 }
@@ -118,6 +120,9 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
     counts: server.counts,
     renew() {
       server.renew?.();
+    },
+    refer() {
+      server.refer?.();
     },
     setServing(serving) {
       health.set(serving);

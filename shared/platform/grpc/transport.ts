@@ -23,6 +23,8 @@ export interface Transport {
   close(address: string, graceMs: number): Promise<void>;
   /** New connections use the certificates of now. Only our own server has it. */
   readonly renew?: () => void;
+  /** Clients of a balancer connect again. Only our own server has it. */
+  readonly refer?: () => void;
   /** What it counts; undefined for grpc-js, which does not say. */
   readonly counts?: TransportCounts;
 }
@@ -52,7 +54,8 @@ export interface TransportOptions {
 }
 
 /** TLS of a server, and what its calls say of their callers (`CallHead.identity`). */
-export interface SecuredServer extends Required<Pick<GrpcServerOptions, 'identify'>> {
+export interface SecuredServer
+  extends Required<Pick<GrpcServerOptions, 'identify'>>, Pick<GrpcServerOptions, 'callerOf'> {
   /** As they are now. */
   readonly tls: () => TlsOptions;
 }
@@ -73,8 +76,11 @@ export function ownTransport(
   const routes = new Map<string, Route>();
   const saidAt = new Map<Refusal, number>();
   const { requestMsMax, stallMsMax, unfinishedBytesMax: answerBytesMax } = { ...SERVER_LIMITS, ...limitsOf(limits) };
+  const callerOf = secured?.callerOf;
   const pages =
-    http1 === undefined ? undefined : new Http1(http1(routes), { requestMsMax, stallMsMax, answerBytesMax }, room);
+    http1 === undefined
+      ? undefined
+      : new Http1(http1(routes), { requestMsMax, stallMsMax, answerBytesMax }, room, callerOf);
   const server = new GrpcServer({
     routes,
     limits: {
@@ -84,6 +90,7 @@ export function ownTransport(
       connectionWindowBytes,
       ...(ageMsMax === undefined ? {} : { ageMsMax, idleMsMax: IDLE_MS_MAX }),
     },
+    callerOf,
     refusalFields: [[OUTCOME_TRAILER, 'none']],
     ...(secured === undefined ? {} : { identify: secured.identify, tls: secured.tls() }),
     ...(hasPlace === undefined ? {} : { hasPlace }),
@@ -117,6 +124,9 @@ export function ownTransport(
     },
     renew: () => {
       if (secured !== undefined) server.renew(secured.tls());
+    },
+    refer: () => {
+      server.refer();
     },
     counts: server,
   };

@@ -87,7 +87,7 @@ export class TlsMembership implements Membership {
     return [
       {
         address: hostPortText(listen),
-        secured: { tls: () => this.#server('clients'), identify: (socket) => this.#client(socket) },
+        secured: { tls: () => this.#server('clients'), identify: (socket) => this.#client(socket), callerOf },
       },
       {
         address: hostPortText({ host, port: port === 0 ? 0 : port + MEMBERS_PORT }),
@@ -207,6 +207,11 @@ export function isOperator({ caller }: { readonly caller: Caller | undefined }):
 export function requireOperator(call: { readonly caller: Caller | undefined }, what: string): void {
   if (isOperator(call)) return;
   throw new SynodError('PERMISSION_DENIED', `${what} are for operators, and the caller is ${call.caller?.name ?? ''}`);
+}
+
+function callerOf(identity: unknown): string | undefined {
+  const known = identity as Known;
+  return 'unknown' in known || known.caller === NO_CERTIFICATE ? undefined : known.caller.name;
 }
 
 function hasCertificate(socket: TLSSocket): boolean {

@@ -136,7 +136,7 @@ test.each(['/t/Echo', '/t/Echoes'])(
     other.send(call(1, '/t/Echo', ...LARGE), request(1, Buffer.alloc(1)));
     expect(other.received(FRAME.data)).toHaveLength(1);
     greedy.send(frame(FRAME.settings, 0, 0, callWindow(100)));
-    expect([greedy.connection.calls.size, hub.room.unfinishedBytes, hub.room.answerBytes]).toEqual([0, 0, 0]);
+    expect([greedy.connection.calls.size, hub.room.unfinishedBytes, hub.room.answers.bytes]).toEqual([0, 0, 0]);
   },
 );
 

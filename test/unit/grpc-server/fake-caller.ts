@@ -42,14 +42,17 @@ export function makeHub(routes: ReadonlyMap<string, Route>, limits: Partial<Serv
       relieve(open, this);
     },
     admit: () => false,
+    callerOf: (identity) => identity as string | undefined,
     inTurn: (_, work) => work(Infinity),
   };
 }
 
+let ports = 0;
+
 /** As much of a socket as the server uses. */
 class FakeSocket extends Duplex {
   readonly remoteAddress = '192.0.2.1';
-  readonly remotePort = 1;
+  readonly remotePort = ++ports;
   bytesRead = 0;
   /** Whether the caller takes what is sent to it. */
   isTaking = true;
@@ -90,14 +93,14 @@ export class FakeCaller {
   #rest: Buffer = Buffer.alloc(0);
   readonly connection: Connection;
 
-  constructor(hub: FakeHub) {
-    this.connection = new Connection(this.socket as unknown as Socket, true, hub);
+  constructor(hub: FakeHub, identity?: string) {
+    this.connection = new Connection(this.socket as unknown as Socket, true, hub, identity);
     hub.open.add(this.connection);
   }
 
   /** Begins as every client does. */
-  static greeted(hub: FakeHub): FakeCaller {
-    const caller = new FakeCaller(hub);
+  static greeted(hub: FakeHub, identity?: string): FakeCaller {
+    const caller = new FakeCaller(hub, identity);
     caller.send(PREFACE, frame(FRAME.settings, 0, 0));
     return caller;
   }

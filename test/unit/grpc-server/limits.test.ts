@@ -118,7 +118,43 @@ describe('an answer that waits', () => {
     const later = performance.now() + 11_000;
     relieveAnswers(hub.open, hub, later);
     expect(callers.map(({ connection }) => connection.stuckBytes(later) > 0)).toEqual([false, true, true]);
-    expect(hub.room.answerBytes).toBeLessThan(800_001);
+    expect(hub.room.answers.bytes).toBeLessThan(800_001);
+  });
+
+  /** A port with room for 1 MB. `refusedOf`: how many answers of these sizes a new connection that reads nothing is refused. */
+  function port() {
+    const { waiting, routes } = methods();
+    const hub = makeHub(routes, { ...NEVER, unfinishedBytesMax: 1_000_000 });
+    const refusedOf = (sizes: readonly number[], certificate?: string): number => {
+      const caller = FakeCaller.greeted(hub, certificate);
+      const before = hub.refusals.length;
+      for (const i of sizes.keys()) caller.send(call(2 * i + 1, '/t/Wait'), request(2 * i + 1, hello));
+      for (const bytes of sizes) waiting.shift()?.respond(Buffer.alloc(bytes));
+      return hub.refusals.length - before;
+    };
+    return { hub, refusedOf };
+  }
+
+  test.each([
+    ['many answers', new Array<number>(8).fill(300_000), 6],
+    ['one answer that is larger than all room', [2_000_000], 0],
+  ])('leaves room for other callers, although its caller reads nothing of %s', (_, sizes, refused) => {
+    const { refusedOf } = port();
+    expect(refusedOf(sizes)).toBe(refused);
+    expect(refusedOf([200_000, 200_000])).toBe(0);
+  });
+
+  test('counts for all connections with the same certificate, and one of them that is stuck makes room for the others', () => {
+    const { hub, refusedOf } = port();
+    const later = (): number => performance.now() + 11_000;
+    expect(refusedOf([700_000], 'shop')).toBe(0);
+    // Slow, but in nobody's way.
+    relieveAnswers(hub.open, hub, later());
+    expect(hub.refusals).toEqual([]);
+    expect([refusedOf([200_000], 'shop'), refusedOf([200_000], 'bank')]).toEqual([1, 0]);
+    relieveAnswers(hub.open, hub, later());
+    expect([...hub.open].map((each) => each.stuckBytes(later()) > 0)).toEqual([false, false, true]);
+    expect(refusedOf([200_000], 'shop')).toBe(0);
   });
 });
 

@@ -2,8 +2,11 @@
  * Goal: one set of readiness checks feeds `/readyz`, gRPC health and `Status`, a role ends in order, and the log says once that another
  * member cannot be used. Method: a role without any work of its own, on real sockets of this machine.
  */
+import { once } from 'node:events';
+import { connect as connectHttp2 } from 'node:http2';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
+import type { Asked } from '../../../shared/platform/discovery/arrival.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
 import { connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Method } from '../../../shared/platform/grpc/methods.ts';
@@ -35,8 +38,10 @@ let host: Host;
 let disk: true | string;
 let deeds: string[];
 let clock: ManualClock;
+let others: Asked[];
 
 beforeEach(async () => {
+  others = [];
   disk = 'is full';
   deeds = [];
   clock = new ManualClock();
@@ -63,7 +68,7 @@ beforeEach(async () => {
   await host.servePages({
     checks: { disk: () => disk },
     status: () => host.process(),
-    others: () => [],
+    others: () => others,
     reaches: () => undefined,
   });
   await host.serve({ services: [], facing: 'roles' });
@@ -101,6 +106,26 @@ describe('the host of a role', () => {
     expect(await readyz()).toBe('ok\n');
     expect(await health()).toBe(SERVING);
     expect(host.process().notReady).toEqual([]);
+  });
+
+  test('that stays not ready tells the clients of a Service to connect again, and not its own', async () => {
+    others = [{ role: 'learner', id: 2, status: () => Promise.resolve({ process: { notReady: [] }, links: [] }) }];
+    const dial = async (authority: string) => {
+      const session = connectHttp2(`http://${host.address}`);
+      const ask = () => once(session.request({ ':authority': authority }).resume(), 'close');
+      await ask();
+      return { session, ask };
+    };
+    const [ofService, own] = [await dial('synod-read.synod:7301'), await dial(host.address)];
+    disk = true;
+    clock.advance(1_000);
+    disk = 'is full';
+    const told = once(ofService.session, 'goaway');
+    for (let i = 0; i < 10; i++) clock.advance(1_000);
+    expect((await told)[0]).toBe(0);
+    await own.ask();
+    expect(own.session.closed).toBe(false);
+    own.session.close();
   });
 
   test('lets the role answer what it took in before calls end, and ends the role before its admin pages', async () => {
