@@ -44,7 +44,7 @@ export function statusResponse(
       bytes: journal.bytes,
       bytesMax: journalBytesMax,
       hasRoom: journal.hasRoom,
-      keptBecause: oldestKept(machine),
+      keptBecause: oldestKept(machine, journal.hasRoom),
     },
     logs: machine.logs,
     queues,
@@ -107,6 +107,7 @@ function keptBecause(log: AcceptorLogStatus, wanted: number): string {
   if (agreed >= wanted) return '';
   const held = log.holders.filter((h) => h.held >= end).length;
   const slots = slotsText(log.floor, log.highest);
+  if (log.isHeldBack === true) return `${slots}: the log is stopped, and goes on at too few learners (trim.holders)`;
   if (held < wanted) return `${slots}: held by ${String(held)} of ${String(wanted)} learner disks (trim.holders)`;
   const compared = `learners compare digests every ${String(CHECKPOINT_SLOTS)} slots`;
   const agreedTo = log.holders.map((h) => h.agreed).sort((a, b) => b - a)[wanted - 1] ?? 0;
@@ -116,19 +117,19 @@ function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     : `${slots}: held by ${String(held)} learner disks, whose digests agree below slot ${String(agreedTo)} only (${compared})`;
 }
 
-/** Which log the journal is kept for, for a person: the one with the most slots above its floor; Synod's own only without others. */
-function oldestKept(machine: Acceptor): string {
+/**
+ * Which log the journal is kept for, for a person: the one with the most slots above its floor. Stopped logs come first, because they wait
+ * for that person. Synod's own come last, unless the journal is full.
+ */
+export function oldestKept(machine: Acceptor, hasRoom: boolean): string {
+  const rank = (log: AcceptorLogStatus): number => (log.isHeldBack === true ? 2 : hasRoom && isOwn(log.log) ? 0 : 1);
   let most: AcceptorLogStatus | undefined;
-  for (const log of machine.status()) if (keptSlots(log) > 0 && isKeptMore(log, most)) most = log;
-  return most === undefined
-    ? ''
-    : `log ${JSON.stringify(most.log)}: ${slotsText(most.floor, most.highest)} above its trim floor`;
-}
-
-function isKeptMore(log: AcceptorLogStatus, than: AcceptorLogStatus | undefined): boolean {
-  if (than === undefined) return true;
-  const own = isOwn(log.log);
-  return own === isOwn(than.log) ? keptSlots(log) > keptSlots(than) : !own;
+  for (const log of machine.status())
+    if (keptSlots(log) > 0 && (most === undefined || (rank(log) - rank(most) || keptSlots(log) - keptSlots(most)) > 0))
+      most = log;
+  if (most === undefined) return '';
+  const kept = `log ${JSON.stringify(most.log)}: ${slotsText(most.floor, most.highest)} above its trim floor`;
+  return most.isHeldBack === true ? `stopped ${kept} (make it go on, or end it: synodctl log end)` : kept;
 }
 
 function keptSlots(log: AcceptorLogStatus): number {

@@ -185,7 +185,7 @@ function notesOf(said: Said, all: boolean): string[] {
       const { journal, silentBecause } = said.status;
       const full = journal === undefined || journal.hasRoom ? '' : fullBecause(journal);
       const keptBecause = journal?.keptBecause ?? '';
-      const isHidden = !all && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
+      const isHidden = !all && full === '' && keptBecause.startsWith(`log "${RESERVED_LOG_PREFIX}`);
       const kept = keptBecause === '' || isHidden ? '' : `kept: ${keptBecause}`;
       return [silentBecause, full, kept, ...unheard];
     }

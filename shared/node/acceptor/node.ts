@@ -103,7 +103,9 @@ export class AcceptorNode {
     const now = this.#ports.now();
     if (this.#journal.wantsTrim && now - this.#compactAt >= COMPACT_MS) {
       this.#compactAt = now;
-      this.post({ kind: 'compact', below: this.#journal.pinnedBelow });
+      // What is moved frees nothing until it is synced. More than half a segment could wait for room that only its own trim would make.
+      const bytes = this.#journal.entryBytesMax - this.#journal.queuedBytes;
+      this.post({ kind: 'compact', below: this.#journal.pinnedBelow, bytes });
     }
     this.post({ kind: 'tick' });
   }

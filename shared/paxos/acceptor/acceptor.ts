@@ -18,12 +18,11 @@ import {
 } from './types.ts';
 import {
   acceptedAt,
-  bytesToMove,
   hasUsedItsPart,
   headOf,
   higherOf,
   holdersWithout,
-  isMovable,
+  isHeldBack,
   isLedByOther,
   identityAt,
   isFarAbove,
@@ -40,6 +39,7 @@ import {
   type Vote,
   statusOf,
 } from './log.ts';
+import { movesOf } from './moving.ts';
 import { BALLOT_ZERO, compareBallots, isFast, maxBallot, sameBallot, type Ballot, type Owner } from '../ballot.ts';
 import { ENDED_TIP } from '../messages.ts';
 import type { Accept, AcceptorRecord, Any, Fetch, Prepare, RejectReason, TipQuestion, VoteRange } from '../messages.ts';
@@ -52,9 +52,6 @@ export type { AcceptorEffect, AcceptorEvent, AcceptorLogStatus, AcceptorOptions 
 const LOAD_PIECES = 6;
 /** The space that is reserved for floors when everything else is refused. */
 const FLOORS_BYTES = 8 * 1024;
-/** Limits for what is moved at once: number of logs, and bytes in total. */
-const COMPACT_LOGS = 256;
-const COMPACT_BYTES = 32 * 1024 * 1024;
 
 /** Votes that were read from the journal: all votes of [from, to), and nothing beyond. */
 interface Loaded {
@@ -88,6 +85,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   #room = Infinity;
   /** The remaining budget in this step. */
   #left = Infinity;
+  /** The number of logs that were held back at the last look. */
+  #heldBack = 0;
   #trimAt = 0;
   #trimmedBelow = 0;
   /** The journal position of the next record. */
@@ -142,7 +141,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         this.#room = event.bytes;
         return;
       case 'compact':
-        return this.#onCompact(event.below);
+        return this.#onCompact(event);
       case 'rewrite':
         return this.#onRewrite(event, loaded);
       case 'tick':
@@ -202,11 +201,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       this.#reject(event.from, prepare, undefined, reason, log);
     };
     const { ballot } = prepare;
-    const known = this.#logs.get(prepare.log);
-    // Synod's own logs are few and always have a place: without them, nobody could make room.
-    if (known === undefined && this.#logs.size >= this.#options.logsMax && !prepare.log.startsWith(RESERVED_LOG_PREFIX))
-      return refuse('logs', undefined);
-    const log = known ?? newLog(prepare.log);
+    const log = this.#logs.get(prepare.log) ?? this.#begin(prepare.log);
+    if (typeof log === 'string') return refuse(log, undefined);
     if (prepare.to !== undefined && prepare.to <= log.floor) return refuse('floor', log);
 
     // R1: the owner of the promised ballot gets another answer, for any range, and nothing changes.
@@ -231,6 +227,14 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       this.#promise(log, ballot, prepare);
     }
     this.#report(event, log, prepare, loaded);
+  }
+
+  /** A new log, or why there is no place for it. Without room it would get no vote, and its promise would take a place for ever. */
+  #begin(name: string): LogRecord | RejectReason {
+    // Synod's own logs are few and always have a place: without them, nobody could make room.
+    if (name.startsWith(RESERVED_LOG_PREFIX) || name === this.#options.relief) return newLog(name);
+    if (this.#logs.size >= this.#options.logsMax) return 'logs';
+    return this.#hasRoom ? newLog(name) : 'space';
   }
 
   #promise(log: LogRecord, ballot: Ballot, prepare: Prepare): void {
@@ -279,10 +283,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const refuse = (reason: RejectReason, log: LogRecord | undefined): void => {
       this.#reject(event.from, accept, first, reason, log);
     };
-    const known = this.#logs.get(accept.log);
-    if (known === undefined && this.#logs.size >= this.#options.logsMax && !accept.log.startsWith(RESERVED_LOG_PREFIX))
-      return refuse('logs', undefined);
-    const log = known ?? newLog(accept.log);
+    const log = this.#logs.get(accept.log) ?? this.#begin(accept.log);
+    if (typeof log === 'string') return refuse(log, undefined);
     if (first < log.floor) return refuse('floor', log);
     // R2: a vote must be at or above the promise of the log …
     if (compareBallots(ballot, log.promised) < 0) return refuse('ballot', log);
@@ -328,7 +330,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   #mayGrow(log: LogRecord): boolean {
-    return log.name === this.#options.relief || (this.#hasRoom && !hasUsedItsPart(log, this.#options.holders));
+    const { relief, holders } = this.#options;
+    return log.name === relief || (this.#hasRoom && !hasUsedItsPart(log, holders, this.#heldBack));
   }
 
   #vote(log: LogRecord, accept: Accept, from: string): void {
@@ -610,6 +613,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       const log = this.#logs.get(name);
       if (log !== undefined) this.#raiseFloor(log);
     }
+    this.#heldBack = [...this.#logs.values()].filter((log) => isHeldBack(log, this.#options.holders)).length;
     let oldest = this.#position;
     for (const log of this.#logs.values()) oldest = Math.min(oldest, log.index.oldest ?? this.#position);
     if (oldest > this.#trimmedBelow) {
@@ -629,32 +633,25 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     this.#note({ kind: 'trimmed', log: log.name, floor });
   }
 
-  /**
-   * An idle log keeps its last few slots permanently, because learners agree only at checkpoints. In a journal that other logs fill, such
-   * votes would hold on to the oldest segment, so they are written again at its end. Logs with many votes to keep are not moved, because
-   * that would free nothing.
-   */
-  #onCompact(below: number): void {
-    let [moved, bytes] = [0, 0];
-    for (const log of this.#logs.values()) {
-      if (log.rewriting || (log.index.oldest ?? below) >= below || !isMovable(log, this.#options.holders)) continue;
-      if (!this.#takes(bytesToMove(log))) return;
-      if (moved++ >= COMPACT_LOGS || (bytes += log.index.bytes) > COMPACT_BYTES) return;
+  #onCompact({ below, bytes = Infinity }: AcceptorEvent & { kind: 'compact' }): void {
+    const written = { bytes: this.#written, records: this.#position };
+    const journal = { below, written, room: this.#left - FLOORS_BYTES, atOnce: bytes };
+    for (const { log, from, to } of movesOf([...this.#logs.values()], journal)) {
       log.rewriting = true;
-      this.#handle({ kind: 'rewrite', log: log.name }, undefined);
+      this.#handle({ kind: 'rewrite', log: log.name, from, to }, undefined);
     }
   }
 
   #onRewrite(event: AcceptorEvent & { kind: 'rewrite' }, loaded: Loaded | undefined): void {
     const log = this.#logs.get(event.log);
     if (log === undefined) return;
-    const votes = this.#votesFor(event, log, log.floor, log.highest + 1, loaded, true);
+    const votes = this.#votesFor(event, log, Math.max(event.from, log.floor), event.to, loaded, true);
     if (votes === undefined) return;
     log.rewriting = false;
-    if (votes.end < log.highest + 1) return;
+    if (votes.end < event.to) return;
     if (!this.#takes(votes.ranges.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0))) return;
-    const begin = this.#position;
     log.index.close();
+    log.index.release(event.from, event.to, log.floor);
     for (const { from, to, value } of votes.ranges) {
       // The same vote, not a new one: the state of the log does not change, and nothing is sent.
       const position = this.#persist({
@@ -668,7 +665,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       log.index.add(position, from, to, value.batch.bytes.length, this.#written);
       this.#written += value.batch.bytes.length;
     }
-    log.index.dropBefore(begin);
     // R10: a load that began before may find nothing where these votes were, because the journal can be trimmed now.
     log.oldVotesVersion++;
   }
@@ -800,7 +796,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   /** How each log stands here, and what is kept and why. `names`: of these alone. */
   *status(names = this.names): IterableIterator<AcceptorLogStatus> {
-    for (const name of names) yield* statusOf(this.#logs.get(name));
+    for (const name of names) yield* statusOf(this.#logs.get(name), this.#options.holders);
   }
 }
 

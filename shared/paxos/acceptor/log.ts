@@ -21,8 +21,9 @@ import { VoteIndex } from './vote-index.ts';
 
 /** Maximum size of a journal record beyond its values. */
 export const RECORD_BYTES = 1024;
-/** Limit for the votes of one log that are written again. */
-const MOVED_BYTES_MAX = 8 * 1024 * 1024;
+/** A log that is held back takes new slots up to this size, and all such logs together up to that one. */
+const PART_BYTES = 4 * 1024 * 1024;
+const PARTS_BYTES = 16 * 1024 * 1024;
 
 export interface Vote {
   readonly ballot: Ballot;
@@ -106,7 +107,7 @@ export function holdersWithout(log: LogRecord, disk: string): number {
 }
 
 /** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted` (`trim.holders`). */
-function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
+export function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
   let going = 0;
   for (const { isStopped } of holders.values()) if (isStopped !== true) going++;
   return going < holders.size && going < wanted;
@@ -117,18 +118,13 @@ export function bytesToMove(log: LogRecord): number {
   return log.index.bytes + (log.highest + 1 - log.floor) * RECORD_BYTES;
 }
 
-/** Whether a log has so few votes that they are worth writing again at the end of the journal. `holders`: `trim.holders`. */
-export function isMovable(log: LogRecord, holders: number): boolean {
-  if (isHeldBack(log, holders)) return bytesToMove(log) <= MOVED_BYTES_MAX;
-  return log.index.bytes <= MOVED_BYTES_MAX && log.highest + 1 - log.floor <= LIMITS.batchValuesMax;
-}
-
 /**
- * A log that cannot be trimmed would fill the journal for all logs. It gets so little that it is still movable after one more batch. Slots
- * that a learner asks for are taken in any case: another acceptor may have voted there, and reads wait until they are chosen (R13).
+ * A log that cannot be trimmed would fill the journal for all logs, so it gets little; less if there are many (`heldBack`). Slots that a
+ * learner asks for are taken in any case: another acceptor may have voted there, and reads wait until they are chosen (R13).
  */
-export function hasUsedItsPart(log: LogRecord, holders: number): boolean {
-  return isHeldBack(log, holders) && log.asked <= log.highest + 1 && bytesToMove(log) >= MOVED_BYTES_MAX / 2;
+export function hasUsedItsPart(log: LogRecord, holders: number, heldBack: number): boolean {
+  if (!isHeldBack(log, holders) || log.asked > log.highest + 1) return false;
+  return bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / heldBack);
 }
 
 /** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */
@@ -213,7 +209,7 @@ export function watermarkAfter(log: LogRecord, told: number, voted: number): num
 }
 
 /** For people; nothing of a log that is not known. */
-export function* statusOf(log: LogRecord | undefined): IterableIterator<AcceptorLogStatus> {
+export function* statusOf(log: LogRecord | undefined, holders: number): IterableIterator<AcceptorLogStatus> {
   if (log === undefined) return;
   yield {
     log: log.name,
@@ -225,5 +221,6 @@ export function* statusOf(log: LogRecord | undefined): IterableIterator<Acceptor
     floor: log.floor,
     inMemory: log.votes.size,
     holders: [...log.holders].map(([disk, h]) => ({ disk, held: h.held, agreed: h.agreed })),
+    ...(isHeldBack(log, holders) ? { isHeldBack: true } : {}),
   };
 }

@@ -59,10 +59,10 @@ export type AcceptorEvent =
   | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] }
   /** Whether the journal accepts new slots, and the largest entry that it accepts at all, in bytes. */
   | { readonly kind: 'room'; readonly hasRoom: boolean; readonly bytes: number }
-  /** The journal wants to drop everything below this position: the few votes that are still needed there are written again. */
-  | { readonly kind: 'compact'; readonly below: number }
-  /** Sent by the acceptor to itself: write the old votes of a log again. */
-  | { readonly kind: 'rewrite'; readonly log: string }
+  /** The journal wants to drop everything below this position: the votes that are still needed there are written again; of large logs, up to `bytes`. */
+  | { readonly kind: 'compact'; readonly below: number; readonly bytes?: number }
+  /** Sent by the acceptor to itself: write the votes of a log for the slots [from, to) again. */
+  | { readonly kind: 'rewrite'; readonly log: string; readonly from: number; readonly to: number }
   | { readonly kind: 'tick' };
 
 export type AcceptorEffect =
@@ -98,4 +98,6 @@ export interface AcceptorLogStatus {
   /** Ranges of votes held in memory. */
   readonly inMemory: number;
   readonly holders: readonly { readonly disk: string; readonly held: number; readonly agreed: number }[];
+  /** It is stopped at so many learners that its floor cannot rise. */
+  readonly isHeldBack?: true;
 }

@@ -11,12 +11,19 @@ export interface Piece {
   readonly to: number;
 }
 
+/** An amount of the journal: bytes of values, and the number of records. */
+export interface Weight {
+  readonly bytes: number;
+  readonly records: number;
+}
+
 interface OpenPiece {
   first: number;
   last: number;
   from: number;
   to: number;
   bytes: number;
+  records: number;
   /** Bytes of the whole journal before this piece. */
   readonly before: number;
   isClosed: boolean;
@@ -26,6 +33,8 @@ const PIECE_BYTES = 256 * 1024;
 const PIECE_ENTRIES = 2_048;
 /** Maximum distance from its first vote to its last, including the records of other logs: the cost of finding one vote. */
 const PIECE_SPAN_BYTES = 1024 * 1024;
+/** A vote further than this from the slots of a piece begins another one: a piece is free only when all slots between were moved. */
+const PIECE_GAP_SLOTS = 64;
 
 export class VoteIndex {
   #pieces: OpenPiece[] = [];
@@ -34,18 +43,20 @@ export class VoteIndex {
   add(position: number, from: number, to: number, bytes: number, before: number): void {
     const piece = this.#pieces[this.#pieces.length - 1];
     const isOpen = piece?.isClosed === false && piece.bytes < PIECE_BYTES && position - piece.first < PIECE_ENTRIES;
-    if (isOpen && before - piece.before < PIECE_SPAN_BYTES) {
+    const isNear = isOpen && Math.max(from - piece.to, piece.from - to) <= PIECE_GAP_SLOTS;
+    if (isNear && before - piece.before < PIECE_SPAN_BYTES) {
       piece.last = position;
       piece.from = Math.min(piece.from, from);
       piece.to = Math.max(piece.to, to);
       piece.bytes += bytes;
+      piece.records++;
     } else {
-      this.#pieces.push({ first: position, last: position, from, to, bytes, before, isClosed: false });
+      this.#pieces.push({ first: position, last: position, from, to, bytes, records: 1, before, isClosed: false });
     }
   }
 
   /** The pieces that may contain votes for [from, to), oldest first. If two contain the same slot, the later one has the vote. */
-  find(from: number, to: number): Piece[] {
+  find(from: number, to: number): (Piece & Weight)[] {
     return this.#pieces.filter((piece) => piece.from < to && piece.to > from);
   }
 
@@ -61,9 +72,21 @@ export class VoteIndex {
     return this.#pieces[0]?.first;
   }
 
-  /** Drops pieces that end below the position: their votes were written again further on. */
-  dropBefore(position: number): void {
-    this.#pieces = this.#pieces.filter((piece) => piece.last >= position);
+  /** What the journal had before the oldest piece, undefined if there is none. */
+  get before(): Weight | undefined {
+    const [piece] = this.#pieces;
+    return piece === undefined ? undefined : { bytes: piece.before, records: piece.first };
+  }
+
+  /** The pieces that begin below the position, oldest first. */
+  below(position: number): (Piece & Weight)[] {
+    return this.#pieces.filter((piece) => piece.first < position);
+  }
+
+  /** The votes for [from, to) are about to be written again, so no piece is needed for them. None is needed below `floor` either. */
+  release(from: number, to: number, floor: number): void {
+    for (const piece of this.#pieces) if (Math.max(piece.from, floor) >= from) piece.from = Math.max(piece.from, to);
+    this.#pieces = this.#pieces.filter((piece) => piece.from < piece.to);
   }
 
   /** The next vote begins a new piece. */
@@ -79,5 +102,9 @@ export class VoteIndex {
   /** Bytes of the votes in all pieces. */
   get bytes(): number {
     return this.#pieces.reduce((sum, piece) => sum + piece.bytes, 0);
+  }
+
+  get records(): number {
+    return this.#pieces.reduce((sum, piece) => sum + piece.records, 0);
   }
 }

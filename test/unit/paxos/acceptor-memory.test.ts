@@ -5,6 +5,7 @@ import type { AcceptorEffect } from '../../../shared/paxos/acceptor/acceptor.ts'
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord, FromAcceptor } from '../../../shared/paxos/messages.ts';
+import { oldestKept } from '../../../services/acceptor/status.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
 
 /** An acceptor that knows only what stands at the head of a segment of this one's journal. */
@@ -438,6 +439,12 @@ describe('small print', () => {
 describe('a log that is stopped at a learner', () => {
   const VALUES = Array.from({ length: 1_000 }, () => 'x').join(' ');
 
+  function stop(a: AcceptorRig, log: string): void {
+    a.ask({ ...accept(classic(1), 0, 'x'), log });
+    const message = { kind: 'held', log, held: 0, agreed: 0, isStopped: true } as const;
+    a.step({ kind: 'learner', from: 'learner', disk: 'disk-1', message });
+  }
+
   /** An acceptor that was sent ten batches of that log, and how many of them it took. */
   function written(others: readonly string[], isStopped = true): { a: AcceptorRig; taken: number } {
     const a = new AcceptorRig();
@@ -472,10 +479,35 @@ describe('a log that is stopped at a learner', () => {
     expect(written(['disk-2'], false).taken).toBe(10);
   });
 
-  test('has its votes written again, so that they do not keep the journal from being trimmed', () => {
-    const moved = ({ a }: { a: AcceptorRig }): number =>
-      a.step({ kind: 'compact', below: 1 }).filter(({ kind }) => kind === 'persist').length;
-    expect(moved(written(['disk-2']))).toBe(6);
-    expect(moved(written(['disk-2'], false))).toBe(0);
+  test('takes fewer if many logs are stopped, so that all of them together take little', () => {
+    const taken = (logs: number): number => {
+      const a = new AcceptorRig();
+      for (let i = 0; i < logs; i++) stop(a, `log-${i}`);
+      trim(a);
+      return Array.from({ length: 10 }, (_, i) =>
+        a.answer({ ...accept(classic(1), 1 + i * 1_000, VALUES), log: 'log-0' }),
+      ).filter(({ kind }) => kind === 'accepted').length;
+    };
+    expect([taken(4), taken(32)]).toEqual([5, 1]);
+  });
+
+  test('is named as what the journal is kept for, also if it is that of a state machine', () => {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(1), 0, 'a b'));
+    a.ask({ ...accept(classic(1), 0, 'a b c'), log: 'synod.probe' });
+    expect(oldestKept(a.machine, true)).toMatch(`log "${LOG}"`);
+    expect(oldestKept(a.machine, false)).toMatch('log "synod.probe"');
+    stop(a, 'synod.machine.bank');
+    expect(oldestKept(a.machine, true)).toMatch(/^stopped log "synod.machine.bank": slot 0 .*synodctl log end/);
+  });
+
+  test('has its votes written again once that frees enough of the journal', () => {
+    const { a } = written(['disk-2']);
+    const moved = (): number => a.step({ kind: 'compact', below: 1 }).filter(({ kind }) => kind === 'persist').length;
+    a.ask({ ...accept(classic(1), 0, 'x'.repeat(100_000)), log: 'other' });
+    expect(moved()).toBe(0);
+    for (const disk of ['disk-1', 'disk-2']) held(a, disk, 1, 1, 'other');
+    trim(a);
+    expect(moved()).toBe(6);
   });
 });

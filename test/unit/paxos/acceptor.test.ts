@@ -670,6 +670,16 @@ describe('full journals and many logs', () => {
     expect(a.answer(accept(classic(2), 2, 'z')).kind).toBe('accepted');
   });
 
+  test('a full journal gets no promise for a new log, which would take a place and get no vote', () => {
+    const a = new AcceptorRig();
+    a.step({ kind: 'room', hasRoom: false, bytes: Infinity });
+    expect(refusal(a.answer(prepare(classic(1)))).reason).toBe('space');
+    expect(a.machine.logs).toBe(0);
+    expect(a.answer(prepare(classic(1), { log: 'synod.machine.retention' })).kind).toBe('promised');
+    a.step({ kind: 'room', hasRoom: true, bytes: Infinity });
+    expect(a.answer(prepare(classic(1))).kind).toBe('promised');
+  });
+
   test('a full journal takes commands that free space, and no others', () => {
     const a = new AcceptorRig({ relief: 'retention' });
     a.step({ kind: 'room', hasRoom: false, bytes: Infinity });

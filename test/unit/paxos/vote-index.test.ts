@@ -34,8 +34,8 @@ describe('where votes stand in the journal', () => {
     byBytes.add(2, 2, 3, 1, 0);
     expect(shown(byBytes)).toEqual(['0-1: 0 to 1', '2-2: 2 to 2']);
     const byPositions = new VoteIndex();
-    for (const position of [10_000, 12_047, 12_048]) byPositions.add(position, position, position + 1, 1, 0);
-    expect(shown(byPositions)).toEqual(['10000-12047: 10000 to 12047', '12048-12048: 12048 to 12048']);
+    for (const position of [10_000, 12_047, 12_048]) byPositions.add(position, 0, 1, 1, 0);
+    expect(shown(byPositions)).toEqual(['10000-12047: 0 to 0', '12048-12048: 0 to 0']);
     expect([pieces(2).size, pieces(2).bytes]).toEqual([2, 200]);
     new VoteIndex().close();
   });
@@ -70,11 +70,20 @@ describe('where votes stand in the journal', () => {
     expect([votes.size, votes.oldest, votes.bytes]).toEqual([0, undefined, 0]);
   });
 
+  test('a vote far from the slots of a piece begins another one', () => {
+    const votes = new VoteIndex();
+    for (const [position, slot] of [500, 510, 0, 500].entries()) votes.add(position, slot, slot + 1, 1, 0);
+    expect(shown(votes)).toEqual(['0-1: 500 to 510', '2-2: 0 to 0', '3-3: 500 to 500']);
+  });
+
   test('what was written again further on is forgotten where it stood, and nothing else', () => {
     const votes = pieces(3);
-    votes.dropBefore(1);
-    expect(shown(votes)).toEqual(['1-1: 10 to 19', '2-2: 20 to 29']);
-    votes.dropBefore(3);
+    votes.release(0, 15, 0);
+    expect(shown(votes)).toEqual(['1-1: 15 to 19', '2-2: 20 to 29']);
+    // The votes for slots 15 and 16 are still needed, until the floor is above them.
+    votes.release(17, 20, 0);
+    expect(shown(votes)).toEqual(['1-1: 15 to 19', '2-2: 20 to 29']);
+    votes.release(17, 30, 17);
     expect(votes.size).toBe(0);
   });
 });

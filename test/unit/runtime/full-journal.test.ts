@@ -52,7 +52,12 @@ test.each([50_000, 3_000])(
       });
     }
     rig.sent.length = 0;
-    rig.node.post({ kind: 'proposer', from: 'p2', owner: owner(2), message: prepare(classic(9, 2), { log: 'new' }) });
+    rig.node.post({
+      kind: 'proposer',
+      from: 'p2',
+      owner: owner(2),
+      message: prepare(classic(9, 2), { log: 'synod.new' }),
+    });
     for (let second = 0; second < 10; second++) {
       rig.now += 1_000;
       rig.node.tick();

@@ -1,0 +1,98 @@
+/**
+ * A journal is trimmed from its beginning only, so votes that must stay would keep everything behind them. They are written again at its
+ * end. This file decides which.
+ */
+import { LIMITS } from '../../base/limits.ts';
+import { bytesToMove, RECORD_BYTES, type LogRecord } from './log.ts';
+import type { Weight } from './vote-index.ts';
+
+/** A log with no more than this is moved as a whole, whatever that frees. */
+const SMALL_BYTES = 8 * 1024 * 1024;
+/** Limits for what is moved at once: number of logs, and bytes in total. */
+const MOVED_LOGS = 256;
+const MOVED_BYTES = 32 * 1024 * 1024;
+/** What large logs leave of the last room of a journal, for the command that ends one of them. */
+const RELIEF_BYTES = 256 * 1024;
+/** What a record takes beside its values: among many that are written together, and with a sector of its own. */
+const PACKED_BYTES = 128;
+const ALONE_BYTES = 512;
+
+/** The votes of a log for the slots [from, to). */
+export interface Move {
+  readonly log: LogRecord;
+  readonly from: number;
+  readonly to: number;
+}
+
+export interface JournalState {
+  /** The position below which it wants to drop everything. */
+  readonly below: number;
+  /** All that it has had so far. */
+  readonly written: Weight;
+  /** The bytes that it still takes, and those that it takes of large logs now. */
+  readonly room: number;
+  readonly atOnce: number;
+}
+
+/** What to write again now. */
+export function movesOf(logs: readonly LogRecord[], { below, written, room, atOnce }: JournalState): Move[] {
+  const pinning = logs.filter(({ index }) => (index.oldest ?? below) < below);
+  const moves: Move[] = [];
+  let bytes = 0;
+  for (const log of pinning) {
+    if (log.rewriting || !isSmall(log)) continue;
+    if (bytesToMove(log) + RECORD_BYTES > room) return moves;
+    if (moves.length >= MOVED_LOGS || (bytes += log.index.bytes) > MOVED_BYTES) return moves;
+    moves.push({ log, from: log.floor, to: log.highest + 1 });
+  }
+  const large = pinning.filter((log) => !isSmall(log));
+  if (!isWorthMoving(large, logs, written)) return moves;
+  const parts = oldestParts(large, below, Math.min(MOVED_BYTES, atOnce, room - RELIEF_BYTES) - bytes);
+  return [...moves, ...parts].slice(0, MOVED_LOGS);
+}
+
+/** An idle log keeps its last few slots permanently, because learners agree only at checkpoints. */
+function isSmall(log: LogRecord): boolean {
+  return log.index.bytes <= SMALL_BYTES && log.highest + 1 - log.floor <= LIMITS.batchValuesMax;
+}
+
+/**
+ * Whether moving these logs frees at least half as much as it writes. So nothing is moved in a journal that is full of votes that are still
+ * needed, as while the learners are away, and nothing is moved in circles.
+ */
+function isWorthMoving(large: readonly LogRecord[], all: readonly LogRecord[], written: Weight): boolean {
+  let [cost, freed] = [0, 0];
+  for (const { name, index } of large) {
+    cost += index.bytes + index.records * (PACKED_BYTES + name.length);
+    const before = index.before ?? written;
+    freed = Math.max(freed, written.bytes - before.bytes + (written.records - before.records) * ALONE_BYTES);
+  }
+  for (const { index } of all) freed -= index.bytes + index.records * ALONE_BYTES;
+  return 2 * freed >= cost;
+}
+
+/** The oldest votes of all these logs first: then a segment is free after a segment's worth was written, however large the logs are. */
+function oldestParts(logs: readonly LogRecord[], below: number, bytesMax: number): Move[] {
+  const pieces = logs.flatMap((log) => log.index.below(below).map((piece) => ({ log, piece })));
+  const shares = new Map<LogRecord, number>();
+  let bytes = 0;
+  for (const { log, piece } of pieces.sort((a, b) => a.piece.first - b.piece.first)) {
+    if ((bytes += costOf(piece)) > bytesMax) break;
+    if (!log.rewriting) shares.set(log, (shares.get(log) ?? 0) + costOf(piece));
+  }
+  return [...shares].map(([log, share]) => partOf(log, share));
+}
+
+/** The slots from those of the oldest piece on, as far as their votes fit into so many bytes; one slot at least. */
+function partOf(log: LogRecord, bytesMax: number): Move {
+  const from = Math.max(log.floor, log.index.below(Infinity)[0]?.from ?? 0);
+  const pieces = log.index.find(from, Infinity).sort((a, b) => a.from - b.from);
+  let bytes = 0;
+  const beyond = pieces.find((piece) => (bytes += costOf(piece)) > bytesMax && piece.from > from);
+  return { log, from, to: beyond?.from ?? log.highest + 1 };
+}
+
+/** The most that these votes take when they are written again. */
+function costOf({ bytes, records }: Weight): number {
+  return bytes + records * RECORD_BYTES;
+}
