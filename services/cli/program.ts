@@ -221,7 +221,9 @@ function retentionCommands(log: Command, add: Add, cluster: Cluster): void {
     add(log, 'end <log>', 'Remove a whole log for good. No log can have its name again.', [
       'synodctl log end orders-2024',
     ]),
-  ).action(cluster(([name = ''], _options, context) => endLog(name, context)));
+  )
+    .option('--empty', 'also if it has no values, as after a first proposal that failed')
+    .action(cluster(([name = ''], options, context) => endLog(name, options, context)));
   clusterOptions(add(log, 'kept', 'Show which logs are trimmed, and how far.', ['synodctl log kept'])).action(
     cluster((_args, _options, context) => showRetention(context)),
   );

@@ -8,7 +8,7 @@ import { requireOperator } from '../../shared/platform/tls/membership.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
-import { retention } from '../../shared/machine/retention.ts';
+import { endsEmpty, retention } from '../../shared/machine/retention.ts';
 import type { RetentionCommand, RetentionList } from '../../shared/machine/retention.ts';
 import { bytesOfMachine } from '../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
@@ -67,6 +67,7 @@ export class Machines {
     }
     const log = machineLog(request.machine);
     const halted = stopped.of(log);
+    if (halted?.isEnded === true) throw stoppedError(halted);
     // The command would take effect, and this learner could not say how. Another one may.
     if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message);
     const checked = ofMachine(request.machine, () =>
@@ -78,7 +79,10 @@ export class Machines {
     const began = performance.now();
     const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
     const command = machine === stores ? await settle(this.#node, checked, leftMs()) : checked;
-    const ended = machine === retention ? await checkRetention(this.#node, command, leftMs()) : undefined;
+    const ended =
+      machine === retention
+        ? await checkRetention(this.#node, command, endsEmpty(request.command), leftMs())
+        : undefined;
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
     const { slot } = await this.#client.propose(log, command, {
       timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),
@@ -166,7 +170,12 @@ export async function lastUsed(last: number, endOf: (log: string) => Promise<num
 }
 
 /** Refuses what cannot be meant, before it enters the log. Returns the log that the command ends, if it is one that does. */
-async function checkRetention(node: LearnerNode, command: Uint8Array, timeoutMs: number): Promise<string | undefined> {
+async function checkRetention(
+  node: LearnerNode,
+  command: Uint8Array,
+  mayBeEmpty: boolean,
+  timeoutMs: number,
+): Promise<string | undefined> {
   const { store, ended, barrier } = node;
   const wanted = decodeJson(command) as RetentionCommand;
   if ('keep' in wanted) {
@@ -181,7 +190,11 @@ async function checkRetention(node: LearnerNode, command: Uint8Array, timeoutMs:
   if ('end' in wanted && ended.has(log)) return log;
   // This learner may be behind, so a quorum says where the log ends.
   const end = await barrier.end(log, timeoutMs / 2);
-  if (end === 0) throw new SynodError('NOT_FOUND', `there is no log "${log}"`);
+  // A mistyped name would be used up for ever. But a proposal that failed may have left promises, which only an end removes.
+  if (end === 0 && !mayBeEmpty) {
+    const hint = 'end' in wanted ? ' with values. If synodctl logs lists it, end it with --empty' : '';
+    throw new SynodError('NOT_FOUND', `there is no log "${log}"${hint}`);
+  }
   // A limit above the end of a log would drop values that are yet to come.
   if ('trim' in wanted && wanted.below > end)
     throw new SynodError(

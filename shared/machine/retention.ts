@@ -4,6 +4,7 @@
  *   {"trim":"orders","below":1000}                       the slots below are gone for good
  *   {"keep":"orders","slots":100000,"bytes":1048576}     only the latest ones; without limits, everything from now on
  *   {"end":"orders"}                                     the whole log is gone for good, and its name is not used again
+ *   {"end":"orders","empty":true}                        the same, also if the log never had a value
  *
  * Each command may name the state that its sender saw (`seen.ts`).
  *
@@ -36,7 +37,7 @@ export type RetentionCommand = Seen &
   (
     | { readonly trim: string; readonly below: number }
     | { readonly keep: string; readonly slots?: number; readonly bytes?: number }
-    | { readonly end: string }
+    | { readonly end: string; readonly empty?: true }
   );
 
 /** What is kept of a log: the slots from `below` on, and of these the latest so many slots and bytes. */
@@ -63,19 +64,20 @@ export interface RetentionList {
   readonly changes: number;
 }
 
+/** The logs of state machines from modules. Those of Synod's own machines are never ended. */
+const MODULE_LOG = /^synod\.machine\.(?!(?:counters|retention|stores)$)./s;
 const LIST_MAX = 1_000;
 const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
   // Version 4 knows "seen".
-  version: 4,
+  version: 5,
 
   check(bytes, version) {
     const command = readCommand(bytes);
-    requireFields(bytes, ['end', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
+    requireFields(bytes, ['end', 'empty', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
     requireSound('end' in command ? command.end : 'trim' in command ? command.trim : command.keep);
-    // Version 3 ends the logs of stores, too.
-    if ('end' in command && version < (command.end.startsWith(STORE_LOG_PREFIX) ? 3 : 2))
+    if ('end' in command && version < versionToEnd(command.end))
       throw new SynodError(
         'UNAVAILABLE',
         'logs cannot be ended yet: a learner runs an earlier version of Synod, or was not heard since this learner started. Update and start all learners first',
@@ -122,6 +124,17 @@ export const retention: StateMachine = {
     } satisfies RetentionList);
   },
 };
+
+/** The first version that ends such a log. */
+function versionToEnd(log: string): number {
+  if (MODULE_LOG.test(log)) return 5;
+  return log.startsWith(STORE_LOG_PREFIX) ? 3 : 2;
+}
+
+/** Whether a client's command also ends a log without values. `check` leaves that out: only the learner that proposes it needs to know. */
+export function endsEmpty(command: Uint8Array): boolean {
+  return parseObject(command)['empty'] === true;
+}
 
 /** No name of a log begins with this byte in UTF-8. */
 const ENDED_BYTE = 0xff;
@@ -184,7 +197,8 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
   const { trim, below, keep, slots, bytes: size, end } = given;
   const seen = seenIn(given);
   // Learners end the log of a store that was deleted; they refuse that to clients.
-  if (typeof end === 'string') return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end), ...seen };
+  if (typeof end === 'string')
+    return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, MODULE_LOG.test(end)), ...seen };
   if (typeof trim === 'string') {
     const slot = wholeNumber(below, 0);
     if (slot === undefined) throw refusal(bytes, '"trim" needs a slot in "below"');
@@ -203,17 +217,17 @@ function limitsOf({ slots, bytes }: { readonly slots?: number | undefined; reado
   return { ...(slots === undefined ? {} : { slots }), ...(bytes === undefined ? {} : { bytes }) };
 }
 
-function checkLog(log: string): string {
+function checkLog(log: string, mayBeOwn = false): string {
   const { length } = encodeText(log);
   if (length === 0 || length > LIMITS.logNameBytesMax)
     throw new SynodError(
       'INVALID_ARGUMENT',
       `the name of a log has ${String(length)} bytes; 1 to ${String(LIMITS.logNameBytesMax)} are allowed`,
     );
-  if (log.startsWith(RESERVED_LOG_PREFIX))
+  if (!mayBeOwn && log.startsWith(RESERVED_LOG_PREFIX))
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `log "${log}" belongs to Synod itself: it can be neither trimmed nor ended`,
+      `log "${log}" belongs to Synod itself: it cannot be trimmed, and ended only if it is that of a state machine from a module`,
     );
   return log;
 }

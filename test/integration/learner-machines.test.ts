@@ -10,8 +10,8 @@ import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1
 import type { RunningLearner } from '../../services/learner/learner.ts';
 import { Machines } from '../../services/learner/machines.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
-import { MACHINES, machinesByLog, RETENTION_LOG } from '../../shared/machine/machines.ts';
-import { endedKey } from '../../shared/machine/retention.ts';
+import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../shared/machine/machines.ts';
+import { endedKey, retention } from '../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
@@ -61,6 +61,31 @@ test('a log is trimmed only where it has slots', async () => {
   expect(String(await execute('retention', { trim: 'x', below: 2 }))).toMatch(
     /nobody answers at .*connection is refused/,
   );
+});
+
+const PROPOSED = /nobody answers at .*connection is refused/;
+
+test('a log without values is ended only by a command that says so', async () => {
+  expect(await execute('retention', { end: 'y' })).toMatchObject({
+    code: 'NOT_FOUND',
+    message: expect.stringContaining('--empty') as unknown,
+  });
+  expect(String(await execute('retention', { end: 'y', empty: true }))).toMatch(PROPOSED);
+});
+
+test('the stopped log of a state machine from a module can be ended, and that of none of Synod’s own', async () => {
+  const log = 'synod.machine.bank';
+  cluster.vote(log, 0, [open(), command(0, 1, '{}')]);
+  await until(() => [...learner.store.stopped()].length === 1);
+  for (const name of [...MACHINES.keys()].map(machineLog).concat('synod.probe'))
+    expect(await execute('retention', { end: name })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(await execute('retention', { trim: log, below: 1 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  // An earlier version would stop the log of limits at this command.
+  expect(() => retention.check(Buffer.from(JSON.stringify({ end: log })), 4)).toThrow(/Update and start/);
+  expect(String(await execute('retention', { end: log }))).toMatch(PROPOSED);
+  cluster.vote(RETENTION_LOG, 0, [open(), command(0, 1, JSON.stringify({ end: log }))]);
+  await until(() => learner.store.isGone(log));
+  expect([...learner.store.stopped()]).toEqual([]);
 });
 
 test('a new kind of command is used only once all learners are known to understand it', async () => {

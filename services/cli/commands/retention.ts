@@ -14,6 +14,7 @@ export interface RetentionOptions {
   readonly below?: string;
   readonly slots?: string;
   readonly bytes?: string;
+  readonly empty?: boolean;
 }
 
 const MACHINE = 'retention';
@@ -29,8 +30,8 @@ export async function keepOfLog(log: string, options: RetentionOptions, context:
   return change({ keep: log, ...slots, ...bytes }, log, context);
 }
 
-export async function endLog(log: string, context: Context): Promise<number> {
-  return change({ end: log }, log, context);
+export async function endLog(log: string, { empty }: RetentionOptions, context: Context): Promise<number> {
+  return change({ end: log, ...(empty === true ? { empty } : {}) }, log, context);
 }
 
 export async function showRetention(context: Context): Promise<number> {
