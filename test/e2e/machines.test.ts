@@ -94,3 +94,21 @@ test('a log that was ended is gone at all members, and its name is refused, also
   await all();
   expect(await ctl('log', 'kept')).toContain('2 logs were ended');
 });
+
+test('a log without values is ended with --empty, and the log of a machine from a module like any other', async () => {
+  const { portBase } = harness.cluster;
+  expect(await synodctl(portBase, ['log', 'end', 'never'])).toMatchObject({ code: 1 });
+  expect(await ctl('log', 'end', 'never', '--empty')).toMatch(/: ended; nothing is kept/);
+  await ctl('execute', 'seats', '{"reserve":"30C","for":"Ada"}');
+  expect(await ctl('log', 'end', 'synod.machine.seats')).toMatch(/: ended; nothing is kept/);
+  await harness.end('learner', 1);
+  await harness.allBack();
+  for (const args of [
+    ['execute', 'seats', '{"reserve":"30D","for":"Ada"}'],
+    ['ask', 'seats', '{"seat":"30C"}'],
+  ])
+    expect(await synodctl(portBase, args)).toMatchObject({
+      code: 1,
+      err: expect.stringContaining('was ended') as unknown,
+    });
+});
