@@ -27,8 +27,13 @@ const COMMAND_ROWS_MAX = 200_000;
 /** One that is looked up takes as long as so many that are read in order, and as one more for each so many bytes of a large value. */
 const LOOKUP = 10;
 const ROW_BYTES = 4 * 1024;
-/** What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused. */
+/**
+ * What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused. The learner that
+ * gathers a command limits these rows, by the operations that it takes (`shared/node/store/proposals.ts`).
+ */
 const FREE = 4 * LOOKUP;
+/** Rows between two pauses, where each range is too short for a pause of its own. */
+const PAUSE_ROWS = 2_500;
 
 /**
  * Keys that one command may delete: all its changes are in memory until its end, some kilobytes for each key. Single keys count only for
@@ -50,11 +55,19 @@ export class Answers {
   #deleted = 0;
   #bytes = 0;
   #rows = 0;
+  #sincePause = 0;
   /** Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had. */
   readonly countsAll: boolean;
 
   constructor(version: number) {
     this.countsAll = version >= 2;
+  }
+
+  /** Whether many rows were looked at since this was last true. */
+  isTimeToPause(): boolean {
+    if (this.#sincePause < PAUSE_ROWS) return false;
+    this.#sincePause = 0;
+    return true;
   }
 
   /** Throws a Refusal if there is no room. */
@@ -74,6 +87,7 @@ export class Answers {
     let looked = 0;
     const look = (cost: number): void => {
       looked += cost;
+      this.#sincePause += cost;
       if (looked > ROWS_MAX) throw new Refusal('request is too large');
       if (looked <= ops * FREE) return;
       this.#rows += cost;
@@ -103,6 +117,7 @@ export class Answers {
     let looked = 0;
     const look = (): void => {
       looked++;
+      this.#sincePause++;
       if (looked <= FREE) return;
       if (looked === FREE + 1 && this.#rows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
       this.#rows++;

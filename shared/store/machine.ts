@@ -44,9 +44,10 @@ import { Writing } from './writing.ts';
 
 /**
  * The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`), counts more of the work of a
- * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`).
+ * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses requests whose token has
+ * ended (`rights.ts`).
  */
-export const STORE_VERSION = 2;
+export const STORE_VERSION = 3;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
 export const STORE_MACHINE = 'store.*';
 
@@ -68,11 +69,12 @@ export const store: StateMachine = {
     const head = readHead(rows);
     head.round = Math.max(head.round, Number(command.round));
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
-    const state: State = { rows, head, clock, answers: new Answers(command.version), permits: undefined };
+    const { version } = command;
+    const state: State = { version, rows, head, clock, answers: new Answers(version), permits: undefined };
     const results: Result[] = [];
     for (const request of command.requests) {
       results.push(yield* one(state, request));
-      if (results.length % PAUSE === 0) yield;
+      if (state.answers.isTimeToPause() || results.length % PAUSE === 0) yield;
     }
     yield* clock.end(rows);
     writeHead(rows, head);
@@ -96,6 +98,7 @@ function readCommand(bytes: Uint8Array): Command {
 }
 
 interface State {
+  readonly version: number;
   readonly rows: WritableRows;
   readonly head: Head;
   readonly clock: Clock;
@@ -118,7 +121,7 @@ function* one(state: State, request: Request): Steps<Result> {
   return { error, revision: BigInt(state.head.revision), response };
 }
 
-function* perform(state: State, { request, user, authRevision }: Request): Steps<Response> {
+function* perform(state: State, { request, user, authRevision, login }: Request): Steps<Response> {
   const { rows, head, clock } = state;
   const asker = { user, revision: Number(authRevision) };
   const permits = state.permits?.isOf(asker) === true ? state.permits : new Permits(rows, asker);
@@ -126,6 +129,7 @@ function* perform(state: State, { request, user, authRevision }: Request): Steps
   if (user !== '' && state.permits !== undefined && permits !== state.permits) yield;
   state.permits = permits;
   admit(head, request, permits);
+  if (login !== undefined && state.version >= 3) permits.requireLogin(login);
   switch (request?.$case) {
     case 'put':
     case 'deleteRange':

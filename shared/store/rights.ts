@@ -1,6 +1,7 @@
 /** The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything. */
 import { compareBytes } from '../base/batch.ts';
 import { partitionPoint } from '../base/search.ts';
+import { sha256 } from '../base/sha256.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { Permission_Type, Role, User } from '../wire/gen-store/etcd/auth.ts';
@@ -18,7 +19,7 @@ export const ROOT = 'root';
 
 export interface Rights {
   readonly isOn: boolean;
-  /** Rises with every change of users and roles. Tokens of an earlier one are void. */
+  /** Rises with every change of users and roles. Changes of keys that were allowed by an earlier one are refused. */
   readonly revision: number;
   /** Signs the tokens of users. */
   readonly tokenKey: Uint8Array;
@@ -60,6 +61,14 @@ export function roleOf(rows: ReadableRows, name: string): Role | undefined {
   return row === undefined ? undefined : Role.decode(row);
 }
 
+/** Stays the same exactly as long as the tokens of this user are valid. Undefined if there is no such user. */
+export function loginOf(rows: ReadableRows, name: string): Uint8Array | undefined {
+  const user = userOf(rows, name);
+  return user === undefined
+    ? undefined
+    : sha256(new ByteWriter().raw(readRights(rows).tokenKey).raw(user.password).done());
+}
+
 /** What one caller may do. Every method throws a Refusal if it may not. */
 export class Permits {
   readonly #rows: ReadableRows;
@@ -92,6 +101,16 @@ export class Permits {
   /** Any user may go on, but somebody who is none may not. */
   identify(): void {
     if (this.#rights.isOn && this.#asker.revision === 0) throw new Refusal('user name is empty');
+  }
+
+  /**
+   * The token must not have ended since a learner checked it. The revision cannot tell that: each change of users raises it, so of two at the
+   * same time one would be refused.
+   */
+  requireLogin(login: Uint8Array): void {
+    if (!this.#rights.isOn) return;
+    const present = loginOf(this.#rows, this.#asker.user);
+    if (present === undefined || compareBytes(present, login) !== 0) throw new Refusal('revision of auth store is old');
   }
 
   /** Everything that only root may do. */

@@ -13,7 +13,7 @@ import type { Head } from '../../../shared/store/head.ts';
 import { admit } from '../../../shared/store/machine.ts';
 import { stateOf } from '../../../shared/store/reading.ts';
 import type { AnswerRows } from '../../../shared/store/reading.ts';
-import { Permits, readRights, userOf } from '../../../shared/store/rights.ts';
+import { loginOf, Permits, readRights, userOf } from '../../../shared/store/rights.ts';
 import type { Asker } from '../../../shared/store/rights.ts';
 import type { Steps } from '../../../shared/store/steps.ts';
 import type { RequestOp, ResponseHeader } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -54,7 +54,8 @@ type Change = NonNullable<Request['request']>;
 
 /**
  * Changes for which the rights at this learner are good enough, however old. The log refuses changes of keys that were allowed by earlier
- * rights, and a lease that is granted or renewed takes nothing from anybody. For all others, the log would not notice that a token has ended.
+ * rights, and a lease that is granted or renewed takes nothing from anybody. All others need the present rights, and take their
+ * `login` into the log, because their token may end while they are on their way.
  */
 const ADMITTED_LOCALLY: ReadonlySet<Change['$case']> = new Set([
   'put',
@@ -176,7 +177,9 @@ export class ServedStore {
     await this.#requireSpace(this.node.view((rows) => growthBy(rows, request)));
     if (this.node.head.full > 0) await this.#admit(call, request);
     const { user, revision } = this.node.view((rows) => askerOf(rows, call));
-    return this.node.submit({ user, authRevision: BigInt(revision), request }, call.source);
+    const hasLogin = user !== '' && !ADMITTED_LOCALLY.has(request.$case) && tokenOf(call) !== undefined;
+    const login = hasLogin ? this.node.view((rows) => loginOf(rows, user)) : undefined;
+    return this.node.submit({ user, authRevision: BigInt(revision), login, request }, call.source);
   }
 
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */

@@ -1,7 +1,10 @@
 /**
  * Gathers the requests of clients into commands. A few commands are on their way at a time, and what comes meanwhile goes into the next one: so
- * commands grow with the load, without a timer. A request never moves from one command to another; if the outcome of a command is unknown, so is
- * that of its requests (R12).
+ * commands grow with the load, without a timer. A request moves to another command only after a refusal; if the outcome of a command is unknown, so
+ * is that of its requests (R12).
+ *
+ * Wide requests, which may look at many rows, wait apart and have one command on its way. So however many there are, whoever comes next waits
+ * for only one such command of each learner.
  */
 import { SynodError } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -11,6 +14,7 @@ import { ByteWriter, varintSize } from '../../machine/bytes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import { countOps } from '../../store/checks.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
+import type { TxnRequest } from '../../wire/gen-store/etcd/rpc.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Result } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Timekeeper } from './timekeeper.ts';
@@ -28,8 +32,11 @@ export interface ProposalPorts {
   readonly round: () => number;
 }
 
-/** Commands on their way. */
+/** Commands on their way, and those of them with wide requests. */
 const IN_FLIGHT_MAX = 8;
+const WIDE_IN_FLIGHT_MAX = 1;
+/** Up to so many wide requests are not refused for having to share a command: those for which it had no room wait for the next. */
+const FEW = 8;
 /** Requests that wait or are on their way; more are refused (R14). */
 const REQUESTS_MAX = 10_000;
 const BYTES_MAX = 64 * 1024 * 1024;
@@ -43,7 +50,7 @@ const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024 - 2 * 1024;
  * it weighs as much as so many bytes, in the share of its caller and in a command.
  */
 const OP_BYTES = 1024;
-/** A transaction of up to so many operations weighs only its bytes: the limit on requests is enough for these. */
+/** A transaction of up to so many operations weighs only its bytes, unless it is wide: the limit on requests is enough for these. */
 const ORDINARY_OPS_MAX = 8;
 /** The field `requests` of a command, with its length before the bytes. */
 const REQUESTS_TAG = 0x2a;
@@ -57,12 +64,47 @@ interface Waiting {
   readonly reject: (error: unknown) => void;
 }
 
+/** Requests that go into the same commands. Their callers take turns. */
+class Queue {
+  /** Its commands that are on their way. */
+  inFlight = 0;
+  /** The caller whose turn is next comes first. */
+  readonly #waiting = new Map<string, Fifo<Waiting>>();
+
+  get isEmpty(): boolean {
+    return this.#waiting.size === 0;
+  }
+
+  push(request: Waiting): void {
+    const own = this.#waiting.get(request.caller) ?? new Fifo();
+    own.push(request);
+    this.#waiting.set(request.caller, own);
+  }
+
+  /** As many requests as fit into one value by their weights; the first always does. */
+  take(): Waiting[] {
+    const batch: Waiting[] = [];
+    let size = 0;
+    for (const [caller, own] of this.#waiting) {
+      const next = own.peek() as Waiting;
+      size += next.weight;
+      if (batch.length > 0 && size > LIMITS.batchBytesMax) break;
+      own.shift();
+      batch.push(next);
+      // The caller goes to the end of the line, which this loop reaches as well.
+      this.#waiting.delete(caller);
+      if (own.length > 0) this.#waiting.set(caller, own);
+    }
+    return batch;
+  }
+}
+
 export class Proposals {
   readonly #ports: ProposalPorts;
-  readonly #waiting = new Fifo<Waiting>();
+  readonly #ordinary = new Queue();
+  readonly #wide = new Queue();
   readonly #requests = new Shares(REQUESTS_MAX);
   readonly #bytes = new Shares(BYTES_MAX);
-  #inFlight = 0;
   #isScheduled = false;
 
   constructor(ports: ProposalPorts) {
@@ -84,14 +126,15 @@ export class Proposals {
       isTooLarge(Request.encode({ ...whole, user: '', authRevision: 0n }).finish().length)
     )
       return Promise.reject(new Refusal('request is too large'));
-    const weight = weightOf(whole, bytes.length);
+    const wide = isWide(whole);
+    const weight = weightOf(whole, bytes.length, wide);
     if (!this.#requests.take(caller)) return Promise.reject(new Refusal('too many requests'));
     if (!this.#bytes.take(caller, weight)) {
       this.#requests.giveBack(caller);
       return Promise.reject(new Refusal('too many requests'));
     }
     return new Promise((resolve, reject) => {
-      this.#waiting.push({ caller, bytes, weight, resolve, reject });
+      (wide ? this.#wide : this.#ordinary).push({ caller, bytes, weight, resolve, reject });
       this.#schedule();
     });
   }
@@ -106,41 +149,39 @@ export class Proposals {
     this.#isScheduled = true;
     this.#ports.soon(() => {
       this.#isScheduled = false;
-      while (this.#inFlight < IN_FLIGHT_MAX && this.#waiting.length > 0) void this.#send();
+      while (this.#maySend(this.#wide) && this.#wide.inFlight < WIDE_IN_FLIGHT_MAX) void this.#send(this.#wide);
+      while (this.#maySend(this.#ordinary)) void this.#send(this.#ordinary);
     });
   }
 
-  async #send(): Promise<void> {
-    const batch = this.#take();
-    this.#inFlight++;
+  #maySend(queue: Queue): boolean {
+    return !queue.isEmpty && this.#ordinary.inFlight + this.#wide.inFlight < IN_FLIGHT_MAX;
+  }
+
+  async #send(queue: Queue): Promise<void> {
+    const batch = queue.take();
+    const again = new Set<Waiting>();
+    const areFew = queue === this.#wide && batch.length <= FEW;
+    queue.inFlight++;
     try {
       const results = await this.#execute(batch);
-      for (const [at, { resolve, reject }] of batch.entries()) {
+      for (const [at, each] of batch.entries()) {
         const result = results[at] as Result;
-        if (result.error === '') resolve(result);
-        else reject(refusalOf(result.error));
+        if (result.error === '') each.resolve(result);
+        // The first had all the room.
+        else if (areFew && at > 0 && result.error === 'too many requests') again.add(each);
+        else each.reject(refusalOf(result.error));
       }
     } catch (error) {
       for (const { reject } of batch) reject(error);
     } finally {
-      this.#inFlight--;
-      for (const { caller, weight } of batch) {
+      queue.inFlight--;
+      for (const each of again) queue.push(each);
+      for (const { caller, weight } of batch.filter((each) => !again.has(each))) {
         this.#requests.giveBack(caller);
         this.#bytes.giveBack(caller, weight);
       }
-      if (this.#waiting.length > 0) this.#schedule();
-    }
-  }
-
-  /** As many requests as fit into one value by their weights; the first always does. */
-  #take(): Waiting[] {
-    const batch: Waiting[] = [];
-    for (let size = 0; ;) {
-      const next = this.#waiting.peek();
-      size += next?.weight ?? 0;
-      if (next === undefined || (batch.length > 0 && size > LIMITS.batchBytesMax)) return batch;
-      this.#waiting.shift();
-      batch.push(next);
+      if (!this.#ordinary.isEmpty || !this.#wide.isEmpty) this.#schedule();
     }
   }
 
@@ -168,9 +209,24 @@ export class Proposals {
   }
 }
 
-function weightOf({ request }: Partial<Request>, bytes: number): number {
-  const ops = request?.$case === 'txn' ? countOps(request.value) : 0;
-  return ops > ORDINARY_OPS_MAX ? Math.max(bytes, ops * OP_BYTES) : bytes;
+function weightOf({ request }: Partial<Request>, bytes: number, wide: boolean): number {
+  const ops = request?.$case === 'txn' ? countOps(request.value) : 1;
+  return wide || ops > ORDINARY_OPS_MAX ? Math.max(bytes, ops * OP_BYTES) : bytes;
+}
+
+/** Whether it names a range of keys, or an earlier revision, which is found through all later ones. */
+function isWide({ request }: Partial<Request>): boolean {
+  if (request?.$case === 'txn') return isWideTxn(request.value);
+  return request?.$case === 'deleteRange' && request.value.rangeEnd.length > 0;
+}
+
+function isWideTxn({ compare, success, failure }: TxnRequest): boolean {
+  if (compare.some(({ rangeEnd }) => rangeEnd.length > 0)) return true;
+  return [...success, ...failure].some(({ request }) => {
+    if (request?.$case === 'requestTxn') return isWideTxn(request.value);
+    if (request?.$case === 'requestRange') return request.value.rangeEnd.length > 0 || request.value.revision > 0n;
+    return request?.$case === 'requestDeleteRange' && request.value.rangeEnd.length > 0;
+  });
 }
 
 /** A message is the sum of its fields, so the requests need not be encoded again. */

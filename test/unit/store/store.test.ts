@@ -465,6 +465,19 @@ describe('a transaction that would harm others', () => {
     expect([...(machine.apply(command, store.rows) as Generator<void>)]).toHaveLength(4);
   });
 
+  test('lets other logs go on between short ranges, too', () => {
+    const store = new TestStore();
+    for (let i = 0; i < 40; i++) store.put(`k${i}`, '');
+    const pauses = (rangeEnd: string): number => {
+      const value = { key: utf8('k'), rangeEnd: utf8(rangeEnd), countOnly: true };
+      const success = Array.from({ length: 8 }, () => ({ request: { $case: 'requestRange' as const, value } }));
+      const requests = Array.from({ length: 128 }, () => ({ request: { $case: 'txn' as const, value: { success } } }));
+      const command = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
+      return [...(machine.apply(command, store.rows) as Generator<void>)].length;
+    };
+    expect([pauses('l'), pauses('')]).toEqual([16, 0]);
+  });
+
   test('shares what it may look at with the others of its command', () => {
     const store = new TestStore();
     for (let i = 0; i < 1_000; i++) store.put(`k${i}`, '');

@@ -57,6 +57,8 @@ export interface Request {
   /** Who asks, and the revision of the rights by which that was found out; empty while the store has no users. */
   user: string;
   authRevision: bigint;
+  /** Stands for the token with which the user asked: the request is refused if that has ended. Counts from version 3 on. */
+  login?: Uint8Array | undefined;
   request:
     | { $case: "put"; value: PutRequest }
     | { $case: "deleteRange"; value: DeleteRangeRequest }
@@ -266,7 +268,7 @@ export const Command: MessageFns<Command> = {
 };
 
 function createBaseRequest(): Request {
-  return { user: "", authRevision: 0n, request: undefined };
+  return { user: "", authRevision: 0n, login: undefined, request: undefined };
 }
 
 export const Request: MessageFns<Request> = {
@@ -279,6 +281,9 @@ export const Request: MessageFns<Request> = {
         throw new globalThis.Error("value provided for field message.authRevision of type uint64 too large");
       }
       writer.uint32(16).uint64(message.authRevision);
+    }
+    if (message.login !== undefined) {
+      writer.uint32(218).bytes(message.login);
     }
     switch (message.request?.$case) {
       case "put":
@@ -390,6 +395,14 @@ export const Request: MessageFns<Request> = {
             }
 
             message.authRevision = reader.uint64() as bigint;
+            continue;
+          }
+          case 27: {
+            if (tag !== 218) {
+              break;
+            }
+
+            message.login = reader.bytes();
             continue;
           }
           case 3: {
@@ -615,6 +628,7 @@ export const Request: MessageFns<Request> = {
     return {
       user: isSet(object.user) ? globalThis.String(object.user) : "",
       authRevision: isSet(object.auth_revision) ? BigInt(object.auth_revision) : 0n,
+      login: isSet(object.login) ? bytesFromBase64(object.login) : undefined,
       request: isSet(object.put)
         ? { $case: "put", value: PutRequest.fromJSON(object.put) }
         : isSet(object.delete_range)
@@ -678,6 +692,9 @@ export const Request: MessageFns<Request> = {
     if (message.authRevision !== 0n) {
       obj.auth_revision = message.authRevision.toString();
     }
+    if (message.login !== undefined) {
+      obj.login = base64FromBytes(message.login);
+    }
     if (message.request?.$case === "put") {
       obj.put = PutRequest.toJSON(message.request.value);
     } else if (message.request?.$case === "deleteRange") {
@@ -739,6 +756,7 @@ export const Request: MessageFns<Request> = {
     message.authRevision = (object.authRevision !== undefined && object.authRevision !== null)
       ? BigInt(object.authRevision)
       : 0n;
+    message.login = object.login ?? undefined;
     switch (object.request?.$case) {
       case "put": {
         if (object.request?.value !== undefined && object.request?.value !== null) {
