@@ -5,6 +5,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { Fifo } from '../../shared/base/fifo.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { realClock, within } from '../../shared/platform/clock.ts';
+import { Slices } from '../../shared/platform/shared-work.ts';
 import { logName, NOTHING, whole } from '../../shared/wire/codec/fields.ts';
 import type { SessionsRequest, SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { writeTo } from './streaming.ts';
@@ -14,10 +15,17 @@ const CHUNK_BYTES = 256 * 1024;
 const TABLES_MAX = 8;
 const SEND_MS_MAX = 10_000;
 
+interface Table {
+  readonly next: number;
+  readonly bytes: Uint8Array;
+}
+
 export class SessionTables {
   readonly #node: LearnerNode;
   readonly #deadlineMs: number;
   readonly #sendMsMax: number;
+  /** A table near the limits has some 80 MB. */
+  readonly #slices = new Slices();
   #tables = 0;
   readonly #waiting = new Fifo<() => void>();
 
@@ -49,8 +57,9 @@ export class SessionTables {
     this.#tables++;
     try {
       stopped.require(log);
-      const sent = stream.cancelled ? Promise.resolve() : this.#sendTable(log, atLeast, request.sums, stream);
-      if (!(await within(realClock, this.#sendMsMax, sent)))
+      const table = stream.cancelled ? undefined : await this.#export(log, atLeast, request.sums);
+      stopped.require(log);
+      if (table !== undefined && !(await within(realClock, this.#sendMsMax, this.#sendTable(log, table, stream))))
         throw new SynodError(
           'DEADLINE_EXCEEDED',
           `the table of sessions was not read within ${String(this.#sendMsMax)} ms`,
@@ -62,24 +71,31 @@ export class SessionTables {
     }
   }
 
+  async #export(log: string, atLeast: number, sums: boolean): Promise<Table> {
+    const steps = this.#node.store.sessionsAtLeast(log, atLeast, sums);
+    for (;;) {
+      const step = await this.#slices.get(log, () => steps.next());
+      if (step.done !== true) continue;
+      if (step.value !== undefined) return step.value;
+      throw new SynodError('INTERNAL', `the sessions of log "${log}" are not at slot ${String(atLeast)}`);
+    }
+  }
+
   async #sendTable(
     log: string,
-    atLeast: number,
-    sums: boolean,
+    { next, bytes }: Table,
     stream: ServerWritableStream<unknown, SessionsResponse>,
   ): Promise<void> {
-    const table = this.#node.store.sessionsAtLeast(log, atLeast, sums);
-    if (table === undefined)
-      throw new SynodError('INTERNAL', `the sessions of log "${log}" are not at slot ${String(atLeast)}`);
-    const { next, bytes } = table;
-    const sum = createHash('sha256').update(bytes).digest();
+    const hash = createHash('sha256');
     for (let at = 0; at === 0 || at < bytes.length; at += CHUNK_BYTES) {
       const isLast = at + CHUNK_BYTES >= bytes.length;
+      const chunk = bytes.subarray(at, at + CHUNK_BYTES);
+      await this.#slices.get(log, () => hash.update(chunk));
       const part: SessionsResponse = {
         applied: at === 0 ? next : 0,
         bytes: at === 0 ? bytes.length : 0,
-        chunk: bytes.subarray(at, at + CHUNK_BYTES),
-        sum: isLast ? sum : NOTHING,
+        chunk,
+        sum: isLast ? hash.digest() : NOTHING,
       };
       if (!(await writeTo(stream, part))) return;
     }

@@ -2,6 +2,7 @@
  * One session: which sequence numbers of a client took effect, and in which slots. Numbers up to the floor are forgotten. The numbers
  * above it form the window, which needs memory only for those that took effect.
  */
+import { briefBytes, putUint32 } from '../base/bytes.ts';
 import { partitionPoint } from '../base/search.ts';
 import { ByteWriter } from './bytes.ts';
 import type { ByteReader } from './bytes.ts';
@@ -142,10 +143,10 @@ export class Session {
 
   /** The checksums of the window's values. They follow the output of `write`, where older versions stop reading. */
   writeSums(to: ByteWriter): void {
-    this.each((sequence) => {
-      const sum = this.sumOf(sequence);
-      to.raw(Uint8Array.of(sum >>> 24, sum >>> 16, sum >>> 8, sum));
-    });
+    const sums = this.#sums.slice(this.#from);
+    const bytes = briefBytes(4 * sums.length);
+    for (const [at, sum] of sums.entries()) putUint32(bytes, 4 * at, sum);
+    to.raw(bytes);
   }
 
   readSums(from: ByteReader): void {

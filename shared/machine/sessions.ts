@@ -54,6 +54,8 @@ export interface SessionLimits {
 /** Formats of the table without and with checksums. Proposers of older versions can read only the first, and ask only for that. */
 const VERSION = 1;
 const VERSION_WITH_SUMS = 2;
+/** Sessions that an export writes between two pauses. */
+const PAUSE_SESSIONS = 16;
 const NO_OP: Applied = { kind: 'no-op' };
 const DECREE: Applied = { kind: 'decree' };
 const APPLIED: Applied = { kind: 'applied' };
@@ -86,6 +88,8 @@ export class Sessions {
   #mark1 = 0;
   #marked = 0;
   #bytes = 0;
+  /** Of each export that is under way: writes a session now, unless it has done so. */
+  readonly #exports = new Set<(session: Session) => void>();
 
   constructor(limits: SessionLimits = LIMITS_OF_A_LOG) {
     this.#limits = limits;
@@ -186,16 +190,39 @@ export class Sessions {
 
   /**
    * The whole table. Equal tables give equal bytes, however they came about; with checksums, this holds for tables that have all of them.
+   * It pauses, and entries may be applied meanwhile: the bytes are those of the table at the first step. Run it to its end.
    */
-  export(withSums = false): Uint8Array {
-    const to = new ByteWriter(1024)
+  *export(withSums = false): Generator<void, Uint8Array> {
+    const head = new ByteWriter()
       .varint(withSums ? VERSION_WITH_SUMS : VERSION)
       .varint(this.#next)
       .varint(this.#expired + 1)
       .varint(this.size);
-    for (let s = this.#oldest; s !== undefined; s = s.newer) s.write(to);
-    if (withSums) for (let s = this.#oldest; s !== undefined; s = s.newer) s.writeSums(to);
-    return to.done().slice();
+    const rows: Uint8Array[] = [head.done()];
+    const sums: Uint8Array[] = [];
+    const unwritten = new Map<Session, number>();
+    for (let s = this.#oldest; s !== undefined; s = s.newer) unwritten.set(s, unwritten.size);
+    const write = (session: Session): void => {
+      const at = unwritten.get(session);
+      if (at === undefined) return;
+      unwritten.delete(session);
+      const to = new ByteWriter();
+      session.write(to);
+      const { length } = to.done();
+      if (withSums) session.writeSums(to);
+      rows[1 + at] = to.done().subarray(0, length);
+      sums[at] = to.done().subarray(length);
+    };
+    this.#exports.add(write);
+    try {
+      for (const session of unwritten.keys()) {
+        write(session);
+        if (unwritten.size % PAUSE_SESSIONS === 0) yield;
+      }
+    } finally {
+      this.#exports.delete(write);
+    }
+    return yield* joinedInSteps([...rows, ...sums]);
   }
 
   /** Reads the output of `export`. Throws INVALID_ARGUMENT if the bytes are damaged or of another version. */
@@ -321,7 +348,9 @@ export class Sessions {
     this.onExpired(oldest.client, oldest.number);
   }
 
+  /** Every change of a session begins here. */
   #use(session: Session, slot: number): void {
+    for (const write of this.#exports) write(session);
     session.used = slot;
     if (this.#newest === session) return;
     this.#detach(session);
@@ -350,6 +379,17 @@ export class Sessions {
 }
 
 const LIMITS_OF_A_LOG: SessionLimits = { window: LIMITS.sessionWindow, sessionsMax: LIMITS.sessionsMax };
+
+function* joinedInSteps(pieces: readonly Uint8Array[]): Generator<void, Uint8Array> {
+  const all = new Uint8Array(pieces.reduce((sum, { length }) => sum + length, 0));
+  let at = 0;
+  for (const [count, piece] of pieces.entries()) {
+    all.set(piece, at);
+    at += piece.length;
+    if (count % PAUSE_SESSIONS === PAUSE_SESSIONS - 1) yield;
+  }
+  return all;
+}
 
 /** Whether the value is certainly not the one with this checksum. */
 function isOther(sum: number, value: Uint8Array | undefined): boolean {

@@ -377,17 +377,18 @@ export class LearnerStore {
     return entry === undefined ? undefined : this.#loaded.peek(entry)?.sessions.size;
   }
 
-  /** The session table once all slots below `slot` are applied, undefined before. `next`: the slot as of which it is. */
-  sessionsAtLeast(
+  /** The session table once all slots below `slot` are applied, undefined before. `next`: the slot as of which it is. It pauses: run it to its end. */
+  *sessionsAtLeast(
     log: string,
     slot: number,
     withSums = false,
-  ): { readonly next: number; readonly bytes: Uint8Array } | undefined {
+  ): Generator<void, { readonly next: number; readonly bytes: Uint8Array } | undefined> {
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     const sessions =
       entry === undefined ? new Sessions(this.#sessionLimits) : this.#of(entry, () => this.#loaded.of(entry).sessions);
-    return sessions.next < slot ? undefined : { next: sessions.next, bytes: sessions.export(withSums) };
+    const { next } = sessions;
+    return next < slot ? undefined : { next, bytes: yield* sessions.export(withSums) };
   }
 
   /** The digest over all slots below `slot`, which must be an applied checkpoint or the end of the log; undefined otherwise. */

@@ -14,6 +14,7 @@ import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { CONTENT_KINDS, KINDS } from '../../shared/replica/rows.ts';
 import type { Rows } from '../../shared/replica/rows.ts';
 import { LearnerStore } from '../../shared/replica/store.ts';
+import { atOnce } from '../../shared/store/steps.ts';
 import { withStores } from '../../shared/store/log.ts';
 import type { FollowFrame } from '../../shared/wire/codec/learner.ts';
 import { MemoryDisk } from '../support/memory-learner-store.ts';
@@ -156,7 +157,7 @@ export class SimLearner extends SimNode {
       .then(
         () => {
           const store = this.lives(start) ? this.#node?.store : undefined;
-          const table = unlessStopped(() => store?.sessionsAtLeast(log, slot, true));
+          const table = unlessStopped(() => store && atOnce(store.sessionsAtLeast(log, slot, true)));
           if (table !== undefined) give(table);
         },
         (error: unknown) => {

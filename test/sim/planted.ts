@@ -241,8 +241,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     find: 'to.varint(count).raw(window.done());',
     replace: 'to.varint(0);',
     also: {
-      find: 'this.each((sequence) => {\n      const sum',
-      replace: '[].forEach((sequence) => {\n      const sum',
+      find: 'const sums = this.#sums.slice(this.#from);',
+      replace: 'const sums = this.#sums.slice(0, 0);',
     },
   },
   {

@@ -1,9 +1,10 @@
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
+import { atOnce } from '../../shared/store/steps.ts';
 
 /** The session table of a log, as a new leader gets it from a learner. */
 export function sessionTable(store: LearnerStore, log: string): Sessions {
-  const table = store.sessionsAtLeast(log, 0);
+  const table = atOnce(store.sessionsAtLeast(log, 0));
   if (table === undefined) throw new Error(`log "${log}" has no session table`);
   return Sessions.import(table.bytes);
 }

@@ -11,6 +11,7 @@ import { describe, expect, test } from '@jest/globals';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { keys, KINDS, lastNumberIn } from '../../../shared/replica/rows.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
 import { MemoryDisk, openMemoryStore, applyAll } from '../../support/memory-learner-store.ts';
 import { EVERYTHING, IDENTITY, batchesOf, digests, seen, someLog } from './support.ts';
 
@@ -94,7 +95,7 @@ describe('damage', () => {
       batchesOf('other', someLog(20), () => 20),
     );
     try {
-      again.sessionsAtLeast('x', 0);
+      atOnce(again.sessionsAtLeast('x', 0));
       return 'nothing was noticed';
     } catch (error) {
       expect([...again.stopped()].map(({ log }) => log)).toEqual(['x']);
@@ -212,7 +213,7 @@ describe('a process killed while it writes', () => {
         expect(read.map((e) => e.slot)).toEqual(Array.from({ length: next }, (_, i) => i));
         const table = new Sessions();
         for (const e of read) expect(table.apply(e.slot, entries[e.slot] ?? { kind: 'no-op' })).toEqual(e.applied);
-        expect(Buffer.from(table.export()).toString('hex')).toBe(sessions);
+        expect(Buffer.from(atOnce(table.export())).toString('hex')).toBe(sessions);
         await applyAll(
           store,
           batchesOf('copy', entries.slice(store.progress('copy')?.next ?? 0, next), () => 200).map((b) => ({

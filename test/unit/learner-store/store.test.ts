@@ -11,6 +11,7 @@ import { inParts } from '../../../shared/replica/copies.ts';
 import type { CopiedRow, CopyHeader } from '../../../shared/replica/copies.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { ChosenBatch, Stopped } from '../../../shared/replica/types.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
 import { applyAll } from '../../support/memory-learner-store.ts';
 import { sessionTable } from '../../support/session-table.ts';
 import {
@@ -174,15 +175,17 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       store,
       batchesOf('x', entries, () => 64),
     );
-    expect(Buffer.from(store.sessionsAtLeast('x', 900)?.bytes ?? []).equals(sessions.export())).toBe(true);
-    expect(store.sessionsAtLeast('x', 901)).toBeUndefined();
+    expect(Buffer.from(atOnce(store.sessionsAtLeast('x', 900))?.bytes ?? []).equals(atOnce(sessions.export()))).toBe(
+      true,
+    );
+    expect(atOnce(store.sessionsAtLeast('x', 901))).toBeUndefined();
     expect(sessionTable(store, 'x').sessionOf(clientOf(3))).toBe(3);
     expect(sessionTable(store, 'x').lookup(clientOf(3), 3, 100_000)).toEqual({
       kind: 'refused',
       reason: 'above-window',
     });
     expect(sessionTable(store, 'y').lookup(clientOf(3), 3, 1)).toEqual({ kind: 'refused', reason: 'session-unknown' });
-    expect(store.sessionsAtLeast('y', 0)?.next).toBe(0);
+    expect(atOnce(store.sessionsAtLeast('y', 0))?.next).toBe(0);
   });
 
   test('sessions that expired stay expired after a restart', async () => {

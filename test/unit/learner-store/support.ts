@@ -11,6 +11,7 @@ import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { ChosenBatch, StoredEntry, StoreIdentity } from '../../../shared/replica/types.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
 import { MemoryDisk, openMemoryStore } from '../../support/memory-learner-store.ts';
 
 export const BALLOT: Ballot = { round: 3, proposer: 2, incarnation: '00ff00ff00ff00ff', kind: CLASSIC };
@@ -99,7 +100,7 @@ export function seen(
   log: string,
   from = 0,
 ): { entries: StoredEntry[]; sessions: string; next: number } {
-  const sessions = store.sessionsAtLeast(log, 0);
+  const sessions = atOnce(store.sessionsAtLeast(log, 0));
   return {
     entries: store.read(log, from, EVERYTHING).map((e) => ({ ...e, bytes: Uint8Array.from(e.bytes) })),
     sessions: Buffer.from(sessions?.bytes ?? new Uint8Array(0)).toString('hex'),

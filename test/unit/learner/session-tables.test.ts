@@ -2,8 +2,9 @@
  * Goal: whoever asks for session tables and does not read them keeps no new leader from getting its own, and subscribers that do not read
  * take little memory. Method: streams by hand.
  */
+import { createHash } from 'node:crypto';
 import { EventEmitter } from 'node:events';
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SessionTables } from '../../../services/learner/session-tables.ts';
 import { Subscriptions } from '../../../services/learner/subscriptions.ts';
@@ -31,7 +32,12 @@ test('a table that is not read gives its place back, and the next caller gets it
   const node = {
     barrier: { applied: () => Promise.resolve() },
     stopped: { require: () => undefined },
-    store: { sessionsAtLeast: () => ({ next: 7, bytes: new Uint8Array(10) }) },
+    store: {
+      *sessionsAtLeast() {
+        yield;
+        return { next: 7, bytes: new Uint8Array(10) };
+      },
+    },
   } as unknown as LearnerNode;
   const tables = new SessionTables(node, 1_000, 10);
   const unread = Array.from({ length: 20 }, () => tables.send(REQUEST, caller(false).stream, 1_000));
@@ -41,6 +47,31 @@ test('a table that is not read gives its place back, and the next caller gets it
     expect(each).toMatchObject({ status: 'rejected', reason: { code: 'DEADLINE_EXCEEDED' } });
   await served;
   expect(reader.written).toMatchObject([{ applied: 7, bytes: 10 }]);
+});
+
+test.each([
+  ['others have their turn while a large table is exported', 100, true],
+  ['control: a small table leaves in the turn in which it is asked for', 2, false],
+])('%s', async (_, steps, othersWereFirst) => {
+  let now = 0;
+  const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
+  const bytes = new Uint8Array(600_000).fill(1);
+  function* sessionsAtLeast() {
+    for (; now < steps; now++) yield;
+    return { next: 7, bytes };
+  }
+  const node = {
+    barrier: { applied: () => Promise.resolve() },
+    stopped: { require: () => undefined },
+    store: { sessionsAtLeast },
+  } as unknown as LearnerNode;
+  const { stream, written } = caller(true);
+  const other = new Promise(setImmediate).then(() => now < steps);
+  await new SessionTables(node, 1_000).send(REQUEST, stream, 1_000).finally(() => {
+    clock.mockRestore();
+  });
+  expect(await other).toBe(othersWereFirst);
+  expect(written.at(-1)?.sum).toEqual(createHash('sha256').update(bytes).digest());
 });
 
 test('a caller that reads none of its subscriptions has half of the room for what is sent, until they end', async () => {

@@ -6,6 +6,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { Applied } from '../../../shared/machine/sessions.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
 
 fc.configureGlobal({ seed: 20261123 });
 
@@ -36,6 +37,29 @@ function withA(): Sessions {
   return sessions;
 }
 
+describe('an export', () => {
+  test('pauses, and is of the table at its beginning, whatever is applied meanwhile', () => {
+    const client = (number: number): string => number.toString(16).padStart(32, '0');
+    const sessions = new Sessions({ window: 8, sessionsMax: 100 });
+    for (let i = 0; i < 100; i++) applyAll(sessions, open(client(i)));
+    for (let i = 0; i < 100; i++) applyAll(sessions, command(client(i), i, 1, 0, Uint8Array.of(i)));
+    const before = atOnce(sessions.export(true));
+    const steps = sessions.export(true);
+    let pauses = 0;
+    let step = steps.next();
+    for (; step.done !== true; step = steps.next()) {
+      const [late, retried] = [99 - pauses, 70 - pauses];
+      applyAll(sessions, command(client(late), late, 2, 1), command(client(retried), retried, 1));
+      // Sessions expire, too.
+      for (let i = 0; i < 20; i++) applyAll(sessions, open(client(sessions.next)));
+      pauses++;
+    }
+    expect(pauses).toBeGreaterThan(5);
+    expect(step.value).toEqual(before);
+    expect(atOnce(sessions.export(true))).not.toEqual(before);
+  });
+});
+
 describe('a session table', () => {
   test('applies a number once, and names the slot of the first effect ever after', () => {
     const sessions = withA();
@@ -60,7 +84,7 @@ describe('a session table', () => {
       const sessions = withOne();
       const row = sessions.exportSession(A) ?? NONE;
       expect(asked(sessions)).toEqual(['known', 'taken']);
-      expect(asked(Sessions.import(sessions.export(true)))).toEqual(['known', 'taken']);
+      expect(asked(Sessions.import(atOnce(sessions.export(true))))).toEqual(['known', 'taken']);
       expect(asked(Sessions.fromRows(2, -1, [row]))).toEqual(['known', 'taken']);
       applyAll(sessions, command(A, 0, 900, 0, TWO));
       expect(asked(sessions)).toEqual(['known', 'taken']);
@@ -73,7 +97,7 @@ describe('a session table', () => {
       const row = sessions.exportSession(A) ?? NONE;
       const old = Sessions.fromRows(2, -1, [row.subarray(0, row.length - 4)]);
       expect(asked(old)).toEqual(['known', 'known']);
-      expect(asked(Sessions.import(sessions.export()))).toEqual(['known', 'known']);
+      expect(asked(Sessions.import(atOnce(sessions.export())))).toEqual(['known', 'known']);
       expect(() => Sessions.fromRows(2, -1, [row.subarray(0, row.length - 1)])).toThrow(/a session/);
       // Numbers that are used from now on are told apart.
       applyAll(old, command(A, 0, 2, 0, ONE));
@@ -81,13 +105,13 @@ describe('a session table', () => {
     });
 
     test('and nothing that learners compare depends on it (R11)', () => {
-      const [sessions, old] = [withOne(), Sessions.import(withOne().export())];
+      const [sessions, old] = [withOne(), Sessions.import(atOnce(withOne().export()))];
       const other = withA();
       applyAll(other, command(A, 0, 1, 0, TWO));
       for (const each of [sessions, old, other]) {
         expect(applyAll(each, command(A, 0, 1, 0, TWO))).toEqual([{ kind: 'duplicate', slot: 1 }]);
         expect(each.fingerprint()).toEqual(sessions.fingerprint());
-        expect(each.export()).toEqual(sessions.export());
+        expect(atOnce(each.export())).toEqual(atOnce(sessions.export()));
       }
     });
   });
@@ -118,7 +142,7 @@ describe('a session table', () => {
       refused('above-window'),
     ]);
     expect(applyAll(sessions, command(A, 0, 2 ** 53 - 1, 2 ** 53 - 2))).toEqual([refused('above-window')]);
-    const again = Sessions.import(sessions.export(true));
+    const again = Sessions.import(atOnce(sessions.export(true)));
     expect(applyAll(again, command(A, 0, last, last - 1))).toEqual([{ kind: 'duplicate', slot: 1 }]);
   });
 
@@ -219,7 +243,7 @@ describe('a session table', () => {
   test('refuses bytes that are cut, of another version, or out of order', () => {
     const sessions = withA();
     applyAll(sessions, open(B), command(A, 0, 3));
-    const bytes = sessions.export();
+    const bytes = atOnce(sessions.export());
     for (let cut = 0; cut < bytes.length; cut++)
       expect(() => Sessions.import(bytes.subarray(0, cut))).toThrow(/a session table/);
     expect(() => Sessions.import(Uint8Array.of(9))).toThrow(/format 9/);
@@ -317,9 +341,9 @@ describe('over any log', () => {
         const copies: Sessions[] = [];
         log.forEach((entry, slot) => {
           if (slot === at) {
-            const bytes = whole.export();
+            const bytes = atOnce(whole.export());
             const copy = Sessions.import(bytes, LIMITS_SMALL);
-            expect(copy.export()).toEqual(bytes);
+            expect(atOnce(copy.export())).toEqual(bytes);
             const rows = whole.usedSince(0).map((client) => whole.exportSession(client) ?? NONE);
             copies.push(copy, Sessions.fromRows(whole.next, whole.expired, rows, LIMITS_SMALL));
           }
@@ -327,7 +351,7 @@ describe('over any log', () => {
           for (const copy of copies) expect(copy.apply(slot, entry)).toEqual(applied);
         });
         for (const copy of copies) {
-          expect(copy.export()).toEqual(whole.export());
+          expect(atOnce(copy.export())).toEqual(atOnce(whole.export()));
           expect(copy.fingerprint()).toEqual(whole.fingerprint());
         }
       }),
@@ -348,7 +372,7 @@ describe('over any log', () => {
         });
         const print = Buffer.from(asked.fingerprint()).toString('hex');
         expect(Buffer.from(never.fingerprint()).toString('hex')).toBe(print);
-        const state = Buffer.from(asked.export()).toString('hex');
+        const state = Buffer.from(atOnce(asked.export())).toString('hex');
         expect(seen.get(print) ?? state).toBe(state);
         seen.set(print, state);
       }),
@@ -369,7 +393,7 @@ describe('over any log', () => {
         if (log.length <= since) return;
         for (const c of sessions.usedSince(since)) rows.set(c, sessions.exportSession(c) ?? NONE);
         const again = Sessions.fromRows(sessions.next, sessions.expired, rows.values(), LIMITS_SMALL);
-        expect(again.export()).toEqual(sessions.export());
+        expect(atOnce(again.export())).toEqual(atOnce(sessions.export()));
       }),
     );
   });
