@@ -7,6 +7,7 @@ import { assert, assertNever, InvariantError } from '../base/assert.ts';
 import type { Batch } from '../base/batch.ts';
 import { RangeMap } from '../base/range-map.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
+import { Fetches } from './fetches.ts';
 import { identityOfOne } from './identity.ts';
 import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { Fetch, Fetched, Head, ToLearner, Votes } from './messages.ts';
@@ -101,6 +102,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   readonly #logs = new Map<string, LearnerLog>();
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
+  readonly #fetches = new Fetches();
   /** Bytes of the values that the tallies of all logs hold. */
   #heldBytes = 0;
   #out: LearnerEffect[] = [];
@@ -165,6 +167,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'acceptor':
         return this.#onAcceptor(event.from, event.message);
       case 'acceptor-down':
+        this.#fetches.onDown(event.acceptor);
         if (event.acceptor === this.#source) this.#source = (this.#source + 1) % this.#quorum.size;
         return;
       case 'chosen':
@@ -226,10 +229,12 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #onAcceptor(from: number, message: ToLearner): void {
     switch (message.kind) {
       case 'votes':
+        this.#fetches.onValues(message.batch?.bytes.length ?? 0, this.#now);
         return this.#onVotes(from, message);
       case 'head':
         return this.#onHead(message);
       case 'fetched':
+        this.#fetches.onAnswer(message.log, from);
         return this.#onFetched(message);
       default:
         return assertNever(message);
@@ -413,6 +418,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   #onTick(full: ReadonlySet<string>): void {
+    this.#fetches.onTick(this.#now);
     let active = 0;
     let left = this.#behind.size;
     for (const log of this.#behind) {
@@ -424,6 +430,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       // Chosen slots that are not applied yet come first: more requests would only fill the queue.
       if (log.applied < log.next && log.next - log.applied >= this.#options.windowSlots / 2) continue;
       if (full.has(log.name) || this.#now - log.progressAt < this.#patience(log)) continue;
+      if (!this.#fetches.mayAsk(log.name, this.#now)) continue;
       active++;
       this.#ask(log);
       // The log goes to the end of the line, so that logs that no member can help do not keep others from asking.
@@ -458,8 +465,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     }
     if (step > 0 && step % 4 === 0) this.#source = (this.#source + 1) % this.#quorum.size;
     log.askedFrom = from;
+    const source = chosen === undefined ? this.#source : this.#voter(chosen);
+    const sources = step >= 2 ? (1 << this.#quorum.size) - 1 : 1 << source;
+    this.#fetches.onAsked(log.name, sources, this.#now);
     for (let acceptor = 0; acceptor < this.#quorum.size; acceptor++) {
-      const values = step >= 2 || (chosen === undefined ? acceptor === this.#source : acceptor === this.#voter(chosen));
+      const values = (sources & (1 << acceptor)) !== 0;
       this.#out.push({ kind: 'fetch', to: acceptor, message: { kind: 'fetch', log: log.name, from, to, values } });
     }
     this.#gap(log, to, 'acceptors');

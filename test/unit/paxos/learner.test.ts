@@ -352,3 +352,45 @@ describe('what another learner has as chosen', () => {
     expect(r.vote(2, votes(classic(1), 1, 'b'))).toEqual(['1@1 b', '2@1 c']);
   });
 });
+
+describe('R14: while large values arrive', () => {
+  /** Twenty logs have a chosen slot whose value has not arrived, and another log gets a value of so many bytes every 100 ms. */
+  function behind(bytes: number) {
+    const r = new Rig();
+    for (let i = 0; i < 20; i++)
+      for (const acceptor of [1, 2]) r.vote(acceptor, { ...votes(classic(1), 0, 'x', false), log: `log-${i}` });
+    let slot = 0;
+    /** The logs of all requests for values in so many milliseconds. */
+    const pass = (ms: number): string[] =>
+      Array.from({ length: ms / 100 }).flatMap(() => {
+        const vote = votes(classic(1), slot++, 'x'.repeat(bytes));
+        for (const acceptor of [0, 1]) r.vote(acceptor, vote);
+        return r.tick(100).flatMap((e) => (e.kind === 'fetch' && e.message.values ? [e.message.log] : []));
+      });
+    return { r, pass };
+  }
+  const LARGE = 100_000;
+
+  test('only four logs ask for values, and none twice; while small ones arrive, all ask again and again', () => {
+    expect(behind(LARGE).pass(3_000)).toEqual(['log-0', 'log-1', 'log-2', 'log-3']);
+    expect(behind(10).pass(3_000).length).toBeGreaterThan(100);
+  });
+
+  test('the next log asks when the acceptor that was asked for values has answered, not when another one has', () => {
+    const { r, pass } = behind(LARGE);
+    pass(100);
+    const message = { kind: 'fetched', log: 'log-0', from: 0, until: 1, highest: 0, watermark: 0, floor: 0 } as const;
+    r.step({ kind: 'acceptor', from: 2, message });
+    expect(pass(100)).toEqual([]);
+    r.step({ kind: 'acceptor', from: 1, message });
+    expect(pass(100)).toEqual(['log-4']);
+  });
+
+  test('requests that are lost hold up nobody for long', () => {
+    const { r, pass } = behind(LARGE);
+    expect(pass(4_100)).toHaveLength(8);
+    r.step({ kind: 'acceptor-down', acceptor: 1 });
+    expect(pass(100)).toHaveLength(4);
+    expect(new Set(r.tick(2_000).flatMap((e) => (e.kind === 'fetch' ? [e.message.log] : []))).size).toBe(20);
+  });
+});
