@@ -47,6 +47,7 @@ import {
 import type { Kinds } from './arguments.ts';
 import { readEntry } from './entries.ts';
 import { ClientError } from './errors.ts';
+import { LARGE_BYTES, LargeValues } from './large-values.ts';
 import { Opening } from './opening.ts';
 import type { Patience } from './opening.ts';
 import { readTold } from './progress.ts';
@@ -139,6 +140,7 @@ export class SynodClient {
    * again in it would be taken for retries (R12).
    */
   readonly #sessions = new Map<string, Opening>();
+  readonly #largeValues = new LargeValues();
   readonly #streams = new Set<ProposeStream>();
 
   constructor(options: ClientOptions, member?: MemberIdentity) {
@@ -341,6 +343,20 @@ export class SynodClient {
 
   /** Sends a proposal until it is answered. */
   #propose(
+    log: string,
+    proposal: Omit<ProposeRequest, 'header' | 'log' | 'retry'>,
+    options: PartOptions & WatchOptions,
+  ): Promise<ProposeResponse> {
+    const bytes = proposal.payload.length;
+    // A member proposes for many callers, who must not wait for each other here.
+    if (bytes <= LARGE_BYTES || this.#member !== undefined) return this.#send(log, proposal, options);
+    const { timeoutMs, wholeMs = timeoutMs, timeoutName, signal } = this.#retryOptions(log, options);
+    return this.#largeValues.inTurn(bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs) =>
+      this.#send(log, proposal, { ...options, timeoutMs: leftMs, wholeMs }),
+    );
+  }
+
+  #send(
     log: string,
     proposal: Omit<ProposeRequest, 'header' | 'log' | 'retry'>,
     options: PartOptions & WatchOptions,
