@@ -250,6 +250,7 @@ class OpenStream {
     const { payloads, firstSequence, acknowledged, retry, progress } = demand;
     let left = payloads.length;
     let firstToken = 0;
+    const origin = this.#context;
     // One caller for the whole message, because tokens count up like sequence numbers.
     const caller: Caller = {
       onAnswer: (token, answer) => {
@@ -263,7 +264,7 @@ class OpenStream {
     let sequence = firstSequence;
     for (const payload of payloads) {
       const entry = encodeEntry({ kind: 'command', client, session, sequence, acknowledged, payload });
-      const token = intake.submit({ log, entry, protocol: 'multi', retry, timeoutMs, progress }, caller);
+      const token = intake.submit({ log, entry, protocol: 'multi', retry, timeoutMs, progress, origin }, caller);
       if (sequence === firstSequence) firstToken = token;
       sequence++;
     }
@@ -323,7 +324,7 @@ class OpenStream {
     this.#context.fail(error);
   }
 
-  /** Proposals in flight continue. This stream no longer reports them, but the client can retry them under the same ids. */
+  /** Proposals in flight continue, except large ones that still wait for their turn. This stream no longer reports them, but the client can retry them under the same ids. */
   #close(): void {
     const held = this.#state.kind === 'opening' ? this.#state.held : [];
     this.#state = { kind: 'closed' };

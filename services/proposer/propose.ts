@@ -27,7 +27,7 @@ import type {
   ProposeWithProgressResponse,
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { RefusedError } from '../../shared/node/proposer/intake.ts';
-import type { Intake, OnProgress, ProposalRoom } from '../../shared/node/proposer/intake.ts';
+import type { Intake, OnProgress, Origin, ProposalRoom } from '../../shared/node/proposer/intake.ts';
 import type { OwnSessions } from '../../shared/node/proposer/own-sessions.ts';
 
 /** What unary calls and streams of clients have in common. */
@@ -120,9 +120,9 @@ export class Propose {
     const room = roomFor(demand.log);
     room.take(source, 1, bytes, demand.retry);
     try {
-      if (demand.decree) return await this.#inTurn(source, await this.#decree(demand, timeoutMs, onProgress));
-      if (demand.place === undefined) return await this.#unnamed(demand, timeoutMs, onProgress);
-      return await this.#named(demand, demand.place, timeoutMs, onProgress);
+      if (demand.decree) return await this.#inTurn(source, await this.#decree(demand, call, timeoutMs, onProgress));
+      if (demand.place === undefined) return await this.#unnamed(demand, call, timeoutMs, onProgress);
+      return await this.#named(demand, demand.place, call, timeoutMs, onProgress);
     } finally {
       room.giveBack(source, 1, bytes);
     }
@@ -179,12 +179,17 @@ export class Propose {
     throw new SynodError('UNAVAILABLE', message);
   }
 
-  async #decree(demand: ProposeDemand, timeoutMs: number, onProgress?: OnProgress): Promise<ProposeResponse> {
+  async #decree(
+    demand: ProposeDemand,
+    origin: Origin,
+    timeoutMs: number,
+    onProgress?: OnProgress,
+  ): Promise<ProposeResponse> {
     const { log, payload, retry, protocol } = demand;
     // A decree has no session. The client id only shows whose value was chosen.
     const client = demand.client ?? newId();
     const entry = encodeEntry({ kind: 'decree', client, payload });
-    const asked = { log, entry, protocol, decree: true, retry, timeoutMs } as const;
+    const asked = { log, entry, protocol, decree: true, retry, timeoutMs, origin } as const;
     const chosen = this.#chosen(await this.#ports.intake.ask(asked, onProgress));
     const value = chosen.entry === undefined ? undefined : readable(chosen.entry);
     if (chosen.entry === undefined || value?.kind !== 'decree')
@@ -206,21 +211,34 @@ export class Propose {
   async #named(
     demand: ProposeDemand,
     place: NonNullable<ProposeDemand['place']>,
+    origin: Origin,
     timeoutMs: number,
     onProgress?: OnProgress,
   ): Promise<ProposeResponse> {
     const { log, payload, retry, protocol } = demand;
     const { client, session, sequence, acknowledged } = place;
     const entry = encodeEntry({ kind: 'command', client, session, sequence, acknowledged, payload });
-    const asked = { log, entry, protocol, retry, timeoutMs } as const;
+    const asked = { log, entry, protocol, retry, timeoutMs, origin } as const;
     const chosen = this.#chosen(await this.#ports.intake.ask(asked, onProgress));
     return { ...this.#responseOf(log, chosen, client, session, sequence), ...wayOf(protocol, chosen) };
   }
 
-  async #unnamed(demand: ProposeDemand, timeoutMs: number, onProgress?: OnProgress): Promise<ProposeResponse> {
+  async #unnamed(
+    demand: ProposeDemand,
+    origin: Origin,
+    timeoutMs: number,
+    onProgress?: OnProgress,
+  ): Promise<ProposeResponse> {
     const { log, payload, protocol } = demand;
     const { ownSessions } = this.#ports;
-    const own = await ownSessions.propose(log, payload, timeoutMs, onProgress, protocol === 'fast' ? 'fast' : 'multi');
+    const own = await ownSessions.propose(
+      log,
+      payload,
+      timeoutMs,
+      onProgress,
+      protocol === 'fast' ? 'fast' : 'multi',
+      origin,
+    );
     const { answer, client, session, sequence } = own;
     const chosen = this.#chosen(answer);
     return { ...this.#responseOf(log, chosen, client, session, sequence), ...wayOf(protocol, chosen) };

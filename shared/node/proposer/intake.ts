@@ -17,6 +17,13 @@ export interface Caller {
 
 export type OnProgress = (progress: Progress) => void;
 
+/** The call or stream that a proposal came on. */
+export interface Origin {
+  /** Names the caller: whose proposals count together. */
+  readonly source: string;
+  readonly isCancelled: boolean;
+}
+
 export interface Demand {
   readonly log: string;
   readonly entry: Uint8Array;
@@ -29,6 +36,8 @@ export interface Demand {
   readonly timeoutMs: number;
   /** Report what happens to the proposal to the caller's `onProgress`. Default false. */
   readonly progress?: boolean;
+  /** Default: it counts for no caller, and is never abandoned. */
+  readonly origin?: Origin | undefined;
 }
 
 /** Room for what clients have proposed and what has no answer yet. One caller gets at most half of it (R14). */
@@ -109,6 +118,7 @@ export class Intake {
         start: (leftMs) => {
           this.#post(token, demand, leftMs);
         },
+        isAbandoned: () => demand.origin?.isCancelled === true,
         expire: () => {
           const message = `not proposed within ${String(Math.round(timeoutMs))} ms: it waited behind large values that are not chosen yet; send fewer at once, or allow more time`;
           // R15: an earlier attempt may have taken effect.
@@ -123,7 +133,20 @@ export class Intake {
   #post(token: number, demand: Demand, timeoutMs: number): void {
     const { log, entry, protocol, retry, decree = protocol === 'basic', progress = false } = demand;
     const stopped = this.#ports.stoppedBecause(log);
-    this.#ports.post({ kind: 'propose', token, log, entry, protocol, decree, retry, timeoutMs, progress, stopped });
+    const caller = demand.origin?.source;
+    this.#ports.post({
+      kind: 'propose',
+      token,
+      log,
+      entry,
+      protocol,
+      decree,
+      retry,
+      timeoutMs,
+      progress,
+      stopped,
+      caller,
+    });
   }
 
   /** The same as a promise. */

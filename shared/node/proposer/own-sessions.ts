@@ -12,7 +12,7 @@ import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../base/limits.ts';
 import { encodeEntry } from '../../machine/entry.ts';
 import type { Answer, Refused } from '../../paxos/peers.ts';
 import type { Clock } from '../../ports/clock.ts';
-import type { Caller, Intake, OnProgress } from './intake.ts';
+import type { Caller, Intake, OnProgress, Origin } from './intake.ts';
 
 /** An answer, with the id of the proposal. */
 export interface OwnAnswer {
@@ -44,6 +44,7 @@ interface Job {
   readonly deadline: number;
   readonly done: (answer: OwnAnswer) => void;
   readonly onProgress: OnProgress | undefined;
+  readonly origin: Origin | undefined;
   tries: number;
 }
 
@@ -67,10 +68,11 @@ export class OwnSessions {
     timeoutMs: number,
     onProgress?: OnProgress,
     protocol: 'multi' | 'fast' = 'multi',
+    origin?: Origin,
   ): Promise<OwnAnswer> {
     return new Promise((done) => {
       const deadline = this.#ports.clock.now() + timeoutMs;
-      const job: Job = { payload, protocol, deadline, done, onProgress, tries: 0 };
+      const job: Job = { payload, protocol, deadline, done, onProgress, origin, tries: 0 };
       this.#give(log, job);
     });
   }
@@ -225,7 +227,8 @@ class OwnSession {
       onProgress: (_token, told) => job.onProgress?.(told),
     };
     const progress = job.onProgress !== undefined;
-    intake.submit({ log: this.#log, entry, protocol: job.protocol, retry: false, timeoutMs, progress }, caller);
+    const { protocol, origin } = job;
+    intake.submit({ log: this.#log, entry, protocol, retry: false, timeoutMs, progress, origin }, caller);
   }
 
   #onAnswer(job: Job, session: number, sequence: number, answer: Answer): void {

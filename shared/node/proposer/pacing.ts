@@ -23,7 +23,9 @@ export interface Paced {
   readonly timeoutMs: number;
   /** Its turn has come, and so many milliseconds of its time are left. */
   readonly start: (timeoutMs: number) => void;
-  /** Its time ended before its turn came. */
+  /** Whether its caller has left. */
+  readonly isAbandoned: () => boolean;
+  /** Its time ended, or its caller left, before its turn came. */
   readonly expire: () => void;
 }
 
@@ -124,7 +126,7 @@ export class Pacing {
     for (let left = log.waiting.length; left > 0; left--) {
       const each = log.waiting.shift();
       if (each === undefined) break;
-      if (each.deadline <= now) expired.push(each.proposal);
+      if (each.deadline <= now || each.proposal.isAbandoned()) expired.push(each.proposal);
       else log.waiting.push(each);
     }
     if (first === undefined || first === log.waiting.peek()) return expired;

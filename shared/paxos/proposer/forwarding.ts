@@ -41,6 +41,7 @@ export class Forwarding {
       retry: proposal.retry,
       relayed: proposal.via !== undefined,
       fast: proposal.fast,
+      caller: proposal.caller,
       timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
       progress: proposal.progress,
     };

@@ -6,7 +6,7 @@ import { note, type Context, type Proposal } from './types.ts';
 export const WATCHED_MAX = 1_000;
 
 /** What a client or a peer asks for. */
-export interface Demand extends Pick<Forward, 'log' | 'entry' | 'retry' | 'timeoutMs'> {
+export interface Demand extends Pick<Forward, 'log' | 'entry' | 'retry' | 'timeoutMs' | 'caller'> {
   readonly protocol?: Proposal['protocol'];
   readonly progress?: boolean;
   readonly relayed?: boolean;
@@ -25,6 +25,7 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
     since: ctx.now,
     deadline: ctx.now + demand.timeoutMs,
     via,
+    caller: demand.caller,
     relayed: demand.relayed === true,
     fast: demand.protocol === 'fast' || demand.fast === true,
     progress: isWatched,
@@ -36,6 +37,7 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
   };
   ctx.pending.set(token, proposal);
   ctx.pendingBytes += proposal.entry.length;
+  ctx.shares.count(proposal, ctx.options.hasReserve(proposal.log), 1);
   if (isWatched) ctx.watched++;
   else if (demand.progress === true) report(ctx, proposal, { kind: 'untold' });
   return proposal;
@@ -46,6 +48,7 @@ export function forget(ctx: Context, proposal: Proposal): void {
   proposal.done = true;
   if (!ctx.pending.delete(proposal.token)) return;
   ctx.pendingBytes -= proposal.entry.length;
+  ctx.shares.count(proposal, ctx.options.hasReserve(proposal.log), -1);
   if (proposal.progress) ctx.watched--;
 }
 

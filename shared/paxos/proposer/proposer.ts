@@ -156,7 +156,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       return refuse(this.#ctx, proposal, 'FAILED_PRECONDITION', message);
     }
     if (isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', `${SHUTTING_DOWN}; use another one`);
-    const full = this.#fullWith(event.log);
+    const full = this.#fullWith(proposal);
     if (full !== undefined) {
       const message = `this proposer holds ${full} and takes no more until some are answered`;
       return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', message);
@@ -167,9 +167,14 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     else this.#leaders.enqueue(proposal);
   }
 
-  /** What is pending, where that is more than may be: proposals, or their bytes. */
-  #fullWith(log: string): string | undefined {
-    const { pending, pendingBytes, options } = this.#ctx;
+  /** What is pending, where that is more than may be: proposals or their bytes, of all callers or of this one. */
+  #fullWith({ log, caller }: Proposal): string | undefined {
+    const { pending, pendingBytes, shares, options } = this.#ctx;
+    const own = shares.of(caller, options.hasReserve(log));
+    if (own.proposals > Math.ceil(options.inFlightMax / 2))
+      return `${String(own.proposals - 1)} proposals of this caller (half of proposals.in-flight.max)`;
+    if (own.bytes > options.inFlightBytesMax / 2)
+      return `proposals of ${String(options.inFlightBytesMax / 2)} bytes of this caller (half of the limit)`;
     const factor = options.hasReserve(log) ? 1.25 : 1;
     if (pending.size > factor * options.inFlightMax)
       return `${String(pending.size - 1)} proposals (proposals.in-flight.max)`;
@@ -182,7 +187,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const { log, id, incarnation } = message;
     const proposal = admit(this.#ctx, this.#internalToken--, message, { peer: from, id, incarnation });
     if (this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
-    const full = this.#fullWith(log);
+    const full = this.#fullWith(proposal);
     if (full !== undefined) return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', `the leader holds ${full}`);
     // A proposer that forwards a proposal does not lead the log.
     this.#leaders.find(log)?.candidacy.unfollow(from);

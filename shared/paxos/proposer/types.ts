@@ -5,6 +5,7 @@ import type { FromAcceptor, Rejected, ToAcceptor } from '../messages.ts';
 import type { Note } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
+import { CallerShares } from './caller-shares.ts';
 import { Rounds, type HeardRounds } from './rounds.ts';
 import type { NoteEffect } from '../step.ts';
 
@@ -115,6 +116,8 @@ export interface Proposal {
   readonly deadline: number;
   /** The peer that forwarded it, with that peer's number for it. Undefined if a client sent it. */
   readonly via: { readonly peer: number; readonly id: number; readonly incarnation: string } | undefined;
+  /** Who sent it, to this proposer or to the peer. Undefined if it counts for no caller. */
+  readonly caller: string | undefined;
   /** Its progress is reported to its caller. */
   readonly progress: boolean;
   // The rest is for people, and decides nothing.
@@ -149,6 +152,8 @@ export type ProposerEvent =
       readonly timeoutMs: number;
       /** Report its progress to its caller. Default false. */
       readonly progress?: boolean;
+      /** Names the caller, whose proposals count together. */
+      readonly caller?: string | undefined;
       /** Why the learners do not continue the log; undefined if they do. */
       readonly stopped?: string | undefined;
     }
@@ -221,6 +226,8 @@ export interface Context {
   readonly pending: Map<number, Proposal>;
   /** Their bytes. */
   pendingBytes: number;
+  /** How many of them, and of their bytes, each caller has. */
+  readonly shares: CallerShares;
   /** How many of them report their progress. */
   watched: number;
   /** Logs that could not go on here when they were last tried, and why. */
@@ -247,6 +254,7 @@ export function createContext(
     isDraining: false,
     pending: new Map(),
     pendingBytes: 0,
+    shares: new CallerShares(),
     watched: 0,
     stopped: new Map(),
     out: [],

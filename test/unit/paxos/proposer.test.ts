@@ -354,6 +354,33 @@ describe('limits', () => {
     expect(rig.machine.pending).toBe(2);
   });
 
+  describe('one caller gets half of a leader, through all proposers together', () => {
+    const FORWARD = { kind: 'forward', id: 1, incarnation: 'b'.repeat(16), log: LOG, entry: bytes('12345') } as const;
+    const FLAGS = { retry: false, relayed: false, progress: false, timeoutMs: 5_000 };
+    function refusalOf(rig: ProposerRig, caller: string, log = LOG): Answer | undefined {
+      rig.out.length = 0;
+      rig.peer(2, { ...FORWARD, ...FLAGS, caller, log });
+      return toPeers(rig, 'forwarded')[0]?.answer;
+    }
+
+    test.each([{ inFlightMax: 4 }, { inFlightBytesMax: 20 }])('with %j, and others get the rest', (limit) => {
+      const rig = new ProposerRig(owner(1), [2], { ...limit, hasReserve: (log) => log === 'store' });
+      const token = rig.propose('12345', { caller: 'ann' });
+      expect(refusalOf(rig, 'ann')).toBeUndefined();
+      expect(refusalOf(rig, 'ann')).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
+      expect(refusalOf(rig, 'bob')).toBeUndefined();
+      expect(refusalOf(rig, 'ann', 'store')).toBeUndefined();
+      rig.step({ kind: 'cancel', token });
+      expect(refusalOf(rig, 'ann')).toBeUndefined();
+    });
+
+    test('because a forwarded proposal names its caller', () => {
+      const rig = two();
+      rig.propose('a', { log: HERS, caller: 'ann' });
+      expect(toPeers(rig, 'forward')).toMatchObject([{ caller: 'ann' }]);
+    });
+  });
+
   test('a proposer that is full still takes a quarter more for logs with a reserve', () => {
     const rig = new ProposerRig(owner(1), [], { inFlightMax: 4, hasReserve: (log) => log === 'store' });
     for (const value of 'abcd') rig.propose(value);

@@ -53,6 +53,23 @@ describe('pacing', () => {
     expect(posted.map(({ token }) => token)).toEqual(tokens);
   });
 
+  test('a value whose caller has left before its turn is not proposed', () => {
+    const { intake, posted, answers, burst, pass } = rig();
+    const first = burst(4);
+    const [leaves, stays] = [
+      { source: 'ann', isCancelled: false },
+      { source: 'bob', isCancelled: false },
+    ];
+    const demand = { log: 'a', entry: LARGE, protocol: 'multi', retry: false, timeoutMs: DAY_MS } as const;
+    for (const origin of [leaves, stays])
+      intake.submit({ ...demand, origin }, { onAnswer: (_token, answer) => answers.push(answer) });
+    leaves.isCancelled = true;
+    pass(100);
+    expect(answers).toMatchObject([{ kind: 'refused', outcome: 'none' }]);
+    for (const token of first) intake.settle(token, CHOSEN);
+    expect(posted.slice(4)).toMatchObject([{ caller: 'bob' }]);
+  });
+
   test('smaller values and writes to a store do not wait behind a burst', () => {
     const { posted, propose, burst } = rig();
     burst(40);
