@@ -18,7 +18,7 @@ export class LargeValues {
 
   /** Calls `send` when the value has its turn, with the milliseconds that are left. */
   async inTurn<T>(bytes: number, patience: Patience, send: (leftMs: number) => Promise<T>): Promise<T> {
-    const { timeoutMs: ms, wholeMs = ms, timeoutName, signal } = patience;
+    const { timeoutMs: ms, wholeMs, timeoutName, signal } = patience;
     const began = performance.now();
     const text = `not sent within ${String(Math.round(wholeMs))} ms (${timeoutName}): it waited behind other large values of this client; send fewer at once, or allow more time`;
     const late = (): ClientError => new ClientError('DEADLINE_EXCEEDED', text, 'none');
