@@ -18,6 +18,8 @@ export class Candidacy {
   #notBefore = 0;
   /** Until then this proposer campaigns even with nothing waiting: the log was handed over, or its leader died. */
   #eagerUntil = -Infinity;
+  /** It is eager only because the leader seemed dead. */
+  #suspectsDeath = false;
   /** Acceptors named a leader instead of promising, at the last campaign. */
   #wasRefusedAsLed = false;
   /**
@@ -72,6 +74,11 @@ export class Candidacy {
   onLeaderUnreachable(): void {
     this.#failures++;
     if (this.#failures >= 2) this.ignoreGrace();
+  }
+
+  /** A live peer says that it leads the log. Acceptors would refuse every campaign, and proposals would wait here meanwhile. */
+  onLeaderHeard(): void {
+    if (this.#suspectsDeath) this.#eagerUntil = -Infinity;
   }
 
   /** The log cannot go on here. */
@@ -134,7 +141,8 @@ export class Candidacy {
   }
 
   /** Campaigns for the next `ms` even with nothing waiting. No other proposer is taken for the leader. */
-  beEager(ms: number): void {
+  beEager(ms: number, suspectsDeath: boolean): void {
+    this.#suspectsDeath = suspectsDeath;
     this.#leader = undefined;
     this.#eagerUntil = this.#ctx.now + ms;
   }

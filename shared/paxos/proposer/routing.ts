@@ -39,6 +39,7 @@ export class Routing {
     const { candidacy, log } = leader;
     const { self, isDraining } = this.#ctx;
     if (leader.state !== 'idle' || !candidacy.mayBegin) return;
+    if (candidacy.isEager && this.#election.ledBy(log) !== undefined) candidacy.onLeaderHeard();
     if (candidacy.isEager && !isDraining) return this.#campaign(leader, 'proposals wait');
     if (leader.queued === 0) return;
     const target = this.#target(leader);
@@ -154,7 +155,7 @@ export class Routing {
       if (leader === undefined) continue;
       leader.candidacy.unfollow(peer);
       leader.learn(ballot);
-      if (isNext) this.takeOver(leader, `proposer ${String(peer)} is silent`);
+      if (isNext) this.takeOver(leader, `proposer ${String(peer)} is silent`, true);
     }
     for (const proposal of this.forwarding.takeBack((outgoing) => outgoing.peer === peer)) {
       const { candidacy } = this.#leaders.of(proposal.log);
@@ -165,8 +166,8 @@ export class Routing {
   }
 
   /** Campaigns for a log that has no leader any more, also when nothing waits for it. */
-  takeOver(leader: Leader, why: string): void {
-    leader.candidacy.beEager(4 * this.#ctx.options.timeoutMs);
+  takeOver(leader: Leader, why: string, suspectsDeath = false): void {
+    leader.candidacy.beEager(4 * this.#ctx.options.timeoutMs, suspectsDeath);
     if (leader.state === 'idle') this.#campaign(leader, why);
   }
 

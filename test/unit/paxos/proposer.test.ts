@@ -310,6 +310,24 @@ describe('failover', () => {
     expect(rig.take('prepare').map((p) => p.log)).toEqual(['a']);
   });
 
+  test.each([
+    ['still leads gets its proposals, and campaigns end', ['a'], { forwards: 1, campaigns: 0 }],
+    ['leads nothing changes nothing', [], { forwards: 0, campaigns: 1 }],
+  ])('a silent peer that comes back and %s', (_, logs, expected) => {
+    const rig = two();
+    const led = (log: string) => ({ log, ballot: classic(1, 2) });
+    rig.peer(2, { kind: 'led-change', full: false, added: [led('a')], removed: [] });
+    rig.tick(700);
+    const { ballot } = rig.take('prepare')[0]!;
+    rig.hear(2);
+    rig.peer(2, { kind: 'led-change', full: true, added: logs.map(led), removed: [] });
+    const refusal = { log: 'a', reason: 'led', state: 'led', leader: 2 } as const;
+    for (const acceptor of [0, 1, 2]) rig.from(acceptor, rejected(ballot, classic(1, 2), refusal));
+    rig.propose('x', { log: 'a' });
+    rig.tick(50);
+    expect({ forwards: toPeers(rig, 'forward').length, campaigns: rig.take('prepare').length }).toEqual(expected);
+  });
+
   test('a pause of one’s own is not the silence of others: the inbox is drained first', () => {
     const rig = two();
     rig.peer(2, { kind: 'led-change', full: false, added: [{ log: 'a', ballot: classic(1, 2) }], removed: [] });
