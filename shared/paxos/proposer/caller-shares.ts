@@ -18,7 +18,7 @@ export class CallerShares {
   }
 
   /** A proposal begins to be pending (1), or ends (−1). */
-  count({ caller, entry }: { caller: string | undefined; entry: Uint8Array }, hasReserve: boolean, by: 1 | -1): void {
+  count({ caller, entry }: { caller?: string | undefined; entry: Uint8Array }, hasReserve: boolean, by: 1 | -1): void {
     if (caller === undefined) return;
     const { proposals, bytes } = this.of(caller, hasReserve);
     if (proposals + by === 0) this.#all(hasReserve).delete(caller);
