@@ -239,7 +239,13 @@ class AcceptorProcess implements RunningAcceptor {
     );
     log.info({ logs: restored.machine.logs }, 'the journal is replayed');
     return new Core(
-      { ...restored, id, acceptors: [...config.acceptors.keys()], queueBytesMax: config['journal.queue.bytes'] },
+      {
+        ...restored,
+        id,
+        acceptors: [...config.acceptors.keys()],
+        queueBytesMax: config['journal.queue.bytes'],
+        holders: config['trim.holders'],
+      },
       this.#corePorts(disk),
     );
   }

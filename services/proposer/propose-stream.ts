@@ -324,7 +324,7 @@ class OpenStream {
     this.#context.fail(error);
   }
 
-  /** Proposals in flight continue, except large ones that still wait for their turn. This stream no longer reports them, but the client can retry them under the same ids. */
+  /** Proposals in flight continue, except those that still wait behind large values. This stream no longer reports them, but the client can retry them under the same ids. */
   #close(): void {
     const held = this.#state.kind === 'opening' ? this.#state.held : [];
     this.#state = { kind: 'closed' };

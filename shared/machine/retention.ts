@@ -70,7 +70,7 @@ const LIST_MAX = 1_000;
 const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
-  // Version 4 knows "seen".
+  // Version 4 knows "seen", and version 5 ends the logs of machines from modules.
   version: 5,
 
   check(bytes, version) {
@@ -127,8 +127,8 @@ export const retention: StateMachine = {
 
 /** The first version that ends such a log. */
 function versionToEnd(log: string): number {
-  if (MODULE_LOG.test(log)) return 5;
-  return log.startsWith(STORE_LOG_PREFIX) ? 3 : 2;
+  if (log.startsWith(STORE_LOG_PREFIX)) return 3;
+  return MODULE_LOG.test(log) ? 5 : 2;
 }
 
 /** Whether a client's command also ends a log without values. `check` leaves that out: only the learner that proposes it needs to know. */

@@ -143,6 +143,7 @@ describe('a disk that is not what it was', () => {
     const first = await start(configOf(), disk);
     const before = Buffer.from(disk.bytesOf('roster'));
     const healthy = follow(to(first.acceptor));
+    follow(to(first.acceptor), { learnerDisk: 'dd'.repeat(16) }, 2);
     await until(() => healthy.welcomes.length === 1);
     await until(() => !before.equals(disk.bytesOf('roster')));
     await first.acceptor.stop(100);
@@ -159,11 +160,13 @@ describe('a disk that is not what it was', () => {
     await until(() => right.welcomes.length === 1);
   });
 
-  test('an acceptor that only a learner of another roster wants to follow ends: all acceptors may have been wiped', async () => {
+  test('a learner of another roster ends an acceptor that too few have followed: all acceptors may have been wiped', async () => {
     const started = await start();
+    const empty = follow(to(started.acceptor), { learnerDisk: 'dd'.repeat(16) }, 2);
+    await until(() => empty.welcomes.length === 1);
     const foreign = follow(to(started.acceptor), EARLIER);
     await until(() => foreign.errors.length === 1 && started.refusals.length === 1);
-    expect(started.refusals[0]).toMatch(/learner 1 has learned from other disks .* no learner has followed this one/);
+    expect(started.refusals[0]).toMatch(/learner 1 has learned from other disks .* fewer learners than trim.holders/);
     expect(foreign.welcomes).toEqual([]);
   });
 

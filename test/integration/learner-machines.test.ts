@@ -81,7 +81,11 @@ test('the stopped log of a state machine from a module can be ended, and that of
     expect(await execute('retention', { end: name })).toMatchObject({ code: 'INVALID_ARGUMENT' });
   expect(await execute('retention', { trim: log, below: 1 })).toMatchObject({ code: 'INVALID_ARGUMENT' });
   // An earlier version would stop the log of limits at this command.
-  expect(() => retention.check(Buffer.from(JSON.stringify({ end: log })), 4)).toThrow(/Update and start/);
+  const ending = (end: string, version: number) => () => retention.check(Buffer.from(JSON.stringify({ end })), version);
+  expect(ending(log, 4)).toThrow(/Update and start/);
+  // The log of a deleted store needs no newer learners than before, and no machine of Synod's own is ever ended.
+  expect(ending('synod.machine.store.2', 3)).not.toThrow();
+  for (const name of MACHINES.keys()) expect(ending(machineLog(name), 5)).toThrow();
   expect(String(await execute('retention', { end: log }))).toMatch(PROPOSED);
   cluster.vote(RETENTION_LOG, 0, [open(), command(0, 1, JSON.stringify({ end: log }))]);
   await until(() => learner.store.isGone(log));

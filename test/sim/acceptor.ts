@@ -192,7 +192,10 @@ export class SimAcceptor extends SimNode {
   #run(start: number, restored: Restored): void {
     const { world } = this;
     const acceptors = world.acceptors.map((a) => a.id);
-    const core = new Core({ ...restored, id: this.id, acceptors, queueBytesMax: Infinity }, this.#corePorts(start));
+    const core = new Core(
+      { ...restored, id: this.id, acceptors, queueBytesMax: Infinity, holders: this.world.holders },
+      this.#corePorts(start),
+    );
     const { journal } = core;
     this.#core = core;
     this.#positionAtStart = journal.newest;

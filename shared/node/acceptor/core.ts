@@ -42,6 +42,8 @@ export interface CoreOptions {
   readonly disk: string;
   /** `journal.queue.bytes` */
   readonly queueBytesMax: number;
+  /** `trim.holders` */
+  readonly holders: number;
   readonly journal: Journal;
   /** With the state that the journal held. */
   readonly machine: Acceptor;
@@ -239,9 +241,9 @@ export class Core {
 
   #makeMembership(): Membership {
     const { clock, random, log, ask, saveRoster, onSpeak, onRefused } = this.#ports;
-    const { id, disk, acceptors } = this.#options;
+    const { id, disk, acceptors, holders } = this.#options;
     return new Membership(
-      { acceptor: id, disk, acceptors },
+      { acceptor: id, disk, acceptors, holders },
       {
         clock,
         random,

@@ -19,6 +19,11 @@ import type { Clock, Random } from '../../ports/clock.ts';
 import { isShortage } from '../../ports/disk.ts';
 import type { Log } from '../../ports/telemetry.ts';
 
+export interface MembershipSettings extends RosterSettings {
+  /** `trim.holders`: so many learners must follow a roster before a learner of another one no longer ends the acceptor. */
+  readonly holders: number;
+}
+
 export interface MembershipPorts {
   readonly clock: Clock;
   readonly random: Random;
@@ -46,17 +51,20 @@ interface Waiter {
 }
 
 export class Membership {
-  readonly #settings: RosterSettings;
+  readonly #settings: MembershipSettings;
   readonly #ports: MembershipPorts;
   readonly #keeper: RosterKeeper;
   readonly #asked = new Map<number, Waiter>();
   readonly #asking = new Set<Promise<void>>();
   /** Why the last question to an acceptor failed. */
   readonly #failures = new Map<number, string>();
+  /** The learners of this roster that came in this start, and those that were refused for another. */
+  readonly #followers = new Set<string>();
+  readonly #foreign = new Set<string>();
   #token = 0;
   #stopping = false;
 
-  constructor(settings: RosterSettings, ports: MembershipPorts) {
+  constructor(settings: MembershipSettings, ports: MembershipPorts) {
     this.#settings = settings;
     this.#ports = ports;
     this.#keeper = new RosterKeeper(settings);
@@ -122,13 +130,28 @@ export class Membership {
    */
   admitLearner(learner: string, remembered: Remembered | undefined, roster: Disks | undefined): void {
     const mine = disksOf(this.present.roster);
-    if (roster !== undefined && mine !== undefined && !sameDisks(roster, mine)) {
-      // Its record is about another disk, and says nothing against this one.
-      this.#step({ kind: 'foreign-learner', learner, disks: roster });
-      if (this.standing.kind !== 'refused') throw new SynodError('FAILED_PRECONDITION', foreignLearner(roster, mine));
-    } else if (remembered !== undefined) this.#step({ kind: 'learner-remembers', learner, remembered });
+    if (roster !== undefined && mine !== undefined) {
+      // The record of a foreign learner is about another disk, and says nothing against this one.
+      if (!sameDisks(roster, mine)) return this.#refuseLearner(learner, roster, mine);
+      this.#follows(learner);
+    }
+    if (remembered !== undefined) this.#step({ kind: 'learner-remembers', learner, remembered });
     this.admit();
-    this.#step({ kind: 'followed' });
+    this.#follows(learner);
+  }
+
+  #refuseLearner(learner: string, theirs: Disks, mine: Disks): never {
+    this.#step({ kind: 'foreign-learner', learner, disks: theirs });
+    const { standing } = this;
+    const why = standing.kind === 'refused' ? standing.reason : foreignLearner(theirs, mine);
+    if (!this.#foreign.has(learner)) this.#ports.log.error({ learner, reason: why }, 'a learner is refused');
+    this.#foreign.add(learner);
+    throw new SynodError('FAILED_PRECONDITION', why);
+  }
+
+  #follows(learner: string): void {
+    this.#foreign.delete(learner);
+    if (this.#followers.add(learner).size >= this.#settings.holders) this.#step({ kind: 'followed' });
   }
 
   /** From now on nothing but introductions is answered. */

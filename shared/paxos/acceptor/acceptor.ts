@@ -650,8 +650,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     log.rewriting = false;
     if (votes.end < event.to) return;
     if (!this.#takes(votes.ranges.reduce((sum, { value }) => sum + value.batch.bytes.length + RECORD_BYTES, 0))) return;
-    log.index.close();
     log.index.release(event.from, event.to, log.floor);
+    log.index.close();
     for (const { from, to, value } of votes.ranges) {
       // The same vote, not a new one: the state of the log does not change, and nothing is sent.
       const position = this.#persist({

@@ -29,7 +29,7 @@ export interface RosterState {
   readonly start: number;
   /** By acceptor id. Contains only acceptors on the stored roster, and only starts that had the same roster. */
   readonly remembered: ReadonlyMap<number, Remembered>;
-  /** A learner has followed this roster, so a learner of another roster is the one that does not belong. */
+  /** Enough learners have followed this roster (`trim.holders`), so a learner of another roster is the one that does not belong. */
   readonly isFollowed?: true;
 }
 

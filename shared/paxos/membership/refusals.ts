@@ -60,7 +60,7 @@ export function olderThanItWas(own: Own, who: string, why: string): string {
 
 export function onlyForeignLearners(own: Own, learner: string, theirs: Disks): string {
   return (
-    `${name(own)}: learner ${learner} has learned from other disks (${formatDisks(theirs)}), and no learner has followed this one. ` +
+    `${name(own)}: learner ${learner} has learned from other disks (${formatDisks(theirs)}), and fewer learners than trim.holders have followed this one. ` +
     `If the acceptors have lost their disks, bring those back, or restore the cluster from a learner (synodctl cluster restore).` +
     leftOverLearner(`learner ${learner}`)
   );

@@ -56,7 +56,7 @@ export type RosterEvent =
   | { readonly kind: 'learner-remembers'; readonly learner: string; readonly remembered: Remembered }
   /** A connecting learner has learned from `disks`, which is not the roster of this disk. */
   | { readonly kind: 'foreign-learner'; readonly learner: string; readonly disks: Disks }
-  /** A learner of this roster, or one with an empty disk, was welcomed. */
+  /** Enough learners follow this roster (`trim.holders`). */
   | { readonly kind: 'followed' };
 
 export type RosterEffect =
@@ -314,7 +314,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out);
   }
 
-  /** If no learner ever followed this roster, it may have been formed by empty disks after the loss of all, and would decide slots anew. */
+  /** A roster that too few learners have followed may have been formed by empty disks after the loss of all, and would decide slots anew. */
   #onForeignLearner(learner: string, disks: Disks, out: RosterEffect[]): void {
     if (this.#state().isFollowed !== true) this.#refuse(refusals.onlyForeignLearners(this.#own, learner, disks), out);
   }

@@ -19,7 +19,7 @@ function rig() {
   const fatal: unknown[] = [];
   const disk1 = { error: undefined as Error | undefined, tries: 0 };
   const membership = new Membership(
-    { acceptor: 1, disk: disk(1), acceptors: [1, 2, 3] },
+    { acceptor: 1, disk: disk(1), acceptors: [1, 2, 3], holders: 2 },
     {
       clock,
       random: { next: () => 0.5 },

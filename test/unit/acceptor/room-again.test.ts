@@ -24,7 +24,16 @@ test.each([1, 100])(
     const fatal: unknown[] = [];
     const machine = new Acceptor(journal.newest + 1, {});
     const core = new Core(
-      { id: 1, acceptors: [1], disk: 'd1', queueBytesMax: Infinity, journal, machine, roster: EMPTY_ROSTER_STATE },
+      {
+        id: 1,
+        acceptors: [1],
+        disk: 'd1',
+        queueBytesMax: Infinity,
+        holders: 2,
+        journal,
+        machine,
+        roster: EMPTY_ROSTER_STATE,
+      },
       {
         clock: new ManualClock(),
         random: { next: () => 0.5 },

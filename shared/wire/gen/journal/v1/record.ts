@@ -153,7 +153,7 @@ export interface RosterRecord {
   start: number;
   /** Its records of the other acceptors, in their order. */
   remembered: RememberedAcceptor[];
-  /** A learner has followed this roster. */
+  /** Enough learners have followed this roster (trim.holders). */
   followed: boolean;
 }
 
