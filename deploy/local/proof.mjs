@@ -49,8 +49,8 @@ function partsOf(rehearse, work) {
     [{ name: 'chaos on real processes, 20 minutes', args: [...chaos, '--seconds', '1200'] }],
     [
       { name: 'every state of the small worlds', args: ['dist/test/model/main.js'] },
-      { name: '10,000 seeds', args: [sim, '--seeds', '10000'] },
       { name: 'every planted fault', args: [sim, '--planted'] },
+      { name: '10,000 seeds', args: [sim, '--seeds', '10000'] },
     ],
   ];
 }

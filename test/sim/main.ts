@@ -26,7 +26,7 @@ Runs whole clusters of the shipped machines in virtual time under faults drawn f
   --trace          with --seed: everything that happened
   --planted        plant one fault after the other into the shipped source, and say how many seeds it takes to find each
   --fault TEXT     with --planted: only the faults whose name begins with the text
-  --seeds-max N    with --planted: seeds for each fault (default 400)
+  --seeds-max N    with --planted: seeds for each fault (default 2000)
   --json           one line of JSON at the end, and nothing else on standard output
   --out FILE       write that JSON to a file
 
@@ -96,7 +96,7 @@ function parseFlags(): {
       return Array.from({ length: whole('keep', last, 0) - from + 1 }, (_, i) => from + i);
     }),
     minimiseMs: 1_000 * whole('minimise', values.minimise, 30),
-    seedsMax: whole('seeds-max', values['seeds-max'], 400),
+    seedsMax: whole('seeds-max', values['seeds-max'], 2_000),
     flags: {
       keepGoing: values['keep-going'],
       store: values.store,

@@ -4,8 +4,11 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { PLANTED_FAULTS } from './planted.ts';
 import { Planter, rowOf } from './planting.ts';
 
-/** Seeds for each fault here. Those that need more are looked for by `npm run sim -- --planted` alone. */
-const SEEDS_MAX = 100;
+/**
+ * Seeds for each fault here. Every change of the code draws the seeds anew, so this is many times what a fault needs on average. Those that
+ * need more are looked for by `npm run sim -- --planted` alone.
+ */
+const SEEDS_MAX = 400;
 
 let planter: Planter;
 
