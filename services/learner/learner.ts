@@ -228,7 +228,8 @@ class LearnerProcess implements RunningLearner {
           const withoutModule = this.#node.withoutModule(others);
           if (withoutModule !== undefined) return `other learners have more of a log: ${withoutModule}`;
           const logs = this.#node.toCopy(others);
-          return logs === 0 || `copying logs from other learners: ${String(logs)} to go`;
+          const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
+          return logs === 0 || `copying logs from other learners: ${String(logs)} to go${alone}`;
         },
         disk: () => {
           const ms = this.#node.savingMs;
@@ -321,7 +322,10 @@ class LearnerProcess implements RunningLearner {
           this.#peers.send(learner, comparisons);
         },
         learners: () => this.#peers.reachable(),
-        copy: (learner, log, from, whole) => openCopy(this.#peers.connectionTo(learner), host.header, log, from, whole),
+        copy: (learner, log, from, whole) => ({
+          ...openCopy(this.#peers.connectionTo(learner), host.header, log, from, whole),
+          isUnconfirmed: !this.#peers.isUp(learner),
+        }),
         finish: (log, from, to) => {
           this.#finishing.ask(log, from, to);
         },

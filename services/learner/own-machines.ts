@@ -1,5 +1,5 @@
 /** State machines that users bring along, from a JavaScript module. */
-import { resolve } from 'node:path';
+import { realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { MODULES } from '../../shared/platform/lifecycle.ts';
@@ -19,9 +19,11 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
   const refuse = (why: string): SynodError =>
     new SynodError('INVALID_ARGUMENT', `--machines ${file} ${why}: see docs/state-machines.md`);
   let exported: unknown;
-  const { href } = pathToFileURL(resolve(file));
-  MODULES.add(href);
   try {
+    // Stacks name the real file, by its URL or, in CommonJS, by its path. A ConfigMap is mounted behind symbolic links.
+    const path = realpathSync(file);
+    const { href } = pathToFileURL(path);
+    MODULES.add(href).add(path);
     ({ machines: exported } = (await import(href)) as { machines?: unknown });
   } catch (error) {
     throw refuse(`cannot be loaded: ${messageOf(error)}`);

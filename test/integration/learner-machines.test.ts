@@ -2,18 +2,20 @@
  * Goal: a learner proposes a command only where it can answer for it, and says why it does not; entries that may go are removed while
  * others come. Method: real gRPC in one process. No proposer runs, so whatever is refused with another reason was not proposed.
  */
-import { readFileSync, writeFileSync } from 'node:fs';
+import { readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
 import { Machines } from '../../services/learner/machines.ts';
+import { loadMachines } from '../../services/learner/own-machines.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { endedKey, retention } from '../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
+import { MODULES } from '../../shared/platform/lifecycle.ts';
 import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../support/learner.ts';
@@ -249,4 +251,15 @@ test('limits for logs that do not exist are refused where there are as many as a
   };
   expect(await keep('nowhere')).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
   expect(String(await keep('here'))).toContain('it is proposed');
+});
+
+test('a module behind a symbolic link is known by the file that its stacks name', async () => {
+  const [file, link] = [join(cluster.folder, 'real.mjs'), join(cluster.folder, 'link.mjs')];
+  writeFileSync(file, 'export const machines = {};');
+  symlinkSync(file, link);
+  await loadMachines(link);
+  expect([MODULES.has(pathToFileURL(realpathSync(file)).href), MODULES.has(pathToFileURL(link).href)]).toEqual([
+    true,
+    false,
+  ]);
 });

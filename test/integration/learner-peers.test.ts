@@ -358,4 +358,20 @@ describe('a learner that is behind', () => {
     await cluster.startLearner(2);
     await says('ok\n');
   });
+
+  test('is not ready when somebody else answers at the address of the other learner, and has nothing', async () => {
+    cluster = await TestCluster.start(3);
+    voteMany(300);
+    for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 300);
+    const third = await cluster.startLearner(3);
+    const learners = new Map([
+      [1, '127.0.0.1:1'],
+      [2, third.address],
+    ]);
+    const first = await cluster.startLearner(1, { learners });
+    await counted(first, /outcome="failed"\} ([2-9]|\d\d)/);
+    expect(await (await fetch(`http://${first.http}/readyz`)).text()).toContain(
+      '1 to go; no other learner is connected',
+    );
+  });
 });

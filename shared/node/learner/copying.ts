@@ -31,6 +31,8 @@ export interface Copy {
   /** Which learner it comes from, for errors. */
   readonly from: string;
   readonly parts: AsyncIterator<CopyPart>;
+  /** Somebody else may answer at that address. If it has nothing, the learner that was meant may still have the log. */
+  readonly isUnconfirmed?: boolean;
   /** Ends it; may be called at any time, and more than once. */
   close(): void;
 }
@@ -114,10 +116,10 @@ export class Copying {
     this.#givers.delete(log);
     if (learner === undefined) return;
     const next = store.progress(log)?.next ?? 0;
-    const failed = (error: unknown): void => {
+    const failed = (error: unknown, copy?: Copy): void => {
       const count = (this.#failures.get(log)?.count ?? 0) + 1;
       this.#failures.set(log, { count: Math.min(count, FAILURES_MAX), passed: 0 });
-      if (error instanceof SynodError && LACKING.has(error.code)) this.#lacks(log, learner);
+      if (copy !== undefined && error instanceof SynodError && LACKING.has(error.code)) this.#lacks(log, learner, copy);
       onDone('failed');
       const fields = { log, learner, error: messageOf(error) };
       this.#ports.log.warn(fields, 'a log could not be copied from another learner');
@@ -134,13 +136,19 @@ export class Copying {
       .finally(() => {
         this.#end(log, copy);
       })
-      .then((outcome) => {
-        this.#failures.delete(log);
-        onDone(outcome);
-      }, failed);
+      .then(
+        (outcome) => {
+          this.#failures.delete(log);
+          onDone(outcome);
+        },
+        (error: unknown) => {
+          failed(error, copy);
+        },
+      );
   }
 
-  #lacks(log: string, learner: number): void {
+  #lacks(log: string, learner: number, copy: Copy): void {
+    if (copy.isUnconfirmed === true) return;
     const lacking = this.#lacking.get(log) ?? new Set();
     this.#lacking.set(log, lacking.add(learner));
   }
@@ -175,7 +183,7 @@ export class Copying {
     const head = await parts.header(log, next);
     // Its own words decide: what it gives is applied here only later. Rows may mend a log that has the same end.
     if (head.to > next) this.#lacking.get(log)?.delete(learner);
-    else if (head.layout === 0) this.#lacks(log, learner);
+    else if (head.layout === 0) this.#lacks(log, learner, copy);
     if (head.layout === 0) await this.#takeChosen(log, parts);
     else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
     if (head.to > next) this.#givers.set(log, learner);
