@@ -11,6 +11,7 @@ import { Refusal } from './errors.ts';
 import { boundsOf, eachKey, stateOf } from './reading.ts';
 import type { Bounds, Found } from './reading.ts';
 import type { Steps } from './steps.ts';
+import type { Work } from './work.ts';
 
 /** Of one request, and of all requests of a command. */
 const BYTES_MAX = 16 * 1024 * 1024;
@@ -28,8 +29,8 @@ const COMMAND_ROWS_MAX = 200_000;
 const LOOKUP = 10;
 const ROW_BYTES = 4 * 1024;
 /**
- * What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused. The learner that
- * gathers a command limits these rows, by the operations that it takes (`shared/node/store/proposals.ts`).
+ * What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused. The budget of
+ * the command limits these rows (`work.ts`).
  */
 const FREE = 4 * LOOKUP;
 /** Rows between two pauses, where each range is too short for a pause of its own. */
@@ -56,10 +57,12 @@ export class Answers {
   #bytes = 0;
   #rows = 0;
   #sincePause = 0;
+  readonly #work: Work;
   /** Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had. */
   readonly countsAll: boolean;
 
-  constructor(version: number) {
+  constructor(version: number, work: Work) {
+    this.#work = work;
     this.countsAll = version >= 2;
   }
 
@@ -77,6 +80,7 @@ export class Answers {
     if (ownRows > 0 && this.#rows + ownRows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
     const areTooMany = deleted > 1 && this.#deleted + deleted > DELETED_MAX;
     if (areTooMany || this.#bytes + bytes > COMMAND_BYTES_MAX) throw new Refusal('too many requests');
+    this.#work.expect({ bytes, deleted, ownRows });
     this.#rows += ownRows;
     this.#bytes += bytes;
     this.#deleted += deleted;

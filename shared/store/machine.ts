@@ -40,12 +40,13 @@ import {
   revokePermission,
   revokeRole,
 } from './users.ts';
+import { Work } from './work.ts';
 import { Writing } from './writing.ts';
 
 /**
  * The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`), counts more of the work of a
  * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses requests whose token has
- * ended (`rights.ts`).
+ * ended (`rights.ts`), and puts off those that need more than the budget of their command (`work.ts`).
  */
 export const STORE_VERSION = 3;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
@@ -70,10 +71,12 @@ export const store: StateMachine = {
     head.round = Math.max(head.round, Number(command.round));
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
     const { version } = command;
-    const state: State = { version, rows, head, clock, answers: new Answers(version), permits: undefined };
+    const work = new Work(rows, version >= 3 ? command.budget : undefined);
+    const answers = new Answers(version, work);
+    const state: State = { version, rows: work.rows, head, clock, work, answers, permits: undefined };
     const results: Result[] = [];
     for (const request of command.requests) {
-      results.push(yield* one(state, request));
+      results.push(yield* one(state, request, results.length));
       if (state.answers.isTimeToPause() || results.length % PAUSE === 0) yield;
     }
     yield* clock.end(rows);
@@ -102,6 +105,7 @@ interface State {
   readonly rows: WritableRows;
   readonly head: Head;
   readonly clock: Clock;
+  readonly work: Work;
   readonly answers: Answers;
   /** Those of the last caller: to find them out may take long, and a command may hold thousands of requests. */
   permits: Permits | undefined;
@@ -109,11 +113,12 @@ interface State {
 
 type Response = Result['response'];
 
-function* one(state: State, request: Request): Steps<Result> {
+function* one(state: State, request: Request, at: number): Steps<Result> {
   let response: Response;
   let error = '';
   try {
-    response = yield* perform(state, request);
+    if (state.work.begin(request, at)) response = yield* perform(state, request);
+    else error = 'too many requests';
   } catch (refusal) {
     if (!(refusal instanceof Refusal)) throw refusal;
     error = refusal.reason;
@@ -148,6 +153,8 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return { $case: 'leaseKeepAlive', value: { header: undefined, ID, TTL: BigInt(renew(rows, clock, ID)) } };
     }
     case 'sweep':
+      // It changes the head while it reads.
+      state.work.commit();
       sweep(rows, head, request.value.events);
       return undefined;
     case 'alarm':

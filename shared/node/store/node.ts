@@ -92,6 +92,8 @@ export class StoreNode {
   #current: Promise<void> | undefined;
   #isCurrent = false;
   #isWorking = false;
+  /** Below this slot are commands of this learner that were chosen, and given up before they were applied. */
+  #givenUp = 0;
   #disk = { at: -Infinity, isNearlyFull: false };
   /** Where sweeping was when it last moved, and when. */
   #swept = { place: '', at: 0 };
@@ -299,14 +301,25 @@ export class StoreNode {
 
   async #execute(command: Uint8Array): Promise<Uint8Array | undefined> {
     const { propose, learner, clock } = this.#ports;
+    // Their places are free again, so without this there would be no end to what waits in the log.
+    if ((learner.store.progress(this.log)?.next ?? 0) < this.#givenUp) await this.#catchUp();
     const began = clock.now();
     const { slot } = await propose(this.log, command, COMMAND_MS);
     try {
       await learner.barrier.applied(this.log, slot + 1, Math.max(1_000, COMMAND_MS - (clock.now() - began)));
     } catch (error) {
+      this.#givenUp = Math.max(this.#givenUp, slot + 1);
       throw error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
     }
     return learner.results.take(this.log, slot);
+  }
+
+  async #catchUp(): Promise<void> {
+    try {
+      await this.#ports.learner.barrier.linearizable(this.log, this.#givenUp, COMMAND_MS);
+    } catch (error) {
+      throw error instanceof SynodError ? new SynodError(error.code, error.message, 'none', error) : error;
+    }
   }
 
   /**

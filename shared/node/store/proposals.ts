@@ -3,8 +3,9 @@
  * commands grow with the load, without a timer. A request moves to another command only after a refusal; if the outcome of a command is unknown, so
  * is that of its requests (R12).
  *
- * Wide requests, which may look at many rows, wait apart and have one command on its way. So however many there are, whoever comes next waits
- * for only one such command of each learner.
+ * Nobody knows beforehand what a request costs, so each command has a budget, and puts off the requests that need more (`shared/store/work.ts`).
+ * These wait apart and have one command on its way. So however many there are, whoever comes next waits for only one such command of each
+ * learner, and for a few ordinary ones.
  */
 import { SynodError } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
@@ -12,11 +13,10 @@ import { LIMITS } from '../../base/limits.ts';
 import { Shares } from '../../base/shares.ts';
 import { ByteWriter, varintSize } from '../../machine/bytes.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { countOps } from '../../store/checks.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
-import type { TxnRequest } from '../../wire/gen-store/etcd/rpc.ts';
+import { opsIn } from '../../store/work.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';
-import type { Result } from '../../wire/gen-store/synod/store/v1/store.ts';
+import type { Budget, Result } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Timekeeper } from './timekeeper.ts';
 
 export interface ProposalPorts {
@@ -32,11 +32,13 @@ export interface ProposalPorts {
   readonly round: () => number;
 }
 
-/** Commands on their way, and those of them with wide requests. */
+/** Ordinary commands on their way. */
 const IN_FLIGHT_MAX = 8;
-const WIDE_IN_FLIGHT_MAX = 1;
-/** Up to so many wide requests are not refused for having to share a command: those for which it had no room wait for the next. */
-const FEW = 8;
+/** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
+const SPARE = 5_000;
+const COSTLY_SPARE = 40_000;
+/** A request that was put off is refused if its turn has not come so long after its arrival: its caller may have left. Milliseconds. */
+const WAIT_MS = 5_000;
 /** Requests that wait or are on their way; more are refused (R14). */
 const REQUESTS_MAX = 10_000;
 const BYTES_MAX = 64 * 1024 * 1024;
@@ -45,13 +47,8 @@ const BYTES_MAX = 64 * 1024 * 1024;
  * backup can put again what somebody else once put.
  */
 const REQUEST_BYTES_MAX = 1.5 * 1024 * 1024 - 2 * 1024;
-/**
- * An operation of a transaction takes a few bytes, but every learner may look at dozens of rows for it, which no limit of a command counts. So
- * it weighs as much as so many bytes, in the share of its caller and in a command.
- */
+/** Each operation adds to the budget of its command. So it weighs at least so many bytes, there and in the share of its caller. */
 const OP_BYTES = 1024;
-/** A transaction of up to so many operations weighs only its bytes, unless it is wide: the limit on requests is enough for these. */
-const ORDINARY_OPS_MAX = 8;
 /** The field `requests` of a command, with its length before the bytes. */
 const REQUESTS_TAG = 0x2a;
 
@@ -60,6 +57,7 @@ interface Waiting {
   readonly bytes: Uint8Array;
   /** The bytes that it counts as; never fewer than it has. */
   readonly weight: number;
+  readonly arrivedAt: number;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -79,6 +77,14 @@ class Queue {
     const own = this.#waiting.get(request.caller) ?? new Fifo();
     own.push(request);
     this.#waiting.set(request.caller, own);
+  }
+
+  /** These come before the others of their callers, who go to the end of the line in this order: so whoever was first is not first again. */
+  putBack(requests: readonly Waiting[]): void {
+    const callers = [...new Set(requests.map(({ caller }) => caller))];
+    const later = callers.flatMap((caller) => this.#waiting.get(caller)?.toArray() ?? []);
+    for (const caller of callers) this.#waiting.delete(caller);
+    for (const each of [...requests, ...later]) this.push(each);
   }
 
   /** As many requests as fit into one value by their weights; the first always does. */
@@ -102,7 +108,7 @@ class Queue {
 export class Proposals {
   readonly #ports: ProposalPorts;
   readonly #ordinary = new Queue();
-  readonly #wide = new Queue();
+  readonly #costly = new Queue();
   readonly #requests = new Shares(REQUESTS_MAX);
   readonly #bytes = new Shares(BYTES_MAX);
   #isScheduled = false;
@@ -126,22 +132,21 @@ export class Proposals {
       isTooLarge(Request.encode({ ...whole, user: '', authRevision: 0n }).finish().length)
     )
       return Promise.reject(new Refusal('request is too large'));
-    const wide = isWide(whole);
-    const weight = weightOf(whole, bytes.length, wide);
+    const weight = Math.max(bytes.length, Math.max(1, opsIn(whole)) * OP_BYTES);
     if (!this.#requests.take(caller)) return Promise.reject(new Refusal('too many requests'));
     if (!this.#bytes.take(caller, weight)) {
       this.#requests.giveBack(caller);
       return Promise.reject(new Refusal('too many requests'));
     }
     return new Promise((resolve, reject) => {
-      (wide ? this.#wide : this.#ordinary).push({ caller, bytes, weight, resolve, reject });
+      this.#ordinary.push({ caller, bytes, weight, arrivedAt: this.#ports.clock.now(), resolve, reject });
       this.#schedule();
     });
   }
 
   /** Moves the clock of the store, without a request. */
   async tick(): Promise<void> {
-    await this.#execute([]);
+    await this.#execute([], false);
   }
 
   #schedule(): void {
@@ -149,43 +154,55 @@ export class Proposals {
     this.#isScheduled = true;
     this.#ports.soon(() => {
       this.#isScheduled = false;
-      while (this.#maySend(this.#wide) && this.#wide.inFlight < WIDE_IN_FLIGHT_MAX) void this.#send(this.#wide);
-      while (this.#maySend(this.#ordinary)) void this.#send(this.#ordinary);
+      while (!this.#ordinary.isEmpty && this.#ordinary.inFlight < IN_FLIGHT_MAX)
+        void this.#send(this.#ordinary, this.#ordinary.take());
+      while (!this.#costly.isEmpty && this.#costly.inFlight === 0) this.#sendCostly();
     });
   }
 
-  #maySend(queue: Queue): boolean {
-    return !queue.isEmpty && this.#ordinary.inFlight + this.#wide.inFlight < IN_FLIGHT_MAX;
+  #sendCostly(): void {
+    const since = this.#ports.clock.now() - WAIT_MS;
+    const batch: Waiting[] = [];
+    for (const each of this.#costly.take()) {
+      if (each.arrivedAt >= since) batch.push(each);
+      else {
+        this.#release(each);
+        each.reject(new Refusal('too many requests'));
+      }
+    }
+    if (batch.length > 0) void this.#send(this.#costly, batch);
   }
 
-  async #send(queue: Queue): Promise<void> {
-    const batch = queue.take();
+  async #send(queue: Queue, batch: readonly Waiting[]): Promise<void> {
+    const isCostly = queue === this.#costly;
     const again = new Set<Waiting>();
-    const areFew = queue === this.#wide && batch.length <= FEW;
     queue.inFlight++;
     try {
-      const results = await this.#execute(batch);
+      const results = await this.#execute(batch, isCostly);
       for (const [at, each] of batch.entries()) {
         const result = results[at] as Result;
         if (result.error === '') each.resolve(result);
-        // The first had all the room.
-        else if (areFew && at > 0 && result.error === 'too many requests') again.add(each);
+        // The first of the costly ones had all the room.
+        else if (result.error === 'too many requests' && (!isCostly || at > 0)) again.add(each);
         else each.reject(refusalOf(result.error));
       }
     } catch (error) {
       for (const { reject } of batch) reject(error);
     } finally {
       queue.inFlight--;
-      for (const each of again) queue.push(each);
-      for (const { caller, weight } of batch.filter((each) => !again.has(each))) {
-        this.#requests.giveBack(caller);
-        this.#bytes.giveBack(caller, weight);
-      }
-      if (!this.#ordinary.isEmpty || !this.#wide.isEmpty) this.#schedule();
+      for (const each of batch) if (!again.has(each)) this.#release(each);
+      if (isCostly) queue.putBack([...again]);
+      else for (const each of again) this.#costly.push(each);
+      if (!this.#ordinary.isEmpty || !this.#costly.isEmpty) this.#schedule();
     }
   }
 
-  async #execute(batch: readonly Waiting[]): Promise<readonly Result[]> {
+  #release({ caller, weight }: Waiting): void {
+    this.#requests.giveBack(caller);
+    this.#bytes.giveBack(caller, weight);
+  }
+
+  async #execute(batch: readonly Waiting[], isCostly: boolean): Promise<readonly Result[]> {
     const { clock, execute, time, round, version } = this.#ports;
     const proposed = clock.now();
     const { clock: from, elapsedMs, until } = time.advance(proposed);
@@ -195,6 +212,7 @@ export class Proposals {
       elapsedMs: BigInt(elapsedMs),
       round: BigInt(round()),
       requests: [],
+      budget: budgetOf(batch, isCostly),
     }).finish();
     const bytes = await execute(join(head, batch));
     if (bytes === undefined)
@@ -209,24 +227,14 @@ export class Proposals {
   }
 }
 
-function weightOf({ request }: Partial<Request>, bytes: number, wide: boolean): number {
-  const ops = request?.$case === 'txn' ? countOps(request.value) : 1;
-  return wide || ops > ORDINARY_OPS_MAX ? Math.max(bytes, ops * OP_BYTES) : bytes;
-}
-
-/** Whether it names a range of keys, or an earlier revision, which is found through all later ones. */
-function isWide({ request }: Partial<Request>): boolean {
-  if (request?.$case === 'txn') return isWideTxn(request.value);
-  return request?.$case === 'deleteRange' && request.value.rangeEnd.length > 0;
-}
-
-function isWideTxn({ compare, success, failure }: TxnRequest): boolean {
-  if (compare.some(({ rangeEnd }) => rangeEnd.length > 0)) return true;
-  return [...success, ...failure].some(({ request }) => {
-    if (request?.$case === 'requestTxn') return isWideTxn(request.value);
-    if (request?.$case === 'requestRange') return request.value.rangeEnd.length > 0 || request.value.revision > 0n;
-    return request?.$case === 'requestDeleteRange' && request.value.rangeEnd.length > 0;
-  });
+/** In an ordinary command each caller has work of its own, so that nobody can have the requests of others put off. */
+function budgetOf(batch: readonly Waiting[], costly: boolean): Budget | undefined {
+  if (batch.length === 0) return undefined;
+  if (costly) return { spare: COSTLY_SPARE, callers: [], costly };
+  const numbers = new Map<string, number>();
+  for (const { caller } of batch) if (!numbers.has(caller)) numbers.set(caller, numbers.size);
+  const callers = numbers.size === 1 ? [] : batch.map(({ caller }) => numbers.get(caller) ?? 0);
+  return { spare: Math.floor(SPARE / numbers.size), callers, costly };
 }
 
 /** A message is the sum of its fields, so the requests need not be encoded again. */

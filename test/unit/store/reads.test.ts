@@ -144,6 +144,30 @@ test('a change that took effect while readers had all places is not called one o
   expect(storeStatusOf(full).details).toBe('etcdserver: too many requests');
 });
 
+test('while a command that was given up is not applied, no other is proposed', async () => {
+  const learner = await new StoreLog(realClock).join(1);
+  const late = (): Promise<never> => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'not applied'));
+  let proposed = 0;
+  const barrier = { applied: late, linearizable: late as () => Promise<number> };
+  const node = new StoreNode(storeLog(1), 1, {
+    learner: { ...learner, barrier },
+    clock: realClock,
+    soon: setImmediate,
+    version: () => 3,
+    others: () => [],
+    propose: () => Promise.resolve({ slot: 100 + proposed++ }),
+  });
+  const renew = (): Promise<unknown> => node.submit({ request: { $case: 'leaseKeepAlive', value: { ID: 1n } } });
+  await expect(renew()).rejects.toMatchObject({ outcome: 'unknown' });
+  await expect(renew()).rejects.toMatchObject({ outcome: 'none' });
+  expect(proposed).toBe(1);
+  // Control: the learner catches up.
+  barrier.linearizable = () => Promise.resolve(1);
+  await expect(renew()).rejects.toMatchObject({ outcome: 'unknown' });
+  expect(proposed).toBe(2);
+  learner.node.stop();
+});
+
 test('one caller gets half of the places, and others the rest', () => {
   const places = new Shares(5);
   expect([1, 2, 3, 4].map(() => places.take('greedy'))).toEqual([true, true, true, false]);

@@ -51,6 +51,21 @@ export interface Command {
   /** The greatest round of a ballot that the learner has seen in this log. */
   round: bigint;
   requests: Request[];
+  /** Counts from version 3 on. Without one, no request is put off. */
+  budget: Budget | undefined;
+}
+
+/**
+ * Limits the work of a command, in the units of shared/store/work.ts. A request that needs more changes nothing, and fails with
+ * `too many requests`.
+ */
+export interface Budget {
+  /** What the requests of each caller may do together, beyond what each brings along. */
+  spare: number;
+  /** For each request, a number that stands for its caller in this command; 0 if it is missing. */
+  callers: number[];
+  /** The requests were put off before. They bring nothing along, and the first is carried out whatever it needs. */
+  costly: boolean;
 }
 
 export interface Request {
@@ -126,7 +141,7 @@ export interface Result {
 }
 
 function createBaseCommand(): Command {
-  return { version: 0, clock: 0n, elapsedMs: 0n, round: 0n, requests: [] };
+  return { version: 0, clock: 0n, elapsedMs: 0n, round: 0n, requests: [], budget: undefined };
 }
 
 export const Command: MessageFns<Command> = {
@@ -154,6 +169,9 @@ export const Command: MessageFns<Command> = {
     }
     for (const v of message.requests) {
       Request.encode(v!, writer.uint32(42).fork()).join();
+    }
+    if (message.budget !== undefined) {
+      Budget.encode(message.budget, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -211,6 +229,14 @@ export const Command: MessageFns<Command> = {
             message.requests.push(Request.decode(reader, reader.uint32()));
             continue;
           }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.budget = Budget.decode(reader, reader.uint32());
+            continue;
+          }
         }
         if ((tag & 7) === 4 || tag === 0) {
           break;
@@ -230,6 +256,7 @@ export const Command: MessageFns<Command> = {
       elapsedMs: isSet(object.elapsed_ms) ? BigInt(object.elapsed_ms) : 0n,
       round: isSet(object.round) ? BigInt(object.round) : 0n,
       requests: globalThis.Array.isArray(object?.requests) ? object.requests.map((e: any) => Request.fromJSON(e)) : [],
+      budget: isSet(object.budget) ? Budget.fromJSON(object.budget) : undefined,
     };
   },
 
@@ -250,6 +277,9 @@ export const Command: MessageFns<Command> = {
     if (message.requests?.length) {
       obj.requests = message.requests.map((e) => Request.toJSON(e));
     }
+    if (message.budget !== undefined) {
+      obj.budget = Budget.toJSON(message.budget);
+    }
     return obj;
   },
 
@@ -263,6 +293,124 @@ export const Command: MessageFns<Command> = {
     message.elapsedMs = (object.elapsedMs !== undefined && object.elapsedMs !== null) ? BigInt(object.elapsedMs) : 0n;
     message.round = (object.round !== undefined && object.round !== null) ? BigInt(object.round) : 0n;
     message.requests = object.requests?.map((e) => Request.fromPartial(e)) || [];
+    message.budget = (object.budget !== undefined && object.budget !== null)
+      ? Budget.fromPartial(object.budget)
+      : undefined;
+    return message;
+  },
+};
+
+function createBaseBudget(): Budget {
+  return { spare: 0, callers: [], costly: false };
+}
+
+export const Budget: MessageFns<Budget> = {
+  encode(message: Budget, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.spare !== 0) {
+      writer.uint32(8).uint32(message.spare);
+    }
+    if (message.callers.length !== 0) {
+      writer.uint32(18).fork();
+      for (const v of message.callers) {
+        writer.uint32(v);
+      }
+      writer.join();
+    }
+    if (message.costly !== false) {
+      writer.uint32(24).bool(message.costly);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): Budget {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseBudget();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.spare = reader.uint32();
+            continue;
+          }
+          case 2: {
+            if (tag === 16) {
+              message.callers.push(reader.uint32());
+
+              continue;
+            }
+
+            if (tag === 18) {
+              const end2 = reader.uint32() + reader.pos;
+              while (reader.pos < end2) {
+                message.callers.push(reader.uint32());
+              }
+
+              continue;
+            }
+
+            break;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.costly = reader.bool();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+
+  fromJSON(object: any): Budget {
+    return {
+      spare: isSet(object.spare) ? globalThis.Number(object.spare) : 0,
+      callers: globalThis.Array.isArray(object?.callers) ? object.callers.map((e: any) => globalThis.Number(e)) : [],
+      costly: isSet(object.costly) ? globalThis.Boolean(object.costly) : false,
+    };
+  },
+
+  toJSON(message: Budget): unknown {
+    const obj: any = {};
+    if (message.spare !== 0) {
+      obj.spare = Math.round(message.spare);
+    }
+    if (message.callers?.length) {
+      obj.callers = message.callers.map((e) => Math.round(e));
+    }
+    if (message.costly !== false) {
+      obj.costly = message.costly;
+    }
+    return obj;
+  },
+
+  create<I extends Exact<DeepPartial<Budget>, I>>(base?: I): Budget {
+    return Budget.fromPartial(base ?? ({} as any));
+  },
+  fromPartial<I extends Exact<DeepPartial<Budget>, I>>(object: I): Budget {
+    const message = createBaseBudget();
+    message.spare = object.spare ?? 0;
+    message.callers = object.callers?.map((e) => e) || [];
+    message.costly = object.costly ?? false;
     return message;
   },
 };

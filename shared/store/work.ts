@@ -1,0 +1,104 @@
+/**
+ * A short request may take long to apply, and only the rows can tell. So everything that requests do with rows is counted, whatever their kind,
+ * and one that needs more than its command has for it is put off before it changes anything. The learner that gathered it sends it again, in a
+ * command for costly requests (`shared/node/store/proposals.ts`).
+ *
+ * The unit is a small row that is read in order, about a microsecond. The numbers decide results, so they belong to the version of commands.
+ */
+import type { WritableRows } from '../machine/state-machine.ts';
+import type { Budget, Request } from '../wire/gen-store/synod/store/v1/store.ts';
+import type { Size } from './answers.ts';
+import { countOps } from './checks.ts';
+import { Refusal } from './errors.ts';
+import { KIND } from './rows.ts';
+
+const LOOKUP = 10;
+const WRITE = 5;
+/** A key that is deleted changes so many rows. */
+const DELETION = 4 * WRITE;
+/** Bytes that are read for one unit. Users and roles are decoded and sorted, too. */
+const BYTES = 1024;
+const RIGHTS_BYTES = 16;
+/** What a request brings along for itself and for each operation: enough for single keys with small values. */
+const ALLOWANCE = 40;
+
+export function opsIn({ request }: Pick<Request, 'request'>): number {
+  return request?.$case === 'txn' ? countOps(request.value) : 1;
+}
+
+/** The work of one command. */
+export class Work {
+  /** The rows of the command. Reading throws a Refusal if that puts the request off. */
+  readonly rows: WritableRows;
+  readonly #budget: Budget | undefined;
+  /** What each caller has left; less than nothing after a large row, whose size is known only once it is read. */
+  readonly #accounts = new Map<number, { left: number }>();
+  #account = { left: Infinity };
+  #mayPutOff = false;
+
+  /** Without a budget, nothing is put off. */
+  constructor(rows: WritableRows, budget: Budget | undefined) {
+    this.#budget = budget;
+    this.rows = budget === undefined ? rows : this.#counted(rows);
+  }
+
+  /** Whether the request at this place of the command may begin. If so, what follows is its work. */
+  begin(request: Request, at: number): boolean {
+    if (this.#budget === undefined) return true;
+    const { spare, callers, costly } = this.#budget;
+    const caller = callers[at] ?? 0;
+    this.#account = this.#accounts.get(caller) ?? { left: spare };
+    this.#accounts.set(caller, this.#account);
+    if (!costly) this.#account.left += ALLOWANCE * (1 + opsIn(request));
+    this.#mayPutOff = !costly || at > 0;
+    return this.#account.left >= 0;
+  }
+
+  /** Throws a Refusal if too little is left for what the request will do after its first change. */
+  expect({ bytes, deleted, ownRows = 0 }: Size): void {
+    this.#require(Math.floor(bytes / BYTES) + deleted * DELETION + ownRows);
+  }
+
+  /** The request changes something, so it goes on to its end. */
+  commit(): void {
+    this.#mayPutOff = false;
+  }
+
+  #require(units: number): void {
+    if (this.#mayPutOff && this.#account.left < units) throw new Refusal('too many requests');
+  }
+
+  #counted(rows: WritableRows): WritableRows {
+    const read = (units: number, key: Uint8Array, bytes = 0): void => {
+      const isRights = key[0] === KIND.user || key[0] === KIND.role;
+      this.#account.left -= units + Math.floor((key.length + bytes) / (isRights ? RIGHTS_BYTES : BYTES));
+      this.#require(0);
+    };
+    const write = (): void => {
+      this.commit();
+      this.#account.left -= WRITE;
+    };
+    return {
+      get: (key) => {
+        const value = rows.get(key);
+        read(LOOKUP, key, value?.length);
+        return value;
+      },
+      *range(from, below) {
+        read(LOOKUP, from);
+        for (const row of rows.range(from, below)) {
+          read(1, row.key, row.value.length);
+          yield row;
+        }
+      },
+      set: (key, value) => {
+        write();
+        rows.set(key, value);
+      },
+      delete: (key) => {
+        write();
+        rows.delete(key);
+      },
+    };
+  }
+}

@@ -1,0 +1,230 @@
+/**
+ * Goal: whatever its requests cost, one caller has little work in the log ahead of another, and ordinary requests go as they are. Method: the
+ * gathering of a learner before the state machine, with a log that the test applies, and rows that count what is done with them.
+ */
+import { describe, expect, test } from '@jest/globals';
+import type { WritableRows } from '../../../shared/machine/state-machine.ts';
+import { Proposals } from '../../../shared/node/store/proposals.ts';
+import { Timekeeper } from '../../../shared/node/store/timekeeper.ts';
+import type { Refusal } from '../../../shared/store/errors.ts';
+import { store as machine, STORE_VERSION } from '../../../shared/store/machine.ts';
+import { readRights } from '../../../shared/store/rights.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
+import { Compare_CompareResult, Compare_CompareTarget } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Command, Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { TestStore, utf8 } from '../../support/store.ts';
+
+const of = (request: object): Request => Request.fromPartial({ request } as never);
+const put = (key: string, more = {}): Request => of({ $case: 'put', value: { key: utf8(key), ...more } });
+const txn = (value: object): Request => of({ $case: 'txn', value });
+const op = ($case: string, key: string, more = {}): object => ({
+  request: { $case, value: { key: utf8(key), ...more } },
+});
+const times = <T>(count: number, make: (at: number) => T): T[] => Array.from({ length: count }, (_, at) => make(at));
+
+const unequal = { key: utf8('big'), target: Compare_CompareTarget.VALUE, result: Compare_CompareResult.NOT_EQUAL };
+const compares = txn({ compare: times(7, () => unequal), success: [op('requestPut', 'done')] });
+
+function withBig(store = new TestStore()): TestStore {
+  store.put('big', 'x'.repeat(1_200_000));
+  return store;
+}
+
+class Learner {
+  readonly clock = new ManualClock();
+  /** Rows and kilobytes that were read or written. */
+  work = 0;
+  readonly #due: (() => void)[] = [];
+  readonly #log: (() => void)[] = [];
+  readonly #proposals: Proposals;
+
+  constructor(store: TestStore, version = STORE_VERSION) {
+    const rows = this.#counting(store.rows);
+    this.#proposals = new Proposals({
+      clock: this.clock,
+      soon: (callback) => this.#due.push(callback),
+      execute: (command) =>
+        new Promise((resolve) => {
+          this.#log.push(() => {
+            store.log.push(command);
+            resolve(atOnce(machine.apply(command, rows) as Generator<void, Uint8Array>));
+          });
+        }),
+      time: new Timekeeper(),
+      version: () => version,
+      round: () => 0,
+    });
+  }
+
+  /** Resolves with the reason of the refusal, empty if there is none. */
+  submit(request: Request, caller: string): Promise<string> {
+    return this.#proposals.submit(request, caller).then(
+      () => '',
+      (error: unknown) => (error as Refusal).reason,
+    );
+  }
+
+  /** Sends what may be sent, and applies one command. */
+  async step(): Promise<void> {
+    this.#due.shift()?.();
+    this.#log.shift()?.();
+    await new Promise(setImmediate);
+  }
+
+  /** The work until this has its answer. */
+  async workUntil(answer: Promise<unknown>): Promise<number> {
+    const before = this.work;
+    const state = { isOver: false };
+    void answer.then(() => (state.isOver = true));
+    while (!state.isOver) await this.step();
+    return this.work - before;
+  }
+
+  #counting(rows: WritableRows): WritableRows {
+    const count = (value?: Uint8Array): void => {
+      this.work += 1 + (value?.length ?? 0) / 1024;
+    };
+    return {
+      get: (key) => {
+        const value = rows.get(key);
+        count(value);
+        return value;
+      },
+      *range(from, below) {
+        for (const row of rows.range(from, below)) {
+          count(row.value);
+          yield row;
+        }
+      },
+      set: (key, value) => {
+        count(value);
+        rows.set(key, value);
+      },
+      delete: (key) => {
+        count();
+        rows.delete(key);
+      },
+    };
+  }
+}
+
+/** Each fills a store, and returns requests that are short and costly there. */
+const COSTLY: Record<string, (store: TestStore) => Request[]> = {
+  'comparisons of a large value': (store) => {
+    withBig(store);
+    return times(30, () => compares);
+  },
+  'copies of a large value': (store) => {
+    withBig(store);
+    return times(30, () => put('big', { ignoreValue: true }));
+  },
+  'earlier revisions': (store) => {
+    for (let at = 0; at < 5; at++) withBig(store);
+    return times(30, () => txn({ success: [op('requestRange', 'big', { revision: 2n, countOnly: true })] }));
+  },
+  'ranges of many keys': (store) => {
+    store.apply({ requests: times(1_000, (at) => put(`k${at}`)) });
+    return times(60, () => txn({ success: [op('requestRange', 'k', { rangeEnd: utf8('l'), countOnly: true })] }));
+  },
+  'leases with many keys': (store) =>
+    times(10, (at) => {
+      const ID = BigInt(at + 1);
+      store.grant(at + 1, 1_000);
+      store.apply({ requests: times(1_000, (key) => put(`${at}/${key}`, { lease: ID })) });
+      return of({ $case: 'leaseRevoke', value: { ID } });
+    }),
+  'users with many permissions': (store) => {
+    const grants = times(100, (at) => ({ name: 'r', perm: { permType: 2, key: utf8(`${at}`.padEnd(1_800)) } }));
+    store.apply({
+      requests: [
+        of({ $case: 'roleAdd', value: { name: 'r' } }),
+        ...grants.map((value) => of({ $case: 'roleGrantPermission', value })),
+        ...['root', 'u0', 'u1'].flatMap((name) => [
+          of({ $case: 'userAdd', value: { name } }),
+          of({ $case: 'userGrantRole', value: { user: name, role: name === 'root' ? name : 'r' } }),
+        ]),
+        of({ $case: 'authEnable', value: { tokenKey: utf8('key') } }),
+      ],
+    });
+    const authRevision = BigInt(readRights(store.rows).revision);
+    return times(300, (at) => ({ ...put('0'.padEnd(1_800)), user: `u${at % 2}`, authRevision }));
+  },
+};
+
+describe.each(Object.entries(COSTLY))('%s', (_, fill) => {
+  async function run(version: number): Promise<{ ahead: number; errors: string[]; store: TestStore }> {
+    const store = new TestStore();
+    const learner = new Learner(store, version);
+    const many = Promise.all(fill(store).map((request) => learner.submit(request, 'greedy')));
+    const other = { ...put('v'), user: 'root', authRevision: BigInt(readRights(store.rows).revision) };
+    const ahead = await learner.workUntil(learner.submit(other, 'other'));
+    await learner.workUntil(many);
+    return { ahead, errors: await many, store };
+  }
+
+  test('keep the put of another caller waiting for little, are all carried out, and come out the same on replay', async () => {
+    const { ahead, errors, store } = await run(STORE_VERSION);
+    expect(ahead).toBeLessThan(20_000);
+    expect(new Set(errors)).toEqual(new Set(['']));
+    const again = new TestStore();
+    for (const command of store.log) again.apply(Command.decode(command));
+    expect(again.rows.equals(store.rows)).toBe(true);
+  });
+
+  test('control: commands of version 2 have no budget', async () => {
+    expect((await run(2)).ahead).toBeGreaterThan(40_000);
+  });
+});
+
+describe('requests that were put off', () => {
+  test('take effect once', async () => {
+    const store = withBig();
+    const learner = new Learner(store);
+    const request = txn({ success: [op('requestPut', 'n'), op('requestRange', 'big')] });
+    await learner.workUntil(Promise.all(times(50, () => learner.submit(request, 'a'))));
+    expect([store.range('n').kvs[0]?.version, store.head.revision]).toEqual([50n, 52]);
+    expect(store.log.length).toBeGreaterThan(3);
+  });
+
+  test('have one command ahead of a put, and take turns with those of other callers', async () => {
+    const learner = new Learner(withBig());
+    const large = txn({ compare: times(40, () => unequal) });
+    times(100, () => learner.submit(large, 'greedy'));
+    for (let step = 0; step < 6; step++) await learner.step();
+    expect(await learner.workUntil(learner.submit(put('v'), 'greedy'))).toBeLessThan(50_000);
+    expect(await learner.workUntil(learner.submit(large, 'other'))).toBeLessThan(250_000);
+  });
+
+  test('are refused without an effect once their callers may have left', async () => {
+    const store = withBig();
+    const learner = new Learner(store);
+    const many = Promise.all(times(1_000, () => learner.submit(compares, 'greedy')));
+    for (let step = 0; step < 10; step++) await learner.step();
+    learner.clock.advance(5_001);
+    expect(await learner.workUntil(many)).toBeLessThan(50_000);
+    const errors = await many;
+    expect(new Set(errors)).toEqual(new Set(['', 'too many requests']));
+    expect(errors.filter((error) => error === '')).toHaveLength(Number(store.range('done').kvs[0]?.version));
+  });
+});
+
+test('puts, and transactions like those of Kubernetes, are not put off, even behind costly ones of another caller', async () => {
+  const store = withBig();
+  store.grant(1, 1_000);
+  const learner = new Learner(store);
+  const more = { value: new Uint8Array(5_000), lease: 1n };
+  const update = (key: string): Request =>
+    txn({
+      compare: [{ key: utf8(key), target: Compare_CompareTarget.MOD }],
+      success: [op('requestPut', key, more)],
+      failure: [op('requestRange', key)],
+    });
+  times(10, () => learner.submit(compares, 'greedy'));
+  const requests = times(1_000, (at) => [update(`k${at}`), update(`k${at}`), put(`p${at}`, { lease: 1n })]).flat();
+  const all = Promise.all(requests.map((request) => learner.submit({ ...request, user: 'app' }, 'app')));
+  await learner.workUntil(all);
+  expect(new Set(await all)).toEqual(new Set(['']));
+  const logged = store.log.flatMap((command) => Command.decode(command).requests);
+  expect(logged.filter(({ user }) => user === 'app')).toHaveLength(3_000);
+});
