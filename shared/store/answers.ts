@@ -9,7 +9,7 @@ import { RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts
 import type { RangeRequest, RequestOp } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { boundsOf, eachKey, stateOf } from './reading.ts';
-import type { Bounds, Found } from './reading.ts';
+import type { AnswerRows, Bounds, Found } from './reading.ts';
 import type { Steps } from './steps.ts';
 import type { Work } from './work.ts';
 
@@ -87,7 +87,7 @@ export class Answers {
   }
 
   /** The same rows for a transaction of so many operations, until too many were looked at; then it throws a Refusal. */
-  limited(rows: ReadableRows, ops: number): ReadableRows {
+  limited(rows: ReadableRows, ops: number): AnswerRows {
     let looked = 0;
     const look = (cost: number): void => {
       looked += cost;
@@ -98,6 +98,9 @@ export class Answers {
       if (this.#rows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
     };
     return {
+      expectValue: (bytes) => {
+        this.#work.expectValue(bytes);
+      },
       get: (key) => {
         look(LOOKUP);
         const value = rows.get(key);

@@ -31,6 +31,8 @@ export interface Found {
 export interface AnswerRows extends ReadableRows {
   /** Throws a Refusal if there is no room for one more key, or lease, in memory. */
   readonly hold?: (keyBytes?: number) => void;
+  /** Throws a Refusal if there is no time to read a value of this size. */
+  readonly expectValue?: (bytes: number) => void;
 }
 
 /** The range that a client means: an empty end stands for one key, and one zero byte for all from `key` on. */

@@ -163,6 +163,7 @@ function* holds(rows: AnswerRows, now: Readable, compare: Compare): Steps<boolea
   if (found.length === 0) return target !== Target.VALUE && isAsWanted(compare, ABSENT);
   let bytes = 0;
   for (const each of found) {
+    if (target === Target.VALUE) rows.expectValue?.(each.state.size);
     const kv = target === Target.VALUE ? withValue(rows, each) : keyValue(each.key, each.state, NOTHING);
     if (!isAsWanted(compare, kv)) return false;
     bytes += kv.value.length;

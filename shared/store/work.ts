@@ -19,6 +19,8 @@ const DELETION = 4 * WRITE;
 /** Bytes that are read for one unit. Users and roles are decoded and sorted, too. */
 const BYTES = 1024;
 const RIGHTS_BYTES = 16;
+/** A value in an answer is copied so many more times. */
+const COPIES = 3;
 /** What a request brings along for itself and for each operation: enough for single keys with small values. */
 const ALLOWANCE = 40;
 
@@ -49,14 +51,23 @@ export class Work {
     const caller = callers[at] ?? 0;
     this.#account = this.#accounts.get(caller) ?? { left: spare };
     this.#accounts.set(caller, this.#account);
-    if (!costly) this.#account.left += ALLOWANCE * (1 + opsIn(request));
+    // Cheap requests save nothing up for a costly one.
+    if (!costly) this.#account.left = Math.min(this.#account.left, spare) + ALLOWANCE * (1 + opsIn(request));
     this.#mayPutOff = !costly || at > 0;
     return this.#account.left >= 0;
   }
 
   /** Throws a Refusal if too little is left for what the request will do after its first change. */
   expect({ bytes, deleted, ownRows = 0 }: Size): void {
-    this.#require(Math.floor(bytes / BYTES) + deleted * DELETION + ownRows);
+    const reading = Math.floor(bytes / BYTES);
+    this.#require(reading * (1 + COPIES) + deleted * DELETION + ownRows);
+    // The rest is counted when it is done.
+    this.#account.left -= reading * COPIES;
+  }
+
+  /** Throws a Refusal if too little is left to read a value of this size. */
+  expectValue(bytes: number): void {
+    this.#require(Math.floor(bytes / BYTES));
   }
 
   /** The request changes something, so it goes on to its end. */

@@ -187,6 +187,12 @@ describe('requests that were put off', () => {
     expect(store.log.length).toBeGreaterThan(3);
   });
 
+  test('have not read the values that they compare, so cheap ones of the same caller pass them', async () => {
+    const learner = new Learner(withBig());
+    times(100, () => learner.submit(compares, 'greedy'));
+    expect(await learner.workUntil(learner.submit(put('v'), 'greedy'))).toBeLessThan(10_000);
+  });
+
   test('have one command ahead of a put, and take turns with those of other callers', async () => {
     const learner = new Learner(withBig());
     const large = txn({ compare: times(40, () => unequal) });
