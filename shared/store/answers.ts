@@ -27,7 +27,8 @@ const ROWS_MAX = 100_000;
 const COMMAND_ROWS_MAX = 200_000;
 /** One that is looked up takes as long as so many that are read in order, and as one more for each so many bytes of a large value. */
 const LOOKUP = 10;
-const ROW_BYTES = 4 * 1024;
+const ROW_BYTES = 1024;
+const ROW_BYTES_BEFORE_3 = 4 * 1024;
 /**
  * What each operation may look at whatever the others of the command do, so that nobody can have ordinary ones refused. The budget of
  * the command limits these rows (`work.ts`).
@@ -58,11 +59,13 @@ export class Answers {
   #rows = 0;
   #sincePause = 0;
   readonly #work: Work;
+  readonly #rowBytes: number;
   /** Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had. */
   readonly countsAll: boolean;
 
   constructor(version: number, work: Work) {
     this.#work = work;
+    this.#rowBytes = version >= 3 ? ROW_BYTES : ROW_BYTES_BEFORE_3;
     this.countsAll = version >= 2;
   }
 
@@ -104,7 +107,7 @@ export class Answers {
       get: (key) => {
         look(LOOKUP);
         const value = rows.get(key);
-        look(Math.floor((value?.length ?? 0) / ROW_BYTES));
+        look(Math.floor((value?.length ?? 0) / this.#rowBytes));
         return value;
       },
       *range(from, below) {

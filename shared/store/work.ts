@@ -17,10 +17,10 @@ const WRITE = 5;
 /** A key that is deleted changes so many rows. */
 const DELETION = 4 * WRITE;
 /** Bytes that are read for one unit. Users and roles are decoded and sorted, too. */
-const BYTES = 1024;
+const BYTES = 256;
 const RIGHTS_BYTES = 16;
-/** A value in an answer is copied so many more times. */
-const COPIES = 3;
+/** A value in an answer is copied, which takes as long as so many more reads. */
+const COPIES = 1;
 /** What a request brings along for itself and for each operation: enough for single keys with small values. */
 const ALLOWANCE = 40;
 
@@ -28,14 +28,21 @@ export function opsIn({ request }: Pick<Request, 'request'>): number {
   return request?.$case === 'txn' ? countOps(request.value) : 1;
 }
 
+/** The work of one caller. */
+interface Account {
+  /** What its requests have not used of the spare work. */
+  spare: number;
+  /** What its latest request has left; less than nothing after a large row, whose size is known only once it is read. */
+  left: number;
+}
+
 /** The work of one command. */
 export class Work {
   /** The rows of the command. Reading throws a Refusal if that puts the request off. */
   readonly rows: WritableRows;
   readonly #budget: Budget | undefined;
-  /** What each caller has left; less than nothing after a large row, whose size is known only once it is read. */
-  readonly #accounts = new Map<number, { left: number }>();
-  #account = { left: Infinity };
+  readonly #accounts = new Map<number, Account>();
+  #account: Account = { spare: Infinity, left: Infinity };
   #mayPutOff = false;
 
   /** Without a budget, nothing is put off. */
@@ -49,12 +56,14 @@ export class Work {
     if (this.#budget === undefined) return true;
     const { spare, callers, costly } = this.#budget;
     const caller = callers[at] ?? 0;
-    this.#account = this.#accounts.get(caller) ?? { left: spare };
-    this.#accounts.set(caller, this.#account);
-    // Cheap requests save nothing up for a costly one.
-    if (!costly) this.#account.left = Math.min(this.#account.left, spare) + ALLOWANCE * (1 + opsIn(request));
+    const account = this.#accounts.get(caller) ?? { spare, left: spare };
+    this.#accounts.set(caller, account);
+    this.#account = account;
+    // What a request brings along pays for debts, but is not saved up for a costly one.
+    account.spare = Math.min(account.spare, Math.max(0, account.left));
+    account.left = Math.min(account.left, account.spare) + (costly ? 0 : ALLOWANCE * (1 + opsIn(request)));
     this.#mayPutOff = !costly || at > 0;
-    return this.#account.left >= 0;
+    return account.left >= 0;
   }
 
   /** Throws a Refusal if too little is left for what the request will do after its first change. */

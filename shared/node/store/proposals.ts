@@ -35,7 +35,7 @@ export interface ProposalPorts {
 /** Ordinary commands on their way. */
 const IN_FLIGHT_MAX = 8;
 /** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
-const SPARE = 5_000;
+const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
 /** A request that was put off is refused if its turn has not come so long after its arrival: its caller may have left. Milliseconds. */
 const WAIT_MS = 5_000;

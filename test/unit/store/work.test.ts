@@ -190,7 +190,13 @@ describe('requests that were put off', () => {
   test('have not read the values that they compare, so cheap ones of the same caller pass them', async () => {
     const learner = new Learner(withBig());
     times(100, () => learner.submit(compares, 'greedy'));
-    expect(await learner.workUntil(learner.submit(put('v'), 'greedy'))).toBeLessThan(10_000);
+    expect(await learner.workUntil(learner.submit(put('v'), 'greedy'))).toBeLessThan(5_000);
+  });
+
+  test('are refused if one alone would read more than 100 MB, but not in older commands', () => {
+    const requests = [txn({ compare: times(100, () => unequal) })];
+    const errors = [3, 2].map((version) => withBig().apply({ version, requests })[0]?.error);
+    expect(errors).toEqual(['request is too large', '']);
   });
 
   test('have one command ahead of a put, and take turns with those of other callers', async () => {
