@@ -83,7 +83,7 @@ export class Answers {
     if (ownRows > 0 && this.#rows + ownRows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
     const areTooMany = deleted > 1 && this.#deleted + deleted > DELETED_MAX;
     if (areTooMany || this.#bytes + bytes > COMMAND_BYTES_MAX) throw new Refusal('too many requests');
-    this.#work.expect({ bytes, deleted, ownRows });
+    this.#work.expect(bytes, deleted, ownRows);
     this.#rows += ownRows;
     this.#bytes += bytes;
     this.#deleted += deleted;

@@ -7,7 +7,6 @@
  */
 import type { WritableRows } from '../machine/state-machine.ts';
 import type { Budget, Request } from '../wire/gen-store/synod/store/v1/store.ts';
-import type { Size } from './answers.ts';
 import { countOps } from './checks.ts';
 import { Refusal } from './errors.ts';
 import { KIND } from './rows.ts';
@@ -67,7 +66,7 @@ export class Work {
   }
 
   /** Throws a Refusal if too little is left for what the request will do after its first change. */
-  expect({ bytes, deleted, ownRows = 0 }: Size): void {
+  expect(bytes: number, deleted: number, ownRows: number): void {
     const reading = Math.floor(bytes / BYTES);
     this.#require(reading * (1 + COPIES) + deleted * DELETION + ownRows);
     // The rest is counted when it is done.

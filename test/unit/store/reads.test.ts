@@ -147,10 +147,11 @@ test('a change that took effect while readers had all places is not called one o
 test('while a command that was given up is not applied, no other is proposed', async () => {
   const learner = await new StoreLog(realClock).join(1);
   const late = (): Promise<never> => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'not applied'));
+  const { store, results, stopped, waiting } = learner;
   let proposed = 0;
   const barrier = { applied: late, linearizable: late as () => Promise<number> };
   const node = new StoreNode(storeLog(1), 1, {
-    learner: { ...learner, barrier },
+    learner: { store, results, stopped, waiting, barrier },
     clock: realClock,
     soon: setImmediate,
     version: () => 3,

@@ -462,7 +462,7 @@ describe('a transaction that would harm others', () => {
     expect(() => store.txn(txn(128))).toThrow('request is too large');
     const requests = [Request.fromPartial({ request: { $case: 'txn', value: txn(2) } })];
     const command = Command.encode(Command.fromPartial({ version: STORE_VERSION, requests })).finish();
-    expect([...(machine.apply(command, store.rows) as Generator<void>)]).toHaveLength(4);
+    expect([...(machine.apply(command, store.rows) as Generator<void>)]).toHaveLength(5);
   });
 
   test('lets other logs go on between short ranges, too', () => {

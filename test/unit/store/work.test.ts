@@ -189,7 +189,7 @@ describe('requests that were put off', () => {
 
   test('have not read the values that they compare, so cheap ones of the same caller pass them', async () => {
     const learner = new Learner(withBig());
-    times(100, () => learner.submit(compares, 'greedy'));
+    void times(100, () => learner.submit(compares, 'greedy'));
     expect(await learner.workUntil(learner.submit(put('v'), 'greedy'))).toBeLessThan(5_000);
   });
 
@@ -202,7 +202,7 @@ describe('requests that were put off', () => {
   test('have one command ahead of a put, and take turns with those of other callers', async () => {
     const learner = new Learner(withBig());
     const large = txn({ compare: times(40, () => unequal) });
-    times(100, () => learner.submit(large, 'greedy'));
+    void times(100, () => learner.submit(large, 'greedy'));
     for (let step = 0; step < 6; step++) await learner.step();
     expect(await learner.workUntil(learner.submit(put('v'), 'greedy'))).toBeLessThan(50_000);
     expect(await learner.workUntil(learner.submit(large, 'other'))).toBeLessThan(250_000);
@@ -232,7 +232,7 @@ test('puts, and transactions like those of Kubernetes, are not put off, even beh
       success: [op('requestPut', key, more)],
       failure: [op('requestRange', key)],
     });
-  times(10, () => learner.submit(compares, 'greedy'));
+  void times(10, () => learner.submit(compares, 'greedy'));
   const requests = times(1_000, (at) => [update(`k${at}`), update(`k${at}`), put(`p${at}`, { lease: 1n })]).flat();
   const all = Promise.all(requests.map((request) => learner.submit({ ...request, user: 'app' }, 'app')));
   await learner.workUntil(all);
