@@ -60,11 +60,14 @@ export class Answers {
   #sincePause = 0;
   readonly #work: Work;
   readonly #rowBytes: number;
+  /** Rows that a deletion may look at. It goes through its range twice. */
+  readonly #deletionRowsMax: number;
   /** Whether the keys of revoked leases count, and `ownRows`. Commands of version 1 must keep the results that they had. */
   readonly countsAll: boolean;
 
   constructor(version: number, work: Work) {
     this.#work = work;
+    this.#deletionRowsMax = version >= 3 ? ROWS_MAX : Infinity;
     this.#rowBytes = version >= 3 ? ROW_BYTES : ROW_BYTES_BEFORE_3;
     this.countsAll = version >= 2;
   }
@@ -120,8 +123,8 @@ export class Answers {
   }
 
   /**
-   * The same rows for a deletion, which may look at as many as there are in its range. Later ones of the command throw a Refusal if there
-   * were too many. To be used for reading before the first change.
+   * The same rows for a deletion, which throw a Refusal if it, or those before it in the command, looked at too
+   * many. To be used for reading before the first change.
    */
   counted(rows: WritableRows): WritableRows {
     let looked = 0;
@@ -129,6 +132,7 @@ export class Answers {
       looked++;
       this.#sincePause++;
       if (looked <= FREE) return;
+      if (looked > this.#deletionRowsMax) throw new Refusal('request is too large');
       if (looked === FREE + 1 && this.#rows > COMMAND_ROWS_MAX) throw new Refusal('too many requests');
       this.#rows++;
     };

@@ -9,6 +9,7 @@ import { Timekeeper } from '../../../shared/node/store/timekeeper.ts';
 import type { Refusal } from '../../../shared/store/errors.ts';
 import { store as machine, STORE_VERSION } from '../../../shared/store/machine.ts';
 import { readRights } from '../../../shared/store/rights.ts';
+import { KIND, rowKeys } from '../../../shared/store/rows.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { Compare_CompareResult, Compare_CompareTarget } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command, Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -239,4 +240,26 @@ test('puts, and transactions like those of Kubernetes, are not put off, even beh
   expect(new Set(await all)).toEqual(new Set(['']));
   const logged = store.log.flatMap((command) => Command.decode(command).requests);
   expect(logged.filter(({ user }) => user === 'app')).toHaveLength(3_000);
+});
+
+test('a deletion does not go through all of a huge range, except in older commands', () => {
+  const store = new TestStore();
+  store.put('k', '');
+  const row = store.rows.get(rowKeys.key(utf8('k')))!;
+  const range = store.rows.range.bind(store.rows);
+  let looked = 0;
+  // The same key again and again stands for 150,000.
+  store.rows.range = function* (from, below) {
+    if (from[0] !== KIND.key) yield* range(from, below);
+    else while (looked++ < 150_000) yield { key: rowKeys.key(utf8('k')), value: row };
+  };
+  const requests = [of({ $case: 'deleteRange', value: { key: utf8('k'), rangeEnd: utf8('l') } })];
+  const ends = [3, 2].map((version) => {
+    looked = 0;
+    return [store.apply({ version, requests })[0]?.error, looked < 150_000];
+  });
+  expect(ends).toEqual([
+    ['request is too large', true],
+    ['request is too large', false],
+  ]);
 });
