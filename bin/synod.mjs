@@ -48,9 +48,11 @@ if (word === '--help' || word === '-h') {
 }
 
 async function become(role) {
-  // Process 1 is not ended by a signal that nobody handles, and a role handles it only once it is loaded.
-  const early = () => process.exit(TERMINATED);
-  process.once('SIGTERM', early);
+  // Process 1 is not ended by a signal that nobody handles, and a program handles it only once it is loaded. The import of
+  // synodctl ends only with its command, so this handler cannot be removed after it: it stands back as soon as there is another one.
+  process.on('SIGTERM', () => {
+    if (process.listenerCount('SIGTERM') === 1) process.exit(TERMINATED);
+  });
   const program = new URL(`../dist/${PROGRAMS[role]}`, import.meta.url);
   if (!existsSync(program)) {
     const { prepare } = await import('../deploy/local/prepare.mjs');
@@ -58,6 +60,4 @@ async function become(role) {
   }
   process.argv.splice(2, 1);
   await import(program.href);
-  // A role has its own handler by now; synodctl has none.
-  if (role !== 'ctl') process.off('SIGTERM', early);
 }

@@ -13,6 +13,7 @@ import { FakeLog, fakeProposer } from '../client/fakes.ts';
 import type { FakeProposer } from '../client/fakes.ts';
 
 const SYNODCTL = fileURLToPath(new URL('../../../bin/synodctl.mjs', import.meta.url));
+const SYNOD = fileURLToPath(new URL('../../../bin/synod.mjs', import.meta.url));
 const VALUES = 5_000;
 
 let log: FakeLog;
@@ -48,6 +49,22 @@ test('a proposal that Ctrl-C comes into may have taken effect, and the command s
   child.kill('SIGINT');
   const [code] = (await once(child, 'close')) as [number | null];
   expect([code, said]).toEqual([3, expect.stringMatching(/^synodctl: interrupted .* may have taken effect.*\n$/)]);
+});
+
+test.each([
+  ['synodctl', [SYNODCTL]],
+  ['synod ctl', [SYNOD, 'ctl']],
+])('%s ends in order at SIGTERM, and says what may have taken effect', async (_, program) => {
+  proposer.silent = true;
+  const child = spawn(process.execPath, [...program, 'propose', 'x', '--endpoints', `proposer=${proposer.address}`], {
+    stdio: ['ignore', 'ignore', 'pipe'],
+  });
+  let said = '';
+  child.stderr.on('data', (text: Buffer) => (said += text.toString()));
+  while (proposer.requests.length === 0) await new Promise(setImmediate);
+  child.kill('SIGTERM');
+  const [code] = (await once(child, 'close')) as [number | null];
+  expect([code, said]).toEqual([3, expect.stringContaining('may have taken effect')]);
 });
 
 test('a command for a state machine that Ctrl-C comes into is not called undone either', async () => {
