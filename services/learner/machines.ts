@@ -57,14 +57,8 @@ export class Machines {
     const { timeoutMs } = call;
     const { barrier, results, stopped } = this.#node;
     const machine = this.#machine(request.machine);
-    if (machine === retention) {
-      requireOperator(call, 'commands that trim and end logs');
-      this.#log.info({ by: call.caller?.name, peer: call.peer }, 'an operator changes how much of logs is kept');
-    }
-    if (machine === stores) {
-      requireOperator(call, 'commands that create, change and delete stores');
-      this.#log.info({ by: call.caller?.name, peer: call.peer }, 'an operator changes the stores');
-    }
+    if (machine === retention) requireOperator(call, 'commands that trim and end logs');
+    if (machine === stores) requireOperator(call, 'commands that create, change and delete stores');
     const log = machineLog(request.machine);
     const halted = stopped.of(log);
     if (halted?.isEnded === true) throw stoppedError(halted);
@@ -83,6 +77,10 @@ export class Machines {
       machine === retention
         ? await checkRetention(this.#node, command, endsEmpty(request.command), leftMs())
         : undefined;
+    // Only after all checks, since audit lines have no limit; and before the proposal, which may take effect without an answer.
+    const audit = { audit: true, by: call.caller?.name, peer: call.peer };
+    if (machine === retention) this.#log.info(audit, 'an operator changes how much of logs is kept');
+    if (machine === stores) this.#log.info(audit, 'an operator changes the stores');
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
     const { slot } = await this.#client.propose(log, command, {
       timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),

@@ -4,7 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { SynodError, shortened } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
@@ -292,7 +292,7 @@ class OpenStream {
       firstSequence,
       count,
       code: codeNumber(error.code),
-      message: messageOf(error),
+      message: shortened(error.message),
       // R15: an earlier attempt may have taken effect.
       outcome: OUTCOMES.indexOf(retry ? 'unknown' : error.outcome) as ProposalsRefused['outcome'],
       leader: '',

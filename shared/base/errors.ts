@@ -48,3 +48,14 @@ export class SynodError extends Error {
 export function messageOf(error: unknown): string {
   return error instanceof Error ? error.message : String(error);
 }
+
+/** Limit for the characters of a text for people in a status or an error. */
+const TEXT_MAX = 1_024;
+
+/**
+ * The beginning of a text that may quote a caller, a module or another member, and so may have any length. It never has half a surrogate
+ * pair, which gRPC cannot send.
+ */
+export function shortened(text: string, max = TEXT_MAX): string {
+  return (text.length > max ? `${text.slice(0, max - 1)}…` : text).toWellFormed();
+}

@@ -6,6 +6,7 @@
  *
  * One set of readiness checks feeds `/readyz`, gRPC health and `Status`.
  */
+import { shortened, SynodError } from '../base/errors.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { everyMs } from '../node/every.ts';
 import type { Tracer } from '../node/trace/tracer.ts';
@@ -171,7 +172,7 @@ export class Host {
     if (this.#isStopping) return ['running: it is stopping'];
     return Object.entries(this.#checks).flatMap(([name, check]) => {
       const result = check();
-      return result === true ? [] : [`${name}: ${result}`];
+      return result === true ? [] : [shortened(`${name}: ${result}`)];
     });
   }
 
@@ -243,6 +244,9 @@ export class Host {
       transport: config['grpc.server'],
       limits: config,
       admit: (call) => this.#admit(call),
+      onHandled: (call, caller, error) => {
+        this.#audit(call, caller, error);
+      },
       isMember: (call, caller) => this.membership.isMember(call, caller),
       deadlineMs: config['call.deadline'],
       ...(ports.reflectionFile === undefined ? {} : { reflectionFile: ports.reflectionFile }),
@@ -284,6 +288,14 @@ export class Host {
     if (isOperation(call.getPath()))
       this.log.info({ method: call.getPath(), by: caller?.name, peer: call.getPeer() }, 'an operation is asked for');
     return caller;
+  }
+
+  /** A flood of calls that are refused may push 'an operation is asked for' out of the log, but not this line. */
+  #audit(call: CallHead, caller: Caller | undefined, error: unknown): void {
+    const method = call.getPath();
+    if (!isOperation(method) || (error instanceof SynodError && error.outcome === 'none')) return;
+    const outcome = error === undefined ? 'done' : 'unknown';
+    this.log.info({ audit: true, method, by: caller?.name, peer: call.getPeer(), outcome }, 'an operation has ended');
   }
 
   /**

@@ -1,6 +1,6 @@
 /** One log while it is in memory: its session table, the rows of its state machine, and its running digest. */
 import { assert } from '../base/assert.ts';
-import { messageOf } from '../base/errors.ts';
+import { messageOf, shortened } from '../base/errors.ts';
 import { Batch } from '../base/batch.ts';
 import { varintSize } from '../machine/bytes.ts';
 import { decodeEntry } from '../machine/entry.ts';
@@ -100,7 +100,9 @@ export class LogState {
         // What was applied before it is applied, also where the store cannot be read on.
         report(slot);
         if (error instanceof Damage || error instanceof StoreDamage) throw error;
-        return `slot ${String(slot)} of log "${log}" cannot be applied: ${messageOf(error)}. This is a bug in Synod, or in the state machine if the log has one of yours: keep the learner's log file for the bug report`;
+        // The error of a module may quote the whole command.
+        const what = shortened(`slot ${String(slot)} of log "${log}" cannot be applied: ${messageOf(error)}`, 800);
+        return `${what}. This is a bug in Synod, or in the state machine if the log has one of yours: keep the learner's log file for the bug report`;
       }
       if (isUnusual(slot, applied)) exceptions.set(slot - reported, applied);
       at = this.#hash(batch, at, bytes, applied, sink);

@@ -2,7 +2,7 @@
  * Converts between SynodErrors and gRPC statuses. Two trailers contain what a status cannot say (R15): whether the outcome is known, and
  * which member to ask instead.
  */
-import { messageOf, SynodError } from '../base/errors.ts';
+import { messageOf, shortened, SynodError } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import { InvariantError } from '../base/assert.ts';
 
@@ -52,9 +52,6 @@ export interface Status {
   readonly trailers: Readonly<Record<string, string>>;
 }
 
-/** Limit for the characters of a message. HTTP/2 limits headers, and a status that does not fit is lost with its trailers. */
-const DETAILS_MAX = 1024;
-
 /**
  * The status of anything that was thrown. What is no SynodError is a fault of the server: the caller hears that there was one,
  * with outcome unknown, and the server's log hears which.
@@ -71,8 +68,8 @@ export function statusOf(error: unknown, leader?: string): Status {
       : 'internal error';
   return {
     code: NUMBERS[known ? error.code : 'INTERNAL'],
-    // A message may quote its caller, and gRPC cannot send half a surrogate pair: the call would end without a status.
-    details: (details.length > DETAILS_MAX ? `${details.slice(0, DETAILS_MAX - 1)}…` : details).toWellFormed(),
+    // HTTP/2 limits headers, and a status that does not fit is lost with its trailers.
+    details: shortened(details),
     trailers:
       leader === undefined ? { [OUTCOME_TRAILER]: outcome } : { [OUTCOME_TRAILER]: outcome, [LEADER_TRAILER]: leader },
   };
@@ -93,5 +90,8 @@ export function errorOf(status: ReceivedStatus): { error: SynodError; leader: st
   const code = codeOf(status.code);
   const said = status.get(OUTCOME_TRAILER);
   const outcome: Outcome = said === 'none' || (said === undefined && code === 'UNIMPLEMENTED') ? 'none' : 'unknown';
-  return { error: new SynodError(code, messageOf(status.details), outcome), leader: status.get(LEADER_TRAILER) };
+  return {
+    error: new SynodError(code, shortened(messageOf(status.details)), outcome),
+    leader: status.get(LEADER_TRAILER),
+  };
 }

@@ -236,21 +236,24 @@ test.each([
   expect([...store.stopped()]).toMatchObject([{ log: RETENTION_LOG, isDamaged: true }]);
 });
 
-test('limits for logs that do not exist are refused where there are as many as a cluster has logs', async () => {
+test('limits for logs that do not exist are refused where there are as many as a cluster has logs, and only what is proposed is audited', async () => {
   const node = {
     retained: 100_000,
     stopped: { of: () => undefined },
     store: { progress: (log: string) => (log === 'here' ? {} : undefined) },
   } as unknown as LearnerNode;
   const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
-  const machines = new Machines(MACHINES, node, client, () => 3, silentLog);
+  const lines: object[] = [];
+  const machines = new Machines(MACHINES, node, client, () => 3, { ...silentLog, info: (each) => lines.push(each) });
   const keep = (log: string): Promise<unknown> => {
     const command = Buffer.from(JSON.stringify({ keep: log, slots: 1 }));
     const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
     return refusal(() => machines.execute({ header: undefined, machine: 'retention', command }, call));
   };
   expect(await keep('nowhere')).toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
+  expect(lines).toEqual([]);
   expect(String(await keep('here'))).toContain('it is proposed');
+  expect(lines).toMatchObject([{ audit: true }]);
 });
 
 test('a module behind a symbolic link is known by the file that its stacks name', async () => {

@@ -2,6 +2,7 @@
  * The logs that are stopped at this learner, and why: an entry that cannot be applied, two values in one slot (R9), a damaged row, or a
  * digest that differs from that of other learners (R11). All other logs continue. The list is built anew at every start.
  */
+import { shortened } from '../../base/errors.ts';
 import { ENDED, stoppedError } from '../../replica/damage.ts';
 import type { Stopped } from '../../replica/types.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -53,7 +54,8 @@ export class StoppedLogs {
   halt(stopped: Stopped): boolean {
     const before = this.#halted.get(stopped.log);
     if (before !== undefined && before.slot <= stopped.slot) return false;
-    this.#halted.set(stopped.log, stopped);
+    // Proposers and synodctl take a learner for dead whose status, with all these reasons, does not fit into a message.
+    this.#halted.set(stopped.log, { ...stopped, reason: shortened(stopped.reason) });
     this.#say(stopped);
     return true;
   }

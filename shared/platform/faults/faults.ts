@@ -2,6 +2,7 @@
  * Faults on a running process, for tests: messages between it and others that vanish or come late, as a person or a program asks
  * for it by gRPC. Only where the setting `faults` is on; where it is off, nothing here is on the way of any message.
  */
+import { shortened } from '../../base/errors.ts';
 import { randomBytes } from 'node:crypto';
 import type { Interceptor } from '@grpc/grpc-js';
 import type { Clock, Random } from '../../ports/clock.ts';
@@ -74,7 +75,7 @@ export class Faults {
 
   /** The faults in force, one line each. */
   lines(): string[] {
-    return this.#table.list().map(faultText);
+    return this.#table.list().map((fault) => shortened(faultText(fault)));
   }
 
   /** For the `process` part of a status. */

@@ -1,5 +1,5 @@
 /** Errors as the caller of a member sees them: which address was called, where to call instead, and whether the call may have taken effect (R15). */
-import { SynodError } from '../../base/errors.ts';
+import { SynodError, shortened } from '../../base/errors.ts';
 import type { Code, Outcome } from '../../base/errors.ts';
 import { OUTCOME_TRAILER, errorOf } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
@@ -120,16 +120,12 @@ function notSent(address: string, details: string, tlsSetting: string): string {
     return `what listens at ${address} does not speak gRPC: is it a member's HTTP port, or another program's?`;
   const [, last = details] = LAST_ERROR.exec(details) ?? [];
   if (/certificate|expected, and/.test(last))
-    return `no TLS connection to ${address}: ${shortened(last.replace(/^Error: /, ''))}`;
+    return `no TLS connection to ${address}: ${shortened(last.replace(/^Error: /, ''), 200)}`;
   // There is no error where the other end closed the connection.
   if (last === 'null') return `nobody answers at ${address}: the connection ended`;
-  return `nobody answers at ${address}: ${last === 'Failed to connect' ? `the connection is cut at once; does it need TLS (${tlsSetting})?` : shortened(last)}`;
+  return `nobody answers at ${address}: ${last === 'Failed to connect' ? `the connection is cut at once; does it need TLS (${tlsSetting})?` : shortened(last, 200)}`;
 }
 
 function a(noun: string): string {
   return `${/^[aeiou]/.test(noun) ? 'an' : 'a'} ${noun}`;
-}
-
-function shortened(text: string): string {
-  return text.length > 200 ? `${text.slice(0, 199)}…` : text;
 }

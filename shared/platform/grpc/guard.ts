@@ -65,6 +65,8 @@ export interface GuardOptions {
   readonly admit?: (call: CallHead) => Caller | undefined;
   /** Whether a member calls what others may call as well. Default: none does. */
   readonly isMember?: (call: CallHead, caller: Caller | undefined) => boolean;
+  /** Called when the work of a unary call has ended, also if its caller has gone. `error` is undefined after a success. */
+  readonly onHandled?: (call: CallHead, caller: Caller | undefined, error: unknown) => void;
   /** Called when a unary call was answered: its path, its status code (0 is OK) and how long it took. */
   readonly onAnswered?: (method: string, code: number, ms: number) => void;
 }
@@ -131,6 +133,7 @@ export class Guard {
         this.#calls.delete(context);
         memory.giveBack();
         if (place !== undefined) this.#places.calls.giveBack(place);
+        this.#options.onHandled?.(call, caller, error);
         answer(error, value);
       };
       const run = (): void => {

@@ -65,8 +65,6 @@ export type LimitSettings = Readonly<Record<Exclude<Refusal, 'protocol' | 'tls'>
 
 /** Connections of clients that have no call for so long are ended. Milliseconds. */
 const IDLE_MS_MAX = 300_000;
-/** A caller that is refused again and again must not fill the log. Milliseconds between lines with the same reason. */
-const LINE_MS = 1_000;
 
 /** `around`: what the calls of each method pass through. */
 export function ownTransport(
@@ -74,7 +72,6 @@ export function ownTransport(
   around: (path: string, route: Route) => Route = (_path, route) => route,
 ): Transport {
   const routes = new Map<string, Route>();
-  const saidAt = new Map<Refusal, number>();
   const { requestMsMax, stallMsMax, unfinishedBytesMax: answerBytesMax } = { ...SERVER_LIMITS, ...limitsOf(limits) };
   const callerOf = secured?.callerOf;
   const pages =
@@ -97,9 +94,6 @@ export function ownTransport(
     ...(room === undefined ? {} : { room }),
     ...(pages === undefined ? {} : { onHttp1: pages.take.bind(pages) }),
     onRefused: (peer, why, refusal) => {
-      const now = performance.now();
-      if (now - (saidAt.get(refusal) ?? -Infinity) < LINE_MS) return;
-      saidAt.set(refusal, now);
       log.warn({ peer, why, sinceStart: server.refusals.get(refusal) }, 'a connection was refused or ended');
     },
   });

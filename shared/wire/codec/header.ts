@@ -1,5 +1,5 @@
 /** Identifies the caller: the header of every unary request between roles, and of the first frame of every stream (R7). */
-import { SynodError } from '../../base/errors.ts';
+import { SynodError, shortened } from '../../base/errors.ts';
 import type { Header as WireHeader } from '../gen/synod/v1/common.ts';
 import { bytesOf, hexOf, INCARNATION_BYTES, member, need, readEnum } from './fields.ts';
 
@@ -107,7 +107,7 @@ export function checkHeader(
   if (cluster !== expected.cluster && !(free && cluster === ''))
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the message is for cluster ${JSON.stringify(cluster)}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting`,
+      `the message is for cluster ${JSON.stringify(shortened(cluster, 100))}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting`,
     );
   if (configuration !== expected.configuration && !(free && configuration === ''))
     throw new SynodError(

@@ -1,4 +1,5 @@
 /** Between proposers: converts domain messages to and from frames of both streams of PeerService, and the unary Finish. */
+import { shortened } from '../../base/errors.ts';
 import { assertNever } from '../../base/assert.ts';
 import type { Outcome } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
@@ -266,7 +267,7 @@ function readRefused(m: wire.Refused): Refused {
   return {
     kind: 'refused',
     code: codeOf(m.code),
-    message: m.message,
+    message: shortened(m.message),
     outcome: readEnum(OUTCOMES, m.outcome, 'refused.outcome'),
     leader: m.leader === undefined ? undefined : member(m.leader, 'refused.leader'),
   };

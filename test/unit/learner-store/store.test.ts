@@ -304,6 +304,21 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       expect(store.progress('y')?.next).toBe(5);
     });
 
+    test('at a command whose error is huge, with a short reason that still says what to do', async () => {
+      await applyAll(
+        store,
+        batchesOf('x', someLog(10), () => 10),
+      );
+      const apply = jest.spyOn(Session.prototype, 'record').mockImplementationOnce(() => {
+        throw new Error(`unknown command: ${'x'.repeat(1_500_000)}`);
+      });
+      await applyAll(store, [holding(10, encodeEntry(command(1, 1, 900, 899)))]);
+      apply.mockRestore();
+      const [reason = ''] = [...store.stopped()].map((each) => each.reason);
+      expect(reason.length).toBeLessThan(1_024);
+      expect(reason).toMatch(/unknown command: x+…. This is a bug .* for the bug report$/);
+    });
+
     test('at a command that throws, whose table is not kept', async () => {
       await applyAll(
         store,

@@ -168,3 +168,11 @@ test('a copy makes a damaged log go on, and not one with two values in a slot (R
   stopped.breaks('b', 3, 'R9');
   expect(['a', 'b', 'c'].map((log) => stopped.mayResume(log))).toEqual([true, false, true]);
 });
+
+test('the reasons of a thousand stopped logs fit into one status, and a short one stays whole', () => {
+  const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }, 10));
+  stopped.halt({ log: 'a', slot: 3, reason: '\ufffd'.repeat(1_500_000) });
+  stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row' });
+  expect(Buffer.byteLength(stopped.of('a')?.reason ?? '')).toBeLessThan(3_100);
+  expect(stopped.of('b')?.reason).toBe('a damaged row');
+});

@@ -17,6 +17,7 @@ import type { Log } from '../../../shared/ports/telemetry.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { TraceServiceService } from '../../../shared/wire/gen/synod/v1/trace_service.ts';
+import { FaultServiceService } from '../../../shared/wire/gen/synod/v1/fault_service.ts';
 import { raw } from '../../../shared/wire/raw.ts';
 import { errorOf } from '../../../shared/wire/status.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -37,6 +38,7 @@ const NOT_SERVING = 2;
 let host: Host;
 let disk: true | string;
 let deeds: string[];
+let audited: object[];
 let clock: ManualClock;
 let others: Asked[];
 
@@ -44,6 +46,7 @@ beforeEach(async () => {
   others = [];
   disk = 'is full';
   deeds = [];
+  audited = [];
   clock = new ManualClock();
   host = new Host({
     header: HEADER,
@@ -51,7 +54,7 @@ beforeEach(async () => {
     config: {
       listen: ANY_PORT,
       http: ANY_PORT,
-      faults: false,
+      faults: true,
       secret: undefined,
       'calls.max': 10,
       'streams.max': 10,
@@ -60,7 +63,7 @@ beforeEach(async () => {
     },
     ports: {
       clock,
-      log: silentLog,
+      log: { ...silentLog, info: (fields) => void ('audit' in fields && audited.push(fields)) },
       onFatal: (reason) => deeds.push(reason),
       onRefused: (reason) => deeds.push(reason),
     },
@@ -106,6 +109,25 @@ describe('the host of a role', () => {
     expect(await readyz()).toBe('ok\n');
     expect(await health()).toBe(SERVING);
     expect(host.process().notReady).toEqual([]);
+  });
+
+  test('cuts a long reason why the role is not ready', () => {
+    disk = 'x'.repeat(5_000_000);
+    expect(host.process().notReady.join().length).toBeLessThanOrEqual(1_024);
+  });
+
+  test('writes an audit line for an operation that is done, and none for one that is refused or for a question', async () => {
+    const connection = connect(host.address, { fromStatus: (status) => errorOf(status).error, ownConnection: true });
+    const { add, list, heal } = FaultServiceService;
+    const options = { timeoutMs: 60_000 };
+    try {
+      await connection.unary(list, { header: undefined }, options);
+      await expect(connection.unary(add, { header: undefined, fault: undefined }, options)).rejects.toThrow('missing');
+      await connection.unary(heal, { header: undefined, ids: [] }, options);
+      expect(audited).toMatchObject([{ method: heal.path, outcome: 'done' }]);
+    } finally {
+      connection.close();
+    }
   });
 
   test('that stays not ready tells the clients of a Service to connect again, and not its own', async () => {

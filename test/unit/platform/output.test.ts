@@ -97,7 +97,7 @@ test('a process whose pipe nobody reads goes on, says later what is missing, and
   const script = `
     const { createLogger } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/logger.ts'))});
     const log = createLogger({ role: 'acceptor', id: 1, level: 'info' });
-    for (let i = 0; i < 20_000; i++) log.info({ i }, 'a line of a role');
+    for (let i = 0; i < 20_000; i++) log.info({ i, audit: true }, 'a line of a role');
     process.once('SIGTERM', () => { log.fatal({}, 'the reason'); process.exit(78); });
     process.stderr.write('went on');
     setInterval(() => undefined, 1000);
