@@ -63,7 +63,7 @@ beforeEach(async () => {
     },
     ports: {
       clock,
-      log: { ...silentLog, info: (fields) => void ('audit' in fields && audited.push(fields)) },
+      log: { ...silentLog, info: (fields) => 'audit' in fields && audited.push(fields) },
       onFatal: (reason) => deeds.push(reason),
       onRefused: (reason) => deeds.push(reason),
     },
