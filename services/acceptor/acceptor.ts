@@ -112,6 +112,7 @@ class AcceptorProcess implements RunningAcceptor {
       metrics: this.#metrics,
       queueBytesMax: config['stream.queue.bytes'],
       log: ports.log,
+      clock: this.#host.clock,
     };
     this.sessions = new Sessions(streams);
     this.followers = new Followers(streams);

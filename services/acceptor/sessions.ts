@@ -10,6 +10,7 @@ import type { Owner } from '../../shared/paxos/ballot.ts';
 import type { Accept, Accepted, FromAcceptor, Rejected, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { CallContext, StreamContext } from '../../shared/platform/grpc/context.ts';
 import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
+import type { Clock } from '../../shared/ports/clock.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 import { decodeSessionRequest, encodeFromAcceptor, encodeSessionWelcome } from '../../shared/wire/codec/acceptor.ts';
 import { checkHeader } from '../../shared/wire/codec/header.ts';
@@ -24,6 +25,7 @@ export interface StreamPorts {
   readonly metrics: AcceptorMetrics;
   readonly queueBytesMax: number;
   readonly log: Log;
+  readonly clock: Pick<Clock, 'now'>;
 }
 
 interface Session {
@@ -33,6 +35,8 @@ interface Session {
   readonly stream: ServerDuplexStream<Buffer, Buffer>;
   /** Known after the hello. */
   owner: Owner | undefined;
+  /** When its last frame came. */
+  heardAt: number;
   closed: boolean;
 }
 
@@ -44,6 +48,8 @@ export interface SessionStatus {
 
 /** Tokens of sessions begin with this. */
 const SESSION = 's';
+/** A proposer whose last frame is this recent is running: an idle one sends empty frames. Milliseconds. */
+const HEARD_MS = 1_000;
 
 export class Sessions {
   readonly #ports: StreamPorts;
@@ -87,6 +93,7 @@ export class Sessions {
       writer,
       stream,
       owner: undefined,
+      heardAt: -Infinity,
       closed: false,
     };
     this.#byToken.set(session.token, session);
@@ -115,6 +122,7 @@ export class Sessions {
 
   #onFrame(session: Session, bytes: Buffer): void {
     const { hello, messages } = decodeSessionRequest(bytes);
+    session.heardAt = this.#ports.clock.now();
     const owner = session.owner ?? this.#greet(session, hello);
     for (const message of messages) checkOwner(message, owner);
     const core = this.#ports.core();
@@ -131,13 +139,23 @@ export class Sessions {
     if (hello === undefined) throw new SynodError('INVALID_ARGUMENT', 'the first frame of a session needs a hello');
     const owner = ownerOf(hello, this.#ports.expected, session.context);
     const before = this.#byProposer.get(owner.proposer);
+    const other = before?.owner?.incarnation === owner.incarnation ? undefined : before?.owner;
+    // Two processes would take the session from each other without end. A start whose host vanished has closed nothing, but is silent.
+    if (before !== undefined && other !== undefined && session.heardAt - before.heardAt < HEARD_MS)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `proposer ${String(owner.proposer)} runs already, as start ${other.incarnation.slice(0, 8)} from ${before.context.peer}, ` +
+          `and this is start ${owner.incarnation.slice(0, 8)}: two processes have the same --id`,
+      );
     session.owner = owner;
     this.#byProposer.set(owner.proposer, session);
     if (before !== undefined) {
-      const same = before.owner?.incarnation === owner.incarnation;
       // The earlier start of this proposer has ended, so it leads no log: its grace period ends here.
-      if (!same && before.owner !== undefined) this.#ports.core().post({ kind: 'proposer-gone', owner: before.owner });
-      const what = same ? 'it opened another session' : `a later start of it, ${owner.incarnation}, connected`;
+      if (other !== undefined) this.#ports.core().post({ kind: 'proposer-gone', owner: other });
+      const what =
+        other === undefined
+          ? 'it opened another session'
+          : `another start of it, ${owner.incarnation}, connected while this one was silent`;
       this.#fail(before, new SynodError('ABORTED', `proposer ${String(owner.proposer)}: ${what}`, 'unknown'));
     }
     session.stream.write(encodeSessionWelcome(this.#ports.core().welcome()));

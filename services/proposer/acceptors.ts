@@ -6,6 +6,7 @@
  * (`LargeAccepts`).
  */
 import { messageOf } from '../../shared/base/errors.ts';
+import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
 import type { Accept, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
@@ -33,12 +34,15 @@ interface AcceptorLink {
 
 /** Bytes of batches in one frame of several messages: a frame may not outgrow `LIMITS.messageBytesMax`. */
 const FRAME_BYTES = 1024 * 1024;
+/** Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another start. Milliseconds. */
+const PULSE_MS = 250;
 
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
   readonly #links: readonly AcceptorLink[];
   /** Messages of this turn, in their order. */
   #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
+  #stopPulse: (() => void) | undefined;
 
   /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
   constructor(addresses: ReadonlyMap<number, string>, ports: LinkPorts) {
@@ -48,6 +52,9 @@ export class AcceptorLinks {
 
   start(): void {
     for (const { stream } of this.#links) stream.start();
+    this.#stopPulse = everyMs(this.#ports.clock, PULSE_MS, () => {
+      this.#transmit(undefined, encodeToAcceptor([]));
+    });
   }
 
   /** Queues a message until the end of the turn; `to` undefined is for all. */
@@ -129,6 +136,7 @@ export class AcceptorLinks {
   }
 
   close(): void {
+    this.#stopPulse?.();
     for (const { member, stream } of this.#links) {
       stream.close();
       member.close();

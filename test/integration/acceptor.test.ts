@@ -208,9 +208,15 @@ describe('a session', () => {
     await until(() => other.received.length === 1);
     // The leader was heard just now.
     expect(other.received).toMatchObject([{ kind: 'rejected', reason: 'led', leader: 1 }]);
-    openSession(to(acceptor), proposer({ incarnation: '00000000000000a2' }));
-    await until(() => first.errors.length === 1);
-    expect(first.errors[0]).toMatchObject({ code: 'ABORTED', message: expect.stringContaining('a later start of it') });
+    // It is refused until the first one has been silent for long enough.
+    const connection = to(acceptor);
+    const later = proposer({ incarnation: '00000000000000a2' });
+    let next = openSession(connection, later);
+    await until(() => {
+      if (next.errors.length > 0) next = openSession(connection, later);
+      return first.errors.length === 1;
+    });
+    expect(first.errors[0]).toMatchObject({ code: 'ABORTED', message: expect.stringContaining('another start of it') });
     other.send(prepare(2, { ballot: ballot(2, { proposer: 2 }) }));
     await until(() => other.received.length === 2);
     expect(other.received[1]).toMatchObject({ kind: 'promised' });

@@ -14,6 +14,33 @@ export interface Deciding {
 }
 
 export function decidingOf(members: readonly Member[]): Deciding {
+  const { canDecide, summary } = verdictOf(members);
+  const twice = sameIds(members).join(', ');
+  if (twice === '') return { canDecide, summary };
+  return { canDecide, summary: `SAME ID: ${twice}; stop the second, or give it its own --id. ${summary}` };
+}
+
+/** Ids under which several processes answer. One process that answers at two addresses counts once. */
+function sameIds(members: readonly Member[]): string[] {
+  const places = new Map<string, Map<string, string>>();
+  for (const { place, id, said } of members) {
+    const identity = typeof said === 'string' ? undefined : identityOf(said);
+    if (identity === undefined) continue;
+    const name = `${place.role} ${String(id)}`;
+    const known = places.get(name) ?? new Map<string, string>();
+    places.set(name, known.set(identity.join(), place.address));
+  }
+  return [...places].flatMap(([name, at]) =>
+    at.size > 1 ? [`${name} runs at ${[...at.values()].join(' and at ')}`] : [],
+  );
+}
+
+function identityOf(said: Said): Uint8Array | undefined {
+  if (said.role === 'proposer') return said.status.header?.incarnation;
+  return said.role === 'learner' ? said.status.disk : said.status.introduction?.disk;
+}
+
+function verdictOf(members: readonly Member[]): Deciding {
   const said = members.flatMap((member) => (typeof member.said === 'string' ? [] : [member.said]));
   if (said.length === 0) return { canDecide: null, summary: 'UNKNOWN: no member answers' };
   const settings = new Set(said.map(settingOf).filter((setting) => setting !== ''));

@@ -176,3 +176,24 @@ describe('members that others are configured with', () => {
     expect(states(withConfigured([guessed], { roles, source: '' }))).toEqual(['4 down']);
   });
 });
+
+test.each([
+  ['proposer', (byte: number) => ({ header: { incarnation: Buffer.alloc(8, byte) } })],
+  ['learner', (byte: number) => ({ disk: Buffer.alloc(16, byte) })],
+  ['acceptor', (byte: number) => ({ introduction: { disk: Buffer.alloc(16, byte) } })],
+])('two %ss with one id are named, and one that answers at two addresses is not', (role, identity) => {
+  const members = cluster({});
+  const first = members.find(({ place }) => place.role === role)!;
+  const said = first.said as Said;
+  const at = (address: string, byte: number): Member => ({
+    ...first,
+    place: { ...first.place, address },
+    said: { ...said, status: { ...said.status, ...identity(byte) } } as unknown as Said,
+  });
+  const others = members.filter((member) => member !== first);
+  expect(decidingOf([...others, at('a:1', 1), at('b:1', 2)])).toEqual({
+    canDecide: true,
+    summary: `SAME ID: ${role} 1 runs at a:1 and at b:1; stop the second, or give it its own --id. OK: values can be chosen`,
+  });
+  expect(decidingOf([...others, at('a:1', 1), at('b:1', 1)]).summary).toBe('OK: values can be chosen');
+});

@@ -1,0 +1,89 @@
+/**
+ * Goal: of two proposers with one id, the first keeps its session for as long as it is heard, also while it leads nothing.
+ * Method: the real two ends of a session over gRPC, with a clock that is moved by hand; no machine runs behind them.
+ */
+import { Server, ServerCredentials } from '@grpc/grpc-js';
+import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { afterEach, expect, test } from '@jest/globals';
+import { Sessions } from '../../../services/acceptor/sessions.ts';
+import type { StreamPorts } from '../../../services/acceptor/sessions.ts';
+import { AcceptorLinks } from '../../../services/proposer/acceptors.ts';
+import type { LinkPorts } from '../../../services/proposer/acceptors.ts';
+import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
+import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
+import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { raw } from '../../../shared/wire/raw.ts';
+import { statusOf } from '../../../shared/wire/status.ts';
+import { cleanUp, cleanups, openSession, proposer, start, to } from '../../integration/acceptor-support.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { silentLog } from '../../support/silent-log.ts';
+import { until } from '../../support/until.ts';
+
+afterEach(cleanUp);
+
+async function acceptor() {
+  const clock = new ManualClock();
+  const { core } = (await start()).acceptor;
+  const ports = { expected: proposer(), core: () => core, queueBytesMax: 1_000, log: silentLog, clock };
+  const sessions = new Sessions(ports as unknown as StreamPorts);
+  const seen = { frames: 0 };
+  const server = new Server();
+  const session = (stream: ServerDuplexStream<Buffer, Buffer>): void => {
+    const fail = (error: unknown): boolean => stream.emit('error', statusOf(error));
+    sessions.open(stream, { peer: 'there', fail } as unknown as StreamContext);
+    stream.on('data', () => seen.frames++);
+  };
+  server.addService({ session: raw(AcceptorServiceService.session) }, { session });
+  const port = await new Promise<number>((resolve) => {
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, bound) => resolve(bound));
+  });
+  cleanups.push(() => server.forceShutdown());
+  const address = `127.0.0.1:${String(port)}`;
+  /** A start of proposer 1, once it was welcomed or refused. */
+  const hello = async (digit: string) => {
+    const opened = openSession(to({ address }), proposer({ incarnation: digit.repeat(16) }));
+    await until(() => opened.welcomes.length + opened.errors.length > 0);
+    return opened;
+  };
+  return { clock, sessions, seen, address, hello };
+}
+
+test('a second proposer with the id of an idle one is refused, and the first one keeps its session', async () => {
+  const { clock, seen, address, hello } = await acceptor();
+  const links = new AcceptorLinks(new Map([[1, address]]), {
+    ...{ header: proposer(), log: silentLog, clock, post: () => undefined, queueBytesMax: 1_000 },
+    ...{ faults: { towards: () => ({}) }, membership: new MembershipSecret(undefined) },
+  } as unknown as LinkPorts);
+  cleanups.push(() => links.close());
+  links.start();
+  await until(() => links.connected === 1);
+  for (let step = 0; step < 12; step++) {
+    const { frames } = seen;
+    clock.advance(250);
+    await until(() => seen.frames > frames);
+  }
+  expect((await hello('b')).errors).toMatchObject([
+    { code: 'FAILED_PRECONDITION', message: expect.stringMatching(/^proposer 1 runs already.*same --id/) },
+  ]);
+  expect(links.connected).toBe(1);
+});
+
+test('a start that fell silent without closing its session is replaced after a second', async () => {
+  const { clock, hello } = await acceptor();
+  const first = await hello('a');
+  clock.advance(999);
+  expect((await hello('b')).welcomes).toHaveLength(0);
+  clock.advance(1);
+  expect((await hello('b')).welcomes).toHaveLength(1);
+  await until(() => first.errors.length === 1);
+});
+
+test('the same start, and the next one after a session ended, do not wait (negative control)', async () => {
+  const { sessions, hello } = await acceptor();
+  await hello('a');
+  const again = await hello('a');
+  expect(again.welcomes).toHaveLength(1);
+  again.end();
+  await until(() => sessions.size === 0);
+  expect((await hello('b')).welcomes).toHaveLength(1);
+});
