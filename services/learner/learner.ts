@@ -139,7 +139,7 @@ class LearnerProcess implements RunningLearner {
     this.#node = this.#makeNode();
     const versioned = new Map(machines).set(STORE_MACHINE, storeMachine);
     this.#peers = new Peers(directoryOf(learners, 'learner', config, host.log), host, this.#node, versioned);
-    this.#machines = new Machines(machines, this.#node, this.#client, (name) => this.#peers.versionOf(name), host.log);
+    this.#machines = new Machines(machines, this.#node, this.#client, this.#peers, host.log);
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({
       host,

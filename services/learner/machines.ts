@@ -24,6 +24,10 @@ import type {
   ExecuteRequest,
   ExecuteResponse,
 } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { Peers } from './peers.ts';
+
+/** What is known of the state machines of the other learners. */
+type Others = Pick<Peers, 'versionOf' | 'requireEverywhere'>;
 
 export class Machines {
   readonly #machines: ReadonlyMap<string, StateMachine>;
@@ -31,25 +35,24 @@ export class Machines {
   /** Proposes as this learner. */
   readonly #client: SynodClient;
   readonly #log: Log;
-  readonly #versionOf: (machine: string) => number;
+  readonly #others: Others;
   /** Logs that reached an end that a quorum named after this start: what is read here never goes back behind an earlier answer. */
   readonly #current = new Set<string>();
   /** Those who waited for the same answer of a quorum go on in the same turn. */
   readonly #slices = new Slices();
 
-  /** `versionOf`: the version of commands that a state machine understands at all learners. */
   constructor(
     machines: ReadonlyMap<string, StateMachine>,
     node: LearnerNode,
     client: SynodClient,
-    versionOf: (machine: string) => number,
+    others: Others,
     log: Log,
   ) {
     this.#log = log;
     this.#machines = machines;
     this.#node = node;
     this.#client = client;
-    this.#versionOf = versionOf;
+    this.#others = others;
   }
 
   /** Proposes a command, and answers when it is applied here. */
@@ -64,9 +67,10 @@ export class Machines {
     if (halted?.isEnded === true) throw stoppedError(halted);
     // The command would take effect, and this learner could not say how. Another one may.
     if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message);
+    this.#others.requireEverywhere(request.machine);
     const checked = ofMachine(request.machine, () =>
       bytesOfMachine(
-        machine.check(request.command, this.#versionOf(request.machine)),
+        machine.check(request.command, this.#others.versionOf(request.machine)),
         'the command that `check` returned',
       ),
     );

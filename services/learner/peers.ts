@@ -4,6 +4,7 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Comparisons } from '../../shared/node/learner/comparison.ts';
+import { machineLog } from '../../shared/machine/machines.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { Asked } from '../../shared/platform/discovery/arrival.ts';
@@ -135,6 +136,22 @@ export class Peers {
     if (this.links.length === 0 && !this.#directory.isSettled) return 1;
     const own = this.#machines.get(machine)?.version ?? 1;
     return this.links.reduce((least, { machines }) => Math.min(least, machines.get(machine) ?? 1), own);
+  }
+
+  /**
+   * Throws UNAVAILABLE if a command for this state machine must wait for a learner that lacks it, and that would not be ready afterwards.
+   * A machine in use goes on, so that one learner without its module stops nothing; but not at a learner that lacks a module itself, or
+   * none might stay ready.
+   */
+  requireEverywhere(machine: string): void {
+    const without = this.links.find(({ machines }) => machines.size > 0 && !machines.has(machine));
+    if (without === undefined) return;
+    const isInUse = (this.#node.store.progress(machineLog(machine))?.next ?? 0) > 0;
+    if (isInUse && this.#node.withoutModule(this.links.map(({ id }) => id)) === undefined) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `learner ${String(without.id)} has no state machine ${JSON.stringify(machine)}: start all learners with its module (SYNOD_MACHINES)`,
+    );
   }
 
   isUp(learner: number): boolean {

@@ -135,6 +135,26 @@ test('a learner that lacks the module of a log that another one has is not ready
   }
 });
 
+test('a state machine gets its first command only once no learner is known to lack it', async () => {
+  const two = await TestCluster.start(2);
+  const machines = fileURLToPath(new URL('../../docs/examples/seats.mjs', import.meta.url));
+  try {
+    const first = await two.startLearner(1, { machines });
+    await two.startLearner(2);
+    const answer = async (machine: string): Promise<string> => String(await execute(machine, {}, two, first));
+    // This one needs a later version, so it passes only once the other learner was heard.
+    while (String(await execute('retention', { end: 'y' }, two, first)).includes('Update and start'));
+    expect(await answer('seats')).toMatch(/learner 2 has no state machine "seats"/);
+    // Controls: a machine that both have, and one that is in use.
+    expect(await answer('counters')).not.toMatch(/has no state machine/);
+    two.vote('synod.machine.seats', 0, [open()]);
+    await until(() => first.store.progress('synod.machine.seats')?.next === 1);
+    expect(await answer('seats')).not.toMatch(/has no state machine/);
+  } finally {
+    await two.end();
+  }
+});
+
 test('dropped entries are removed while another log is written', async () => {
   const entries = [open(), ...Array.from({ length: 4_999 }, noOp)];
   for (let first = 0; first < entries.length; first += 10) cluster.vote('x', first, entries.slice(first, first + 10));
@@ -244,7 +264,13 @@ test('limits for logs that do not exist are refused where there are as many as a
   } as unknown as LearnerNode;
   const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
   const lines: object[] = [];
-  const machines = new Machines(MACHINES, node, client, () => 3, { ...silentLog, info: (each) => lines.push(each) });
+  const machines = new Machines(
+    MACHINES,
+    node,
+    client,
+    { versionOf: () => 3, requireEverywhere: () => undefined },
+    { ...silentLog, info: (each) => lines.push(each) },
+  );
   const keep = (log: string): Promise<unknown> => {
     const command = Buffer.from(JSON.stringify({ keep: log, slots: 1 }));
     const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;

@@ -22,7 +22,7 @@ afterEach(() => {
 });
 
 /** Learner 1. `place`: what the list of members says of another one from now on. */
-function learner(others: readonly number[], isSettled = true) {
+function learner(others: readonly number[], isSettled = true, withoutModule?: string) {
   let place: (id: number, address: string) => void = NOTHING;
   const directory = {
     members: new Map(others.map((id) => [id, '127.0.0.1:1'])),
@@ -41,7 +41,8 @@ function learner(others: readonly number[], isSettled = true) {
   const node = {
     agreement: { setLearners: NOTHING },
     comparison: { up: NOTHING, down: NOTHING, forget: NOTHING },
-    store: { identity: { disk: 'ab'.repeat(16) } },
+    store: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
+    withoutModule: () => withoutModule,
   } as unknown as LearnerNode;
   const peers = new Peers(directory, host, node, MACHINES);
   opened.push(peers);
@@ -73,6 +74,16 @@ test('the disk of a learner that moved is remembered, so that another one ends t
 test('a learner that has found no other one does not take itself for the only one before there was time', () => {
   expect(learner([], false).peers.versionOf('seats')).toBe(1);
   expect(learner([], true).peers.versionOf('seats')).toBe(2);
+});
+
+test('a learner that lacks a module takes no command that would leave another one behind as well', () => {
+  const command = (withoutModule?: string) => () => {
+    const { peers } = learner([2], true, withoutModule);
+    peers.links[0]!.machines = new Map([['tickets', 1]]);
+    peers.requireEverywhere('seats');
+  };
+  expect(command('it has no "tickets"')).toThrow(/learner 2 has no state machine "seats"/);
+  expect(command()).not.toThrow();
 });
 
 test('the list of logs is right when one ends while another begins', () => {
