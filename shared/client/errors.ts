@@ -26,6 +26,11 @@ export function isOtherRole(error: ClientError): boolean {
   return error.code === 'UNIMPLEMENTED';
 }
 
+/** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */
+export function isStoppedThere(error: ClientError): boolean {
+  return /^log ".*" is stopped at slot \d+ of this learner/.test(error.message);
+}
+
 export function abortedError(outcome: Outcome): ClientError {
   return new ClientError('CANCELLED', 'the call was given up by its caller', outcome);
 }

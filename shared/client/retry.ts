@@ -12,6 +12,8 @@ import type { Routes } from './routes.ts';
 
 const WAIT_MS_MIN = 10;
 const WAIT_MS_MAX = 500;
+/** Attempts of a read behind a balancer, which may choose the same learner again. */
+const BALANCED_TRIES = 5;
 
 export interface Attempt {
   readonly connection: Connection;
@@ -107,7 +109,8 @@ function picked({ routes, log }: RetryOptions, outcome: Outcome): Connection {
 
 function othersMayAnswer(error: ClientError, misses: Misses, { reads, routes }: RetryOptions, tries: number): boolean {
   // A log may be stopped at one learner and go on at the others.
-  return misses.mayPass(error) || (reads === true && error.code === 'FAILED_PRECONDITION' && tries < routes.size);
+  const triesMax = routes.mayBeBalanced(error) ? BALANCED_TRIES : routes.size;
+  return misses.mayPass(error) || (reads === true && error.code === 'FAILED_PRECONDITION' && tries < triesMax);
 }
 
 export function asClientError(error: unknown, address: string): ClientError {

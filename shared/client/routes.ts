@@ -7,7 +7,7 @@ import { connect } from '../platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../platform/grpc/connection.ts';
 import { FOR_VALUES } from '../platform/grpc/options.ts';
 import type { Clock } from '../ports/clock.ts';
-import { ClientError, errorReader, isOtherRole } from './errors.ts';
+import { ClientError, errorReader, isOtherRole, isStoppedThere } from './errors.ts';
 import { waitWithin } from './waiters.ts';
 
 /** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
@@ -71,14 +71,14 @@ export class Routes {
     this.#current = Math.min(this.#current, Math.max(0, addresses.length - 1));
   }
 
-  #open(address: string): Route {
+  #open(address: string, ownConnection = this.#ownConnection): Route {
     const fromStatus = errorReader(address, this.#role);
     const tuning = this.#role === 'learner' ? FOR_VALUES : {};
     const connection = connect(address, {
       ...tuning,
       ...this.#towards,
       fromStatus,
-      ownConnection: this.#ownConnection,
+      ownConnection,
     });
     return { connection, doubtedAt: undefined, lookedUpAt: this.#clock.now() };
   }
@@ -128,6 +128,22 @@ export class Routes {
     const leader = this.#named(error.leader);
     if (leader !== undefined && leader !== route) this.#hint(log, leader);
     if (at === this.#current) this.#current = this.#after(at);
+    if (route !== undefined && this.mayBeBalanced(error)) this.#reconnect(route);
+  }
+
+  /** Whether a new connection may help after this error: the only address may be that of a balancer, which chooses a learner for each. */
+  mayBeBalanced(error: ClientError): boolean {
+    return this.#routes.length === 1 && isStoppedThere(error);
+  }
+
+  /** Calls that fail on the old connection afterwards find no route of it, so they do not connect once more. */
+  #reconnect({ connection }: Route): void {
+    // A shared connection would be the same one again.
+    this.#routes = [this.#open(connection.address, true)];
+    // Calls that have just picked it must get out first; then they go on to their end.
+    setImmediate(() => {
+      connection.close();
+    });
   }
 
   close(): void {

@@ -7,7 +7,7 @@ import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import type { SubscribeResponse } from '../wire/gen/synod/v1/learner_service.ts';
 import { readEntry } from './entries.ts';
-import { closedError, messagesOf } from './errors.ts';
+import { closedError, isStoppedThere, messagesOf } from './errors.ts';
 import { Misses } from './misses.ts';
 import { asClientError, sleep } from './retry.ts';
 import { CONNECT_MS, reach } from './routes.ts';
@@ -82,8 +82,10 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
       misses.add(connection, last);
       lostAt ??= realClock.now();
       const isNobodyThere = misses.isNobodyThere(last) && realClock.now() - lostAt > options.timeoutMs;
-      if (!misses.mayPass(last) || (options.failFast && isNobodyThere)) throw last;
-      routes.failed('', connection, last);
+      const isOver = !misses.mayPass(last) || (options.failFast && isNobodyThere);
+      // The reader must hear that its log is stopped, but its next subscription should not begin there.
+      if (!isOver || isStoppedThere(last)) routes.failed('', connection, last);
+      if (isOver) throw last;
     } finally {
       stream?.cancel();
     }
