@@ -25,7 +25,7 @@ async function call(error: SynodError, bad: number, reads = true, addresses = ['
   const end = await withRetries(
     { routes, log: 'a', ...limits, reads, isOnce: !reads, clock: { now: () => now, after }, connect: async () => {} },
     ({ connection }) => (used.add(connection).size > bad ? Promise.resolve('answered') : Promise.reject(error)),
-  ).catch(({ code }: SynodError) => code);
+  ).catch((thrown: unknown) => (thrown as SynodError).code);
   routes.close();
   await new Promise(setImmediate);
   expect([...used].filter(({ isClosed }) => !isClosed)).toEqual([]);
