@@ -3,7 +3,7 @@
  * Method: the services of a learner on a log in memory, called over real sockets.
  */
 import { Client, credentials } from '@grpc/grpc-js';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { PutRequest, TxnRequest, WatchCreateRequest, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
@@ -96,3 +96,31 @@ test.each([
     expect(await answers(5)).toEqual(wanted);
   },
 );
+
+test('many requests for progress do not each look at all of many watches', async () => {
+  const looksFor = async (watches: number): Promise<number> => {
+    const { path, requestSerialize, responseDeserialize } = WatchService.watch;
+    const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+    const heard: WatchResponse[] = [];
+    stream.on('error', () => undefined).on('data', (answer: WatchResponse) => heard.push(answer));
+    const value = WatchCreateRequest.fromPartial({ key: utf8('a') });
+    for (let i = 0; i < watches; i++) stream.write({ requestUnion: { $case: 'createRequest', value } });
+    await until(() => heard.length === watches);
+    // The turn comes when all requests are in, as if they had come together.
+    let giveTurn = (): void => undefined;
+    const turn = jest.spyOn(store.node, 'turn').mockReturnValue(new Promise((resolve) => (giveTurn = resolve)));
+    const look = jest.spyOn(store.node.watches, 'syncedAt');
+    for (let i = 0; i < 20; i++) stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
+    stream.write({ requestUnion: { $case: 'createRequest', value: { ...value, startRevision: -1n } } });
+    await until(() => heard.some(({ canceled }) => canceled));
+    giveTurn();
+    await until(() => heard.some(({ created }) => !created));
+    const looks = look.mock.calls.length;
+    for (const spy of [turn, look]) spy.mockRestore();
+    stream.cancel();
+    return looks;
+  };
+  expect(await looksFor(200)).toBe(200);
+  // The control: with few watches, each request is answered at once.
+  expect(await looksFor(2)).toBe(40);
+});

@@ -46,6 +46,9 @@ const ANSWER_BYTES = 1.5 * 1024 * 1024;
 /** A watch with long keys takes a place more for each so many bytes that are kept of them. */
 const PLACE_BYTES = 1_024;
 
+/** A stream looks at so many of its watches at once to tell of progress. With more, it takes turns with other work. */
+const AT_ONCE = 100;
+
 interface Open {
   readonly watcher: Watcher;
   /** Of those that the store has for watches. */
@@ -100,6 +103,9 @@ class WatchStream {
   #nextId = 0n;
   /** Somebody waits to hear that all watches are up to date. */
   #isAsked = false;
+  /** A look at all watches waits for its turn, and serves all requests for progress until then. */
+  #willLook = false;
+  #isTelling = false;
   #isFull = false;
 
   constructor(store: ServedStore, stream: Stream, call: StreamContext, latest: LatestAnswer) {
@@ -114,7 +120,7 @@ class WatchStream {
     const stream = this.#stream;
     const { node, settings } = this.#store;
     const timer = setInterval(() => {
-      this.#tellProgress();
+      if (!this.#isTelling) this.#tellProgress().catch(this.#fail);
     }, settings.progressMs);
     const unlisten = node.watches.listen(() => {
       this.#answerProgress();
@@ -149,8 +155,7 @@ class WatchStream {
       case 'cancelRequest':
         return this.#cancel(requestUnion.value.watchId);
       case 'progressRequest':
-        this.#isAsked = true;
-        return this.#answerProgress();
+        return this.#askProgress();
       case undefined:
         // Of a kind that is not known: the other watches go on.
         return;
@@ -241,25 +246,52 @@ class WatchStream {
     this.#send({ watchId: id, canceled: true });
   }
 
+  readonly #fail = (error: unknown): void => {
+    this.#call.fail(error);
+  };
+
+  /** A request has a few bytes, and thousands may come in one turn. */
+  #askProgress(): void {
+    this.#isAsked = true;
+    if (this.#open.size <= AT_ONCE) return this.#answerProgress();
+    if (this.#willLook) return;
+    this.#willLook = true;
+    this.#store.node
+      .turn(this.#source)
+      .then(() => {
+        this.#willLook = false;
+        this.#answerProgress();
+      })
+      .catch(this.#fail);
+  }
+
   /** Answers whoever asked, once every watch has had all changes up to the revision that it names. */
   #answerProgress(): void {
     if (!this.#isAsked || this.#open.size === 0) return;
     const { watches } = this.#store.node;
     let revision = Infinity;
-    for (const { watcher, isOver } of this.#open.values())
+    for (const { watcher, isOver } of this.#open.values()) {
       if (!isOver) revision = Math.min(revision, watches.syncedAt(watcher) ?? -1);
-    if (revision < 0 || revision === Infinity) return;
+      if (revision < 0) return;
+    }
+    if (revision === Infinity) return;
     this.#isAsked = false;
     this.#send({ watchId: NO_WATCH }, revision);
   }
 
   /** Tells watches that want it, and that heard nothing since the last time, that nothing has happened. */
-  #tellProgress(): void {
+  async #tellProgress(): Promise<void> {
+    const { node } = this.#store;
+    this.#isTelling = true;
+    let told = 0;
     for (const [id, open] of this.#open) {
-      const revision = this.#store.node.watches.syncedAt(open.watcher);
+      // Also before the first: the timers of many streams may fire together.
+      if (open.wantsProgress && told++ % AT_ONCE === 0) await node.turn(this.#source);
+      const revision = node.watches.syncedAt(open.watcher);
       if (open.wantsProgress && !open.isFresh && revision !== undefined) this.#send({ watchId: id }, revision);
       open.isFresh = false;
     }
+    this.#isTelling = false;
   }
 
   #send(response: Partial<WatchResponse>, revision?: number): void {

@@ -254,6 +254,11 @@ export class StoreNode {
     }
   }
 
+  /** Waits for the next turn of a caller whose work comes in pieces. */
+  turn(caller: string): Promise<void> {
+    return this.#pause(caller);
+  }
+
   /** Lets others have their turn. */
   #pause(caller: string, turns = this.#steps): Promise<void> {
     return turns.run(caller, () => new Promise(this.#ports.soon));

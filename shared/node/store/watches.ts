@@ -44,8 +44,6 @@ interface Watch {
   next: number;
   /** It had no room. */
   isFull: boolean;
-  /** The turn in which it last read stored events. */
-  turn: number;
 }
 
 /** What is read at a time, for one watch and for all together. A revision is always read to its end. */
@@ -53,8 +51,12 @@ const EVENTS_MAX = 1_000;
 const COMPARED_MAX = 100_000;
 /** More watches than this that are behind do not make the steps of each one smaller: they may all be at other revisions. */
 const CROWD = 1_000;
-/** Events that a watch was compared with and does not want count once for each so many. */
-const COMPARED_PART = 1_000;
+/** Looking for events is work too, whether or not any is wanted: so many comparisons count like one event that is handed out. */
+const COMPARED_PART = 200;
+/** What it takes to look at a watch at all, in comparisons. */
+const LOOK = 10;
+/** A comparison with long bounds counts once more for each so many bytes. */
+const BOUND_BYTES = 64;
 /** Events that are handed out in one turn; whoever is left out falls behind, and is the first in a later turn. */
 const GIVEN_MAX = 2_000;
 /** A large event counts once more for each so many bytes: those who watch need time to take it, or the memory holds it for all of them at once. */
@@ -66,11 +68,10 @@ export class Watches {
   readonly #watches = new Map<Watcher, Watch>();
   /** Those that have had everything up to `#revision`. */
   readonly #synced = new Set<Watch>();
+  /** Those that are behind and have room, by caller. Callers and their watches stand in the order of their turns, so a turn need not look at all. */
+  readonly #reading = new Map<string, Set<Watch>>();
   #revision: number | undefined;
   #isReading = false;
-  #turn = 0;
-  /** The caller whose turn was last. */
-  #caller = '';
   readonly #listeners = new Set<() => void>();
 
   constructor(ports: WatchPorts) {
@@ -98,10 +99,10 @@ export class Watches {
   add(watcher: Watcher, from: number): void {
     const revision = this.#known();
     const next = from === 0 ? revision + 1 : from;
-    const watch: Watch = { watcher, from, next, isFull: false, turn: this.#turn };
+    const watch: Watch = { watcher, from, next, isFull: false };
     this.#watches.set(watcher, watch);
     if (next > revision) this.#synced.add(watch);
-    else this.#catchUp();
+    else this.#queue(watch);
   }
 
   delete(watcher: Watcher): void {
@@ -109,6 +110,7 @@ export class Watches {
     if (watch === undefined) return;
     this.#watches.delete(watcher);
     this.#synced.delete(watch);
+    this.#unqueue(watch);
   }
 
   /** Whether it has had everything up to the revision that is returned; undefined if not. */
@@ -125,7 +127,7 @@ export class Watches {
     const watch = this.#watches.get(watcher);
     if (watch?.isFull !== true) return;
     watch.isFull = false;
-    if (!this.#synced.has(watch)) this.#catchUp();
+    if (!this.#synced.has(watch)) this.#queue(watch);
   }
 
   /** More of the store is applied. */
@@ -141,7 +143,7 @@ export class Watches {
       this.#revision = revision;
       // A copy took the place of the log, and what happened meanwhile is compacted.
       if (before + 1 < compacted) {
-        this.#synced.clear();
+        for (const watch of this.#synced) this.#queue(watch);
         return;
       }
       const { events, upTo } = eventsFrom(rows, before + 1, revision, this.#synced.size);
@@ -149,10 +151,9 @@ export class Watches {
       let given = 0;
       for (const watch of [...this.#synced]) {
         if (watch.next <= revision && given < GIVEN_MAX) given += this.#give(watch, eventsIn, upTo, rows);
-        if (watch.next <= revision) this.#synced.delete(watch);
+        if (watch.next <= revision) this.#queue(watch);
       }
     });
-    if (this.behind > 0) this.#catchUp();
     for (const listener of this.#listeners) listener();
   }
 
@@ -166,6 +167,7 @@ export class Watches {
   close(): void {
     this.#watches.clear();
     this.#synced.clear();
+    this.#reading.clear();
     this.#revision = undefined;
   }
 
@@ -174,47 +176,72 @@ export class Watches {
     return this.#revision;
   }
 
-  /** Lets those that are behind read on, in turns with everything else. What one of them reads serves all that need it. */
+  /** It is behind. If it has room, it becomes the last of its caller to read on. */
+  #queue(watch: Watch): void {
+    this.#synced.delete(watch);
+    if (watch.isFull || !this.#watches.has(watch.watcher)) return;
+    const caller = callerOf(watch);
+    this.#reading.set(caller, (this.#reading.get(caller) ?? new Set<Watch>()).add(watch));
+    this.#catchUp();
+  }
+
+  #unqueue(watch: Watch): void {
+    const own = this.#reading.get(callerOf(watch));
+    own?.delete(watch);
+    if (own?.size === 0) this.#reading.delete(callerOf(watch));
+  }
+
+  *#inTurns(): Generator<Watch, void> {
+    for (const own of this.#reading.values()) yield* own;
+  }
+
+  /** Lets those that are behind read on, in turns with everything else. */
   #catchUp(): void {
     if (this.#isReading) return;
     this.#isReading = true;
     this.#ports.soon(() => {
       this.#isReading = false;
       this.#view((rows) => {
-        const { revision, compacted } = readHead(rows);
-        const known = Math.min(revision, this.#known());
-        for (const { next, watcher } of this.#reading()) {
-          // One of those before it may have ended it.
-          if (next >= compacted || !this.#watches.has(watcher)) continue;
-          this.delete(watcher);
-          watcher.compacted(compacted);
-        }
-        const reading = this.#reading();
-        const caller = (this.#caller = callerAfter(this.#caller, reading));
-        const place = (watch: Watch): number => (callerOf(watch) === caller ? 0 : 1);
-        const [first] = reading.sort((a, b) => place(a) - place(b) || a.turn - b.turn);
-        if (first === undefined) return;
-        const from = first.next;
-        const { events, upTo } = eventsFrom(rows, from, known, Math.min(reading.length, CROWD));
-        const eventsIn = finder(events, reading.length);
-        this.#turn++;
-        let given = 0;
-        for (const watch of reading) {
-          if (given >= GIVEN_MAX) break;
-          if (watch.next < from || watch.next > Math.max(from, upTo + 1) || !this.#watches.has(watch.watcher)) continue;
-          watch.turn = this.#turn;
-          given += this.#give(watch, eventsIn, upTo, rows);
-          if (watch.next > known && this.#watches.has(watch.watcher)) this.#synced.add(watch);
-        }
+        this.#readOn(rows);
       });
-      if (this.#reading().length > 0) this.#catchUp();
+      if (this.#reading.size > 0) this.#catchUp();
       for (const listener of this.#listeners) listener();
     });
   }
 
-  /** Those that are behind and have room. */
-  #reading(): Watch[] {
-    return [...this.#watches.values()].filter((watch) => !this.#synced.has(watch) && !watch.isFull);
+  /** One turn. What the first watch reads serves all that need it, as far as the turn goes. */
+  #readOn(rows: ReadableRows): void {
+    const [first] = this.#inTurns();
+    if (first === undefined) return;
+    const { revision, compacted } = readHead(rows);
+    const known = Math.min(revision, this.#known());
+    const from = Math.max(first.next, compacted);
+    const { events, upTo } = eventsFrom(rows, from, known, Math.min(this.behind, CROWD));
+    const eventsIn = finder(events, this.behind);
+    const served: Watch[] = [];
+    let given = 0;
+    for (const watch of this.#inTurns()) {
+      if (given >= GIVEN_MAX) break;
+      if (watch.next < compacted) {
+        this.delete(watch.watcher);
+        watch.watcher.compacted(compacted);
+        given++;
+      } else if (watch.next > known || (watch.next >= from && watch.next <= upTo)) {
+        given += this.#give(watch, eventsIn, upTo, rows);
+        served.push(watch);
+      } else given += LOOK / COMPARED_PART;
+    }
+    for (const watch of served) {
+      this.#unqueue(watch);
+      if (watch.next <= known) this.#queue(watch);
+      else if (this.#watches.has(watch.watcher)) this.#synced.add(watch);
+    }
+    // The caller that chose what was read becomes the very last.
+    for (const caller of [...new Set(served.map(callerOf)), callerOf(first)]) {
+      const own = this.#reading.get(caller);
+      this.#reading.delete(caller);
+      if (own !== undefined) this.#reading.set(caller, own);
+    }
   }
 
   /** Where the store cannot be read, its log has stopped, and so do all watches. */
@@ -227,16 +254,17 @@ export class Watches {
     }
   }
 
-  /** Returns how many events it took, large ones counted several times, and a part of those that it did not want. */
+  /** Returns the work, in events: those that it took, large ones counted several times, or the search for them if that was more. */
   #give(watch: Watch, eventsIn: ReturnType<typeof finder>, upTo: number, rows: ReadableRows): number {
     const { watcher, next } = watch;
-    const found = eventsIn(watcher.bounds);
+    const { found, comparisons } = eventsIn(watcher.bounds);
     const wanted = found.filter((event) => event.revision >= next && watcher.wants(event));
-    const compared = Math.floor(found.length / COMPARED_PART);
+    const compared = (comparisons + found.length) / COMPARED_PART;
     watch.isFull = wanted.length > 0 && !watcher.hasRoom();
     if (watch.isFull) return compared;
     watch.next = Math.max(next, upTo + 1);
     if (wanted.length === 0) return compared;
+    wanted.sort((a, b) => a.revision - b.revision || a.sub - b.sub);
     // A small event may have replaced a large value, which the watcher reads.
     let read = 0;
     const metered: ReadableRows = {
@@ -256,21 +284,16 @@ export class Watches {
         watcher.stopped(error);
       });
     }
-    return wanted.reduce(
-      (sum, { value }) => sum + 1 + Math.floor(value.length / EVENT_BYTES),
-      compared + Math.floor(read / EVENT_BYTES),
+    const taken = wanted.reduce(
+      (sum, { key, value }) => sum + 1 + Math.floor((key.length + value.length) / EVENT_BYTES),
+      Math.floor(read / EVENT_BYTES),
     );
+    return Math.max(taken, compared);
   }
 }
 
 function callerOf({ watcher }: Watch): string {
   return watcher.caller ?? '';
-}
-
-/** The next caller in the order of their names, and after the last one the first. */
-function callerAfter(last: string, watches: readonly Watch[]): string {
-  const callers = [...new Set(watches.map(callerOf))].sort();
-  return callers.find((caller) => caller > last) ?? callers[0] ?? '';
 }
 
 /** The events of these revisions, or of the first of them if there are many for so many watches. */
@@ -295,12 +318,26 @@ function eventsFrom(
   return { events, upTo: to };
 }
 
+interface Found {
+  readonly found: readonly Event[];
+  /** What the search took. */
+  readonly comparisons: number;
+}
+
+function weightOf({ from, below }: Bounds): number {
+  return 1 + Math.floor((from.length + (below?.length ?? 0)) / BOUND_BYTES);
+}
+
 /**
- * Finds the events within some bounds, in their order. One deletion may have tens of thousands, and there may be as many watches: then the events
+ * Finds the events within some bounds, in any order. One deletion may have tens of thousands, and there may be as many watches: then the events
  * are looked up by their keys, not compared with each watch.
  */
-function finder(events: readonly Event[], watches: number): (bounds: Bounds) => readonly Event[] {
-  if (events.length * watches <= COMPARED_MAX) return (bounds) => events.filter(({ key }) => isWithin(bounds, key));
+function finder(events: readonly Event[], watches: number): (bounds: Bounds) => Found {
+  if (events.length * watches <= COMPARED_MAX)
+    return (bounds) => ({
+      found: events.filter(({ key }) => isWithin(bounds, key)),
+      comparisons: LOOK + events.length * weightOf(bounds),
+    });
   const sorted = events.map((event) => ({ text: textOfBytes(event.key), event }));
   sorted.sort((a, b) => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0));
   /** How many have keys below this one. */
@@ -308,11 +345,11 @@ function finder(events: readonly Event[], watches: number): (bounds: Bounds) => 
     const text = textOfBytes(key);
     return partitionPoint(sorted, (each) => each.text < text);
   };
-  return ({ from, below }) => {
+  return (bounds) => {
+    const { from, below } = bounds;
     const first = countBelow(from);
     const end = below === undefined ? sorted.length : countBelow(below);
-    if (end - first === sorted.length) return events;
-    const found = sorted.slice(first, end).map(({ event }) => event);
-    return found.sort((a, b) => a.revision - b.revision || a.sub - b.sub);
+    const found = end - first === sorted.length ? events : sorted.slice(first, end).map(({ event }) => event);
+    return { found, comparisons: 2 * LOOK * weightOf(bounds) };
   };
 }

@@ -196,3 +196,52 @@ test('one that fails, and one that ends itself, disturb no other', () => {
   expect([failing.heard, sound.heard]).toEqual([['stopped'], [2, 3]]);
   expect([world.watches.length, world.watches.behind]).toEqual([1, 0]);
 });
+
+/** The most calls of `count` in one turn, after one revision has deleted so many keys under 3,000 watches. */
+function mostInOneTurn(keys: number, watcher: (count: () => void) => Partial<Watcher>, prefix = 'k'): number {
+  const world = new World();
+  for (let i = 0; i < keys; i++) world.store.put(`${prefix}${String(i)}`, '');
+  let counted = 0;
+  const more = watcher(() => counted++);
+  // All keys but the first.
+  const bounds = boundsOf(utf8(`${prefix}1`), utf8('l'));
+  for (let i = 0; i < 3_000; i++) world.watch(0, { bounds, ...more });
+  world.store.delete('k', 'l');
+  world.watches.advance();
+  let most = counted;
+  for (let turn = 0; turn < 3_000 && world.watches.behind > 0; turn++) {
+    counted = 0;
+    world.settle(1);
+    most = Math.max(most, counted);
+  }
+  return most;
+}
+
+test('watches that want none of many events, or have no room for them, take turns too', () => {
+  const filtered = (count: () => void): Partial<Watcher> => ({ wants: () => (count(), false) });
+  const full = (count: () => void): Partial<Watcher> => ({ wants: () => (count(), true), hasRoom: () => false });
+  expect(mostInOneTurn(500, filtered)).toBeLessThan(500_000);
+  expect(mostInOneTurn(500, full)).toBeLessThan(500_000);
+  // The control: with one event for them, all are served at once.
+  expect(mostInOneTurn(2, filtered)).toBe(3_000);
+});
+
+test('watches with long keys count for more, and 2,000 ordinary ones get an event in one turn', () => {
+  const filtered = (count: () => void): Partial<Watcher> => ({ wants: () => (count(), false) });
+  expect(mostInOneTurn(20, filtered, 'k'.repeat(1_800))).toBeLessThan(19 * 1_000);
+  expect(mostInOneTurn(2, (count) => ({ take: count }))).toBe(2_000);
+});
+
+test('a turn does not look at all watches that are behind', () => {
+  const world = new World();
+  for (let i = 0; i < 100; i++) world.put('');
+  let looked = 0;
+  const { watcher } = world.watch(2);
+  for (let i = 0; i < 5_000; i++)
+    world.watches.add(Object.defineProperty({ ...watcher }, 'caller', { get: () => (looked++, '') }), 2);
+  looked = 0;
+  world.settle(1);
+  expect(looked).toBeLessThan(1_000);
+  world.settle();
+  expect(world.watches.behind).toBe(0);
+});
