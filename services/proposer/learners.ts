@@ -3,7 +3,9 @@
  * floor. Any learner can answer. The proposer asks the one that answered last, and after a moment another one as well.
  */
 import { createHash } from 'node:crypto';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { Turns } from '../../shared/base/shares.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
@@ -33,6 +35,8 @@ const ENDED = 'ended';
 const LOST = 'acceptors have dropped values that no learner has any more. Continue in another log';
 /** Session tables that are loaded at once. */
 const LOADS_MAX = 64;
+/** Slots that are read at once, half of them for one caller. Learners do not limit a member, and a request of one byte may ask for a large value (R14). */
+const READS_MAX = 8;
 /** How often learners are asked for their status, and how long an answer counts. Milliseconds. */
 const LOOK_MS = 1_000;
 const REACHABLE_MS = 5_000;
@@ -57,6 +61,14 @@ interface Load {
   readonly abort: AbortController;
 }
 
+interface Read {
+  /** Nobody waits for it after this time. */
+  until: number;
+  /** It begins at the first turn that one of these has. */
+  readonly callers: Set<string>;
+  hasBegun: boolean;
+}
+
 interface Table {
   readonly next: number;
   readonly bytes: Uint8Array;
@@ -70,6 +82,9 @@ export class LearnerLinks {
   readonly #laterLoads = new Map<string, number>();
   /** The time for the next load of each log whose table did not come in time. Milliseconds. */
   readonly #loadMs = new Map<string, number>();
+  /** Reads that wait or are under way, by slot and log. */
+  readonly #reads = new Map<string, Read>();
+  readonly #readTurns = new Turns(READS_MAX);
   /** The index of the learner that is asked first. Each proposer begins with another one. */
   #first: number;
   #stopLooking = (): void => undefined;
@@ -125,11 +140,10 @@ export class LearnerLinks {
     if (this.#loadMs.size > SLOW_LOGS_MAX) this.#loadMs.clear();
     this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, slot, { timeoutMs, signal }))
       .then(
-        (table) => {
+        async (table) => {
           this.#loadMs.delete(log);
           if (table === ENDED) post({ kind: 'log-ended', log });
-          else
-            post({ kind: 'sessions', log, next: table.next, admission: createAdmission(Sessions.import(table.bytes)) });
+          else await this.#import(log, load, table);
         },
         (error: unknown) => {
           if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED')
@@ -150,9 +164,38 @@ export class LearnerLinks {
       });
   }
 
-  /** Posts the entry of a slot; undefined if no learner has it. */
-  readSlot(log: string, slot: number): void {
-    const { post, header } = this.#ports;
+  /** A table near the limits takes seconds to read, so other work goes on in between. */
+  async #import(log: string, load: Load, { next, bytes }: Table): Promise<void> {
+    const steps = Sessions.importInSteps(bytes);
+    let step = steps.next();
+    for (; step.done !== true; step = steps.next()) {
+      await nextTurn();
+      if (this.#loads.get(log) !== load) return;
+    }
+    this.#ports.post({ kind: 'sessions', log, next, admission: createAdmission(step.value) });
+  }
+
+  /** Posts the entry of a slot; undefined if no learner has it. One read serves all who ask meanwhile. Posts nothing if their time ends before its turn. */
+  readSlot(log: string, slot: number, timeoutMs: number, caller = ''): void {
+    const { clock, post } = this.#ports;
+    const key = `${String(slot)} ${log}`;
+    const read = this.#reads.get(key) ?? { until: 0, callers: new Set(), hasBegun: false };
+    this.#reads.set(key, read);
+    read.until = Math.max(read.until, clock.now() + timeoutMs);
+    if (read.hasBegun || read.callers.has(caller)) return;
+    read.callers.add(caller);
+    void this.#readTurns.run(caller, async () => {
+      if (read.hasBegun || this.#reads.get(key) !== read) return;
+      read.hasBegun = true;
+      const isWanted = clock.now() <= read.until;
+      const entry = isWanted ? await this.#fetchSlot(log, slot) : undefined;
+      this.#reads.delete(key);
+      if (isWanted) post({ kind: 'slot', log, slot, entry });
+    });
+  }
+
+  #fetchSlot(log: string, slot: number): Promise<Uint8Array | undefined> {
+    const { header } = this.#ports;
     const request = {
       header: writeHeader(header),
       log,
@@ -163,22 +206,17 @@ export class LearnerLinks {
       linearizable: true,
       all: true,
     };
-    this.#fromAny(new AbortController(), async ({ member }, signal) => {
+    return this.#fromAny(new AbortController(), async ({ member }, signal) => {
       const answer = await member.connection.unary(LearnerServiceService.read, request, { timeoutMs: LOAD_MS, signal });
       // It was dropped. Whatever it was, the log is a sequence now.
       if (answer.first > slot) return encodeEntry({ kind: 'no-op' });
       const found = answer.entries.find((entry) => entry.slot === slot);
       if (found === undefined) throw new SynodError('NOT_FOUND', `slot ${String(slot)} is not learned yet`);
       return entryOf(found);
-    }).then(
-      (entry) => {
-        post({ kind: 'slot', log, slot, entry });
-      },
-      (error: unknown) => {
-        this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the entry of a slot');
-        post({ kind: 'slot', log, slot, entry: undefined });
-      },
-    );
+    }).catch((error: unknown) => {
+      this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the entry of a slot');
+      return undefined;
+    });
   }
 
   /** Asks all learners for their status, now and every second until `close`. */
@@ -211,6 +249,8 @@ export class LearnerLinks {
     this.#stopLooking();
     this.#laterLoads.clear();
     for (const { abort } of this.#loads.values()) abort.abort();
+    this.#loads.clear();
+    this.#reads.clear();
     for (const { member } of this.#links) member.close();
   }
 
@@ -303,12 +343,14 @@ export class LearnerLinks {
     signal.addEventListener('abort', cancel, { once: true });
     return new Promise<Table | typeof ENDED>((resolve, reject) => {
       const parts: Uint8Array[] = [];
+      const hash = createHash('sha256');
       let head: SessionsResponse | undefined;
       let sum: Uint8Array = new Uint8Array(0);
       let bytes = 0;
       stream.on('data', (message: SessionsResponse) => {
         head ??= message;
         parts.push(message.chunk);
+        hash.update(message.chunk);
         bytes += message.chunk.length;
         if (message.sum.length > 0) sum = message.sum;
         if (bytes > TABLE_BYTES_MAX) cancel();
@@ -323,7 +365,7 @@ export class LearnerLinks {
         signal.removeEventListener('abort', cancel);
         const table = Buffer.concat(parts);
         if (head === undefined) reject(new SynodError('DATA_LOSS', 'a learner sent no session table'));
-        else if (!createHash('sha256').update(table).digest().equals(sum))
+        else if (!hash.digest().equals(sum))
           reject(new SynodError('DATA_LOSS', 'a session table was damaged in transit'));
         else resolve({ next: head.applied, bytes: table });
       });

@@ -32,7 +32,7 @@ import type { ClientPorts } from './propose.ts';
 
 export interface StreamPorts extends ClientPorts {
   /** Opens a session, as the unary call does. */
-  readonly open: (log: string, client: string, timeoutMs: number) => Promise<Chosen>;
+  readonly open: (log: string, client: string, origin: StreamContext, timeoutMs: number) => Promise<Chosen>;
   readonly queueBytesMax: number;
 }
 
@@ -153,7 +153,7 @@ class OpenStream {
       return;
     }
     this.#state = { kind: 'opening', hello, held: [] };
-    this.#ports.open(hello.log, client, this.#ports.timeoutMs).then(
+    this.#ports.open(hello.log, client, this.#context, this.#ports.timeoutMs).then(
       (chosen) => {
         this.#onOpened(hello.log, client, key, chosen.slot);
       },

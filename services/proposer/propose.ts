@@ -131,15 +131,28 @@ export class Propose {
   async openSession(request: OpenSessionRequest, call: CallContext): Promise<OpenSessionResponse> {
     const { header, log, client, protocol } = readOpenSessionRequest(request);
     checkProposing(header, this.#ports.expected, call);
-    const chosen = await this.open(log, client, timeoutOf(call), protocol);
+    const chosen = await this.open(log, client, call, timeoutOf(call), protocol);
     return { client: request.client, session: chosen.slot, window: LIMITS.sessionWindow };
   }
 
-  /** Opens the session of a client, or finds the one that is open: the slot is its number. Throws RefusedError. */
-  async open(log: string, client: string, timeoutMs: number, protocol: 'multi' | 'fast' = 'multi'): Promise<Chosen> {
+  /** Opens the session of a client, or finds the one that is open: the slot is its number. It counts like any proposal of its caller. Throws if it is refused. */
+  async open(
+    log: string,
+    client: string,
+    origin: Origin,
+    timeoutMs: number,
+    protocol: 'multi' | 'fast' = 'multi',
+  ): Promise<Chosen> {
     const entry = encodeEntry({ kind: 'open-session', client });
+    const { source } = origin;
+    const room = this.#ports.roomFor(log);
     // A second attempt finds the session that the first one opened, so it need not be marked as a retry.
-    return this.#chosen(await this.#ports.intake.ask({ log, entry, protocol, retry: false, timeoutMs }));
+    room.take(source, 1, entry.length, false);
+    try {
+      return this.#chosen(await this.#ports.intake.ask({ log, entry, protocol, retry: false, timeoutMs, origin }));
+    } finally {
+      room.giveBack(source, 1, entry.length);
+    }
   }
 
   async moveLeader(request: MoveLeaderRequest, call: CallContext): Promise<MoveLeaderResponse> {

@@ -88,7 +88,7 @@ class ProposerProcess implements RunningProposer {
     });
     this.#streams = new ProposeStreams({
       ...clients,
-      open: (log, client, ms) => this.#propose.open(log, client, ms),
+      open: (log, client, origin, ms) => this.#propose.open(log, client, origin, ms),
       queueBytesMax: config['stream.queue.bytes'],
     });
     this.#exposeGauges(metrics);
@@ -207,8 +207,8 @@ class ProposerProcess implements RunningProposer {
       loadSessions: (log, slot) => {
         links.learners.loadSessions(log, slot);
       },
-      readSlot: (log, slot) => {
-        links.learners.readSlot(log, slot);
+      readSlot: (log, slot, timeoutMs, caller) => {
+        links.learners.readSlot(log, slot, timeoutMs, caller);
       },
       stoppedBecause: (log) => links.learners.stoppedBecause(log),
       onTurnEnd: () => {

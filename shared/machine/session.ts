@@ -150,10 +150,10 @@ export class Session {
   }
 
   readSums(from: ByteReader): void {
-    for (let at = this.#from; at < this.#numbers.length; at++) {
-      const bytes = from.raw(4);
-      this.#sums[at] = new DataView(bytes.buffer, bytes.byteOffset).getUint32(0);
-    }
+    const count = this.#numbers.length - this.#from;
+    const bytes = from.raw(4 * count);
+    const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    for (let at = 0; at < count; at++) this.#sums[this.#from + at] = view.getUint32(4 * at);
   }
 
   static read(from: ByteReader): Session {

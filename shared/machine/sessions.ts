@@ -56,6 +56,8 @@ const VERSION = 1;
 const VERSION_WITH_SUMS = 2;
 /** Sessions that an export writes between two pauses. */
 const PAUSE_SESSIONS = 16;
+/** Bytes that an import reads between two pauses. */
+const PAUSE_BYTES = 128 * 1024;
 const NO_OP: Applied = { kind: 'no-op' };
 const DECREE: Applied = { kind: 'decree' };
 const APPLIED: Applied = { kind: 'applied' };
@@ -227,15 +229,36 @@ export class Sessions {
 
   /** Reads the output of `export`. Throws INVALID_ARGUMENT if the bytes are damaged or of another version. */
   static import(bytes: Uint8Array, limits: SessionLimits = LIMITS_OF_A_LOG): Sessions {
+    const steps = Sessions.importInSteps(bytes, limits);
+    let step = steps.next();
+    while (step.done !== true) step = steps.next();
+    return step.value;
+  }
+
+  /** The same with pauses. */
+  static *importInSteps(bytes: Uint8Array, limits: SessionLimits = LIMITS_OF_A_LOG): Generator<void, Sessions> {
     const from = new ByteReader(bytes, 'a session table');
+    let pausedAt = 0;
+    function* pause(): Generator<void, void> {
+      if (from.at - pausedAt < PAUSE_BYTES) return;
+      pausedAt = from.at;
+      yield;
+    }
     const version = from.varint();
     if (version !== VERSION && version !== VERSION_WITH_SUMS)
       throw from.fault(`has format ${String(version)}; this version of Synod reads 1 and 2`);
     const next = from.varint();
     const expired = from.varint() - 1;
     const rows: Session[] = [];
-    for (let left = from.varint(); left > 0; left--) rows.push(Session.read(from));
-    if (version === VERSION_WITH_SUMS) for (const row of rows) row.readSums(from);
+    for (let left = from.varint(); left > 0; left--) {
+      rows.push(Session.read(from));
+      yield* pause();
+    }
+    if (version === VERSION_WITH_SUMS)
+      for (const row of rows) {
+        row.readSums(from);
+        yield* pause();
+      }
     if (!from.ended) throw from.fault(`goes on after its last session, at byte ${String(from.at)}`);
     return Sessions.#of(next, expired, rows, limits);
   }

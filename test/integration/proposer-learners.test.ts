@@ -48,7 +48,7 @@ afterEach(async () => {
 test('the entry of a slot that is chosen, and that the learner did not hear of yet, is waited for', async () => {
   for (const acceptor of cluster.acceptors) acceptor.losesVotes = true;
   cluster.vote('x', 0, [open()]);
-  links.readSlot('x', 0);
+  links.readSlot('x', 0, 60_000);
   await until(() => posted.length === 1);
   const [event] = posted;
   if (event?.kind !== 'slot') throw new Error('no slot was posted');
@@ -57,7 +57,7 @@ test('the entry of a slot that is chosen, and that the learner did not hear of y
 });
 
 test('the entry of a slot that nobody voted for is not there', async () => {
-  links.readSlot('x', 0);
+  links.readSlot('x', 0, 60_000);
   await until(() => posted.length === 1);
   expect(posted[0]).toEqual({ kind: 'slot', log: 'x', slot: 0, entry: undefined });
 });
@@ -71,5 +71,20 @@ test('a session table that did not come in time gets twice as long: every attemp
     return timeouts().length === 2;
   });
   expect(timeouts()).toEqual([2_000, 4_000]);
+  asking.mockRestore();
+});
+
+test('a slot is read once for all who ask, a few for one caller, and not when nobody waits any more', async () => {
+  const asking = jest.spyOn(Connection.prototype, 'unary');
+  const asked = (): unknown[] => asking.mock.calls.map(([, request]) => (request as { log: string }).log);
+  for (let i = 0; i < 100; i++) links.readSlot(`a${String(i % 4)}`, 0, 60_000, 'greedy');
+  for (let i = 0; i < 100; i++) links.readSlot(`over${String(i)}`, 0, -1, 'greedy');
+  links.readSlot('last', 0, 60_000, 'greedy');
+  expect(asked()).toEqual(['a0', 'a1', 'a2', 'a3']);
+  // The control: another caller does not wait, even for a slot that stands in the line of the first.
+  links.readSlot('over99', 0, 60_000, 'modest');
+  expect(asked().slice(4)).toEqual(['over99']);
+  await until(() => posted.length === 6);
+  expect(asked().slice(5)).toEqual(['last']);
   asking.mockRestore();
 });

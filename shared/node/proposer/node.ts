@@ -56,7 +56,7 @@ export interface ProposerNodePorts {
   /** Gets the session table of a log from a learner that has applied all slots below `slot`, and posts it. */
   readonly loadSessions: (log: string, slot: number) => void;
   /** Gets the entry of a slot from a learner, and posts it. */
-  readonly readSlot: (log: string, slot: number) => void;
+  readonly readSlot: (log: string, slot: number, timeoutMs: number, caller: string | undefined) => void;
   /** Why no learner continues a log; undefined if one does. */
   readonly stoppedBecause: (log: string) => string | undefined;
   /** The events of a turn are handled: messages that wait for each other may leave. */
@@ -169,7 +169,7 @@ export class ProposerNode {
         this.#ports.loadSessions(effect.log, effect.slot);
         return;
       case 'read-slot':
-        this.#ports.readSlot(effect.log, effect.slot);
+        this.#ports.readSlot(effect.log, effect.slot, effect.timeoutMs, effect.caller);
         return;
       case 'drained':
         this.#onDrained();

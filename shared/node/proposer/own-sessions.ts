@@ -89,17 +89,17 @@ export class OwnSessions {
       finish(job, refused('RESOURCE_EXHAUSTED', message));
       return;
     }
-    (this.#byLog.get(log) ?? this.#add(log, job.protocol)).give(job);
+    (this.#byLog.get(log) ?? this.#add(log, job)).give(job);
   }
 
-  #add(log: string, protocol: Job['protocol']): OwnSession {
+  #add(log: string, first: Job): OwnSession {
     if (this.#byLog.size >= LOGS_MAX)
       for (const [name, old] of this.#byLog) {
         if (!old.isIdle) continue;
         this.#byLog.delete(name);
         break;
       }
-    const session = new OwnSession(log, protocol, this.#ports, {
+    const session = new OwnSession(log, first, this.#ports, {
       counted: (by) => {
         this.#waiting += by;
       },
@@ -135,17 +135,19 @@ class OwnSession {
   /** Answered numbers above the floor. */
   readonly #answered = new Set<number>();
 
-  constructor(log: string, protocol: Job['protocol'], ports: OwnSessionPorts, owner: Owner) {
+  constructor(log: string, first: Job, ports: OwnSessionPorts, owner: Owner) {
     this.#log = log;
     this.#ports = ports;
     this.#owner = owner;
     // Each session needs a new client id. Under the old one, the log may have a session whose numbers are used already.
     this.#client = RESERVED_CLIENT_PREFIX + ports.newId().slice(RESERVED_CLIENT_PREFIX.length);
     const entry = encodeEntry({ kind: 'open-session', client: this.#client });
-    const demand = { log, entry, protocol, retry: false, timeoutMs: ports.openMs } as const;
+    // The opening counts for the caller that caused it (R14), and goes on for the others if that one leaves.
+    const origin = first.origin === undefined ? undefined : { source: first.origin.source, isCancelled: false };
+    const demand = { log, entry, protocol: first.protocol, retry: false, timeoutMs: ports.openMs, origin } as const;
     ports.intake.submit(demand, {
       onAnswer: (_token, answer) => {
-        this.#onOpened(answer);
+        this.#onOpened(answer, origin?.source);
       },
     });
   }
@@ -176,16 +178,22 @@ class OwnSession {
     }
   }
 
-  #onOpened(answer: Answer): void {
+  #onOpened(answer: Answer, opener: string | undefined): void {
     if (answer.kind === 'chosen') {
       this.#state = { kind: 'open', number: answer.slot };
       this.#pump();
       return;
     }
     this.#state = { kind: 'ended' };
-    this.#owner.ended([]);
-    // None of these proposals was sent, so their outcome is known.
-    for (let job = this.#take(); job !== undefined; job = this.#take()) finish(job, { ...answer, outcome: 'none' });
+    const others: Job[] = [];
+    for (let job = this.#take(); job !== undefined; job = this.#take()) {
+      // Perhaps only the share of the opener was used up.
+      const mayFit = answer.code === 'RESOURCE_EXHAUSTED' && job.origin?.source !== opener;
+      if (mayFit && job.tries++ < TRIES_MAX) others.push(job);
+      // It was not sent, so its outcome is known.
+      else finish(job, { ...answer, outcome: 'none' });
+    }
+    this.#owner.ended(others);
   }
 
   #hasRoom(): boolean {

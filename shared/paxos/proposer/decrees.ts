@@ -96,6 +96,12 @@ export class Decrees {
       waiting.splice(0, waiting.length, ...left);
       if (waiting.every((proposal) => proposal.deadline <= now)) this.#decrees.delete(log);
     }
+    // A read for which nobody waits may never be answered.
+    for (const [log, waiting] of this.#awaitingSlot) {
+      const left = waiting.filter((proposal) => !proposal.done);
+      if (left.length > 0) this.#awaitingSlot.set(log, left);
+      else this.#awaitingSlot.delete(log);
+    }
   }
 
   #end(log: string, result: AttemptResult, waiting: readonly Proposal[]): void {
@@ -133,8 +139,15 @@ export class Decrees {
   }
 
   #awaitSlot(log: string, waiting: readonly Proposal[]): void {
-    this.#ctx.out.push({ kind: 'read-slot', log, slot: 0 });
-    this.#awaitingSlot.set(log, [...(this.#awaitingSlot.get(log) ?? []), ...waiting]);
+    const { now, out } = this.#ctx;
+    const all = this.#awaitingSlot.get(log) ?? [];
+    this.#awaitingSlot.set(log, all);
+    const timeouts = new Map<string | undefined, number>();
+    for (const proposal of waiting.filter(({ done }) => !done)) {
+      all.push(proposal);
+      timeouts.set(proposal.caller, Math.max(timeouts.get(proposal.caller) ?? 0, proposal.deadline - now));
+    }
+    for (const [caller, timeoutMs] of timeouts) out.push({ kind: 'read-slot', log, slot: 0, timeoutMs, caller });
   }
 
   /** A learner's answer to `read-slot`; undefined when no learner had the entry. */

@@ -202,7 +202,14 @@ export type ProposerEffect =
   /** Get the session table of a log that is applied at least up to the slot, from any learner. */
   | { readonly kind: 'load-sessions'; readonly log: string; readonly slot: number }
   /** Get the entry of a slot that the acceptors no longer hold, from any learner. */
-  | { readonly kind: 'read-slot'; readonly log: string; readonly slot: number }
+  | {
+      readonly kind: 'read-slot';
+      readonly log: string;
+      readonly slot: number;
+      /** Nobody waits for the answer after so many milliseconds. */
+      readonly timeoutMs: number;
+      readonly caller: string | undefined;
+    }
   /** All led logs are handed over, nothing is in flight. */
   | { readonly kind: 'drained' }
   | NoteEffect;

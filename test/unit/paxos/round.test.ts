@@ -120,7 +120,7 @@ describe('a decree', () => {
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
     rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
-    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0 });
+    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0, timeoutMs: 5_000 });
     rig.step({ kind: 'slot', log: LOG, slot: 0, entry: new TextEncoder().encode('first') });
     const answer = rig.answerTo(token);
     expect(answer?.kind === 'chosen' ? text(answer.entry ?? NO_OP) : answer).toBe('first');
@@ -131,7 +131,7 @@ describe('a decree', () => {
     decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
     for (const a of [0, 1]) rig.from(a, promised(ballot, { from: 1, floor: 1, watermark: 1 }));
-    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0 });
+    expect(rig.out).toContainEqual({ kind: 'read-slot', log: LOG, slot: 0, timeoutMs: 5_000 });
     expect(rig.take('accept')).toEqual([]);
   });
 

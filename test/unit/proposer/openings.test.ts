@@ -1,0 +1,50 @@
+/** Goal: opening a session counts for its caller, like any proposal (R14). Method: the handlers, before a machine that the test plays. */
+import { expect, test } from '@jest/globals';
+import { Propose } from '../../../services/proposer/propose.ts';
+import type { ProposePorts } from '../../../services/proposer/propose.ts';
+import { Intake, proposalRooms } from '../../../shared/node/proposer/intake.ts';
+import type { Origin } from '../../../shared/node/proposer/intake.ts';
+import { OwnSessions } from '../../../shared/node/proposer/own-sessions.ts';
+import type { Answer } from '../../../shared/paxos/peers.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+const CLIENT = 'ab'.repeat(16);
+const CHOSEN: Answer = { kind: 'chosen', slot: 0, ballot: undefined, entry: undefined, leader: 1 };
+const FULL: Answer = { kind: 'refused', code: 'RESOURCE_EXHAUSTED', message: '', outcome: 'none', leader: undefined };
+const from = (source: string): Origin => ({ source, isCancelled: false });
+
+function rig(): { readonly intake: Intake; readonly callers: unknown[] } {
+  const callers: unknown[] = [];
+  const intake = new Intake({
+    post: (event) => callers.push(event.kind === 'propose' && event.caller),
+    stoppedBecause: () => undefined,
+  });
+  return { intake, callers };
+}
+
+test('one caller opens sessions in half of the room, and the leader hears whose they are', async () => {
+  const { intake, callers } = rig();
+  const propose = new Propose({ intake, roomFor: proposalRooms(2) } as unknown as ProposePorts);
+  const open = (caller: string): Promise<unknown> => propose.open('a', CLIENT, from(caller), 1_000);
+  const first = open('greedy');
+  await expect(open('greedy')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
+  // The controls: another caller, and the same one after its answer.
+  void open('modest');
+  intake.settle(1, CHOSEN);
+  await first;
+  void open('greedy');
+  expect(callers).toEqual(['greedy', 'modest', 'greedy']);
+});
+
+test('the session of the proposer is opened in the share of who needs it first, and others do not fail with that one', async () => {
+  const { intake, callers } = rig();
+  const sessions = new OwnSessions({ intake, clock: new ManualClock(), newId: () => CLIENT, openMs: 1, waitingMax: 9 });
+  const [greedy, modest] = ['greedy', 'modest'].map((caller) =>
+    sessions.propose('a', Uint8Array.of(1), 1_000, undefined, 'multi', from(caller)),
+  );
+  intake.settle(1, FULL);
+  intake.settle(2, CHOSEN);
+  intake.settle(3, CHOSEN);
+  expect(callers).toEqual(['greedy', 'modest', 'modest']);
+  expect([await greedy, await modest]).toMatchObject([{ answer: FULL }, { answer: CHOSEN }]);
+});
