@@ -3,6 +3,7 @@ import { Answers } from './answers.ts';
 import { Backlog } from './backlog.ts';
 import type { Connection } from './connection.ts';
 import { CODE, ConnectionError } from './frames.ts';
+import { whoGivesWay } from './giving-way.ts';
 import type { Held, RequestHub } from './requests.ts';
 import { Turns } from './turns.ts';
 
@@ -25,14 +26,14 @@ export class Room implements Held, Iterable<Connection> {
 }
 
 /**
- * Refuses unfinished requests until they are within their limit: again and again the largest one of the connection that holds most, so that one
- * caller cannot crowd out the others. Trusted callers come last: thousands of connections may each hold less than they do.
+ * Refuses unfinished requests until they are within their limit: again and again the largest one of the heaviest connection of the caller
+ * that gives way. Trusted callers come last: thousands of others may each hold less than they do.
  */
 export function relieve(connections: Iterable<Connection>, hub: RequestHub): void {
-  while (hub.room.unfinishedBytes > hub.limits.unfinishedBytesMax) {
-    const heaviest =
-      mostOf(connections, ({ heldBytes, isTrusted }) => (isTrusted ? 0 : heldBytes)) ??
-      mostOf(connections, ({ heldBytes }) => heldBytes);
+  const max = hub.limits.unfinishedBytesMax;
+  while (hub.room.unfinishedBytes > max) {
+    const losers = whoGivesWay(connections, ({ heldBytes, isTrusted }) => (isTrusted ? 0 : heldBytes), max);
+    const heaviest = mostOf(losers.length > 0 ? losers : connections, ({ heldBytes }) => heldBytes);
     if (heaviest === undefined) return;
     heaviest.shed();
   }

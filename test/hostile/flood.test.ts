@@ -6,6 +6,8 @@ import { mkdirSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
+import type { TLSSocket } from 'node:tls';
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, describe, expect, test } from '@jest/globals';
 import { FLAG, FRAME } from '../../shared/grpc-server/frames.ts';
@@ -13,7 +15,7 @@ import { clientHeader } from '../../shared/client/index.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { cleanUp, cleanups, configOf, start } from '../integration/acceptor-support.ts';
 import { until } from '../support/until.ts';
-import { call, frame, uint32 } from '../unit/grpc-server/raw-client.ts';
+import { call, frame, request, uint32 } from '../unit/grpc-server/raw-client.ts';
 import type { RawClient } from '../unit/grpc-server/raw-client.ts';
 import { authorityOf, rightPair } from './certificates.ts';
 import { CLUSTER, Roles, SECRET } from './roles.ts';
@@ -103,6 +105,8 @@ describe('an acceptor with TLS', () => {
   const path = (name: string): string => join(folder, name);
   const files = { 'tls.ca': path('ca'), 'tls.cert': path('cert'), 'tls.key': path('key') };
   let client: Shown;
+  let other: Shown;
+  let stranger: Shown;
   beforeAll(async () => {
     mkdirSync(folder);
     const authority = await authorityOf(CLUSTER);
@@ -111,6 +115,8 @@ describe('an acceptor with TLS', () => {
     writeFileSync(path('cert'), certificate);
     writeFileSync(path('key'), key);
     client = { ca: authority.certificate, pair: await rightPair(authority, CLUSTER, 'client/app') };
+    stranger = { ca: authority.certificate };
+    other = { ...stranger, pair: await rightPair(authority, CLUSTER, 'client/other') };
   });
   afterAll(() => {
     rmSync(folder, { recursive: true });
@@ -121,31 +127,122 @@ describe('an acceptor with TLS', () => {
   }
 
   /** A connection that ends with the test. */
-  function opened(address: string): RawClient {
-    const made = open(address, client);
+  function opened(address: string, shown = client): RawClient {
+    const made = open(address, shown);
     cleanups.push(() => {
       made.socket.destroy();
     });
     return made;
   }
 
-  test('takes back the places of callers that never end their handshakes', async () => {
-    const address = await startWith({ 'connections.max': '3', 'first.request.time': '200ms' });
-    cleanups.push(...(await stayMute(address, 3)));
-    while (!(await isHeard(opened(address))));
+  /** Callers that ask for the health once, and stay. */
+  async function idle(address: string, shown: Shown, count: number): Promise<RawClient[]> {
+    const all: RawClient[] = [];
+    while (all.length < count) {
+      const made = opened(address, shown);
+      made.send(call(1, '/grpc.health.v1.Health/Check'), request(1, Buffer.alloc(0)));
+      await made.next(FRAME.data);
+      all.push(made);
+    }
+    return all;
+  }
+
+  test('ends connections that never end their handshakes', async () => {
+    const [host, port] = (await startWith({ 'first.request.time': '200ms' })).split(':');
+    const mute = connect(Number(port), host).on('error', () => undefined);
+    await new Promise((resolve) => mute.on('close', resolve).resume());
   });
 
-  test('leaves them their places until then (control)', async () => {
+  test('gives their places to a client before that, however many they are', async () => {
     const address = await startWith({ 'connections.max': '3', 'first.request.time': '1h' });
-    cleanups.push(...(await stayMute(address, 3)));
-    expect(await isHeard(opened(address))).toBe(false);
+    cleanups.push(...(await stayMute(address, 3 + GUESTS + 5)));
+    expect(await isHeard(opened(address))).toBe(true);
+  });
+
+  describe.each(['connections.max', 'connections.address.max'])('at %s', (limit) => {
+    test.each(['certificate', 'anybody'])('a client drives out callers without a certificate (%s)', async (who) => {
+      const address = await startWith({ [limit]: '3', 'tls.clients': who });
+      const strangers = await idle(address, stranger, 3);
+      for (let i = 0; i < 3; i++) expect(await isHeard(opened(address))).toBe(true);
+      await until(() => strangers.every(({ isClosed }) => isClosed));
+    });
+
+    test('a certificate with all places gives up half of them to another one, and no more', async () => {
+      const address = await startWith({ [limit]: '4' });
+      const greedy = await idle(address, client, 4);
+      const heard: boolean[] = [];
+      for (const shown of [client, other, other, other, client]) heard.push(await isHeard(opened(address, shown)));
+      expect(heard).toEqual([false, true, true, false, false]);
+      await until(() => greedy.filter(({ isClosed }) => isClosed).length === 2);
+    });
+  });
+
+  test('callers without a certificate get a tenth of the places from a certificate, and then only idle ones of their own', async () => {
+    const address = await startWith({ 'connections.max': '10', 'tls.clients': 'anybody' });
+    const greedy = await idle(address, client, 10);
+    const [first] = await idle(address, stranger, 1);
+    const [second] = await idle(address, stranger, 1);
+    second?.send(call(3, '/grpc.health.v1.Health/Watch'), request(3, Buffer.alloc(0)));
+    await second?.next(FRAME.data, ({ stream }) => stream === 3);
+    expect(await isHeard(opened(address, stranger))).toBe(false);
+    await until(() => first?.isClosed === true);
+    expect(greedy.filter(({ isClosed }) => isClosed)).toHaveLength(1);
+  });
+
+  test('a flood of connections from one address does not end the handshake from another', async () => {
+    const address = await startWith({ 'connections.max': '3', 'first.request.time': '1h' });
+    await idle(address, stranger, 3);
+    const socket = connect({ host: '127.0.0.1', port: Number(address.split(':')[1]), localAddress: '127.0.0.2' });
+    await new Promise((resolve) => socket.on('error', () => undefined).once('connect', resolve));
+    cleanups.push(() => void socket.destroy(), ...(await stayMute(address, GUESTS + 5)));
+    // Connections are taken in order, so the server has the flood once this one is served.
+    await isHeard(opened(address));
+    expect(await isHeard(open(address, client, { socket }))).toBe(true);
+  });
+
+  test.each([
+    ['callers without a certificate', () => stranger, 0],
+    ['another certificate', () => other, 0],
+    ['its own certificate (control)', () => client, 1],
+  ])('a large request of a client meets many small unfinished ones of %s', async (_, shown, refused) => {
+    const address = await startWith({ 'requests.size.max': '64KiB' });
+    /** Whether the request was refused. */
+    const begin = async (caller: RawClient, bytes: number): Promise<number> => {
+      const begun = Buffer.concat([Buffer.from([0]), uint32(1_000_000), Buffer.alloc(bytes)]);
+      caller.send(call(1, STATUS_OF.acceptor), frame(FRAME.data, 0, 1, begun));
+      caller.send(frame(FRAME.ping, 0, 0, Buffer.alloc(8)));
+      await caller.next(FRAME.ping, ({ flags }) => flags === FLAG.ack);
+      return caller.frames.filter(({ type }) => type === FRAME.headers).length;
+    };
+    for (let i = 0; i < 8; i++) expect(await begin(opened(address, shown()), 8_000)).toBe(0);
+    expect(await begin(opened(address), 16_000)).toBe(refused);
+  });
+
+  test('at the port for pages, a connection with a certificate outlasts a flood of others', async () => {
+    const { acceptor } = await start(configOf(files));
+    const pages = acceptor.http;
+    const [host = '', port] = pages.split(':');
+    const options = { host, port: Number(port), servername: 'localhost', ca: client.ca };
+    const greet = async (pair?: Shown['pair']): Promise<TLSSocket> => {
+      const socket = connectTls({ ...options, cert: pair?.certificate, key: pair?.key }).on('error', () => undefined);
+      cleanups.push(() => void socket.destroy());
+      // A ticket says that the server has ended the handshake, too.
+      await new Promise((resolve) => socket.resume().once('session', resolve));
+      return socket;
+    };
+    const [known, unknown] = [await greet(client.pair), await greet()];
+    cleanups.push(...(await stayMute(pages, 70)));
+    await until(() => unknown.closed);
+    known.write('GET /livez HTTP/1.1\r\nhost: x\r\n\r\n');
+    await until(() => known.closed || known.bytesRead > 0);
+    expect(known.bytesRead).toBeGreaterThan(0);
   });
 
   test('refuses the half requests of who sends most of them, and answers the others', async () => {
     const address = await startWith({ 'requests.size.max': '64KiB' });
     const [greedy, modest] = [opened(address), opened(address)];
-    const request = AcceptorServiceService.status.requestSerialize({ header: clientHeader() });
-    const message = Buffer.concat([Buffer.from([0]), uint32(request.length), request]);
+    const asked = AcceptorServiceService.status.requestSerialize({ header: clientHeader() });
+    const message = Buffer.concat([Buffer.from([0]), uint32(asked.length), asked]);
     const half = message.length >> 1;
     modest.send(call(1, STATUS_OF.acceptor), frame(FRAME.data, 0, 1, message.subarray(0, half)));
     // The answer to a ping says that what came before was read.

@@ -8,12 +8,15 @@ import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { Slices } from '../../../shared/platform/shared-work.ts';
 import { peerOf } from '../../../shared/grpc-server/connection.ts';
+import { sourceOf } from '../../../shared/platform/grpc/context.ts';
+import type { Caller } from '../../../shared/wire/codec/header.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { CallHead } from '../../../shared/platform/grpc/guard.ts';
 import { codeNumber } from '../../../shared/wire/status.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
 import type { Route } from '../../../shared/grpc-server/call.ts';
 import type { Http1Listener, Unread } from '../../../shared/platform/grpc/http1.ts';
+import { Bodies } from './bodies.ts';
 import { HttpCall, refuse } from './http-call.ts';
 import { METHODS } from './json-methods.ts';
 import type { JsonMethod } from './json-methods.ts';
@@ -36,9 +39,8 @@ const FREE_PAGE_BYTES = 4_096;
 /** Of one body, which may hold a request of 1.5 MiB in base64, and of all that are not complete (R14). */
 const BODY_BYTES_MAX = 2.25 * 1024 * 1024;
 const BODIES_BYTES_MAX = 64 * 1024 * 1024;
-/** The bodies that are being read, of all stores, and their sizes. The one whose last bytes came first is the first to be ended when there is no room. */
-const bodies = new Map<IncomingMessage, number>();
-let bodiesBytes = 0;
+/** Of all stores. */
+const bodies = new Bodies(BODIES_BYTES_MAX);
 /** What each piece of a body counts beyond its bytes: it is a buffer of its own. */
 const PIECE_BYTES = 256;
 /** Of one body. */
@@ -57,7 +59,7 @@ const waiting = new Shares(BODIES_BYTES_MAX);
 export function gateway(
   routes: ReadonlyMap<string, Route>,
   pages: Pages,
-  admit: (call: CallHead) => unknown,
+  admit: (call: CallHead) => Caller | undefined,
 ): Http1Listener {
   return (request, response, identity, unread) => {
     answer(request, response, identity, unread).catch((error: unknown) => {
@@ -73,20 +75,21 @@ export function gateway(
       return;
     }
     const peer = peerOf(request.socket);
-    const isAdmitted = (method: string): boolean => {
+    /** Whose use a call counts as; undefined if it was refused. */
+    const admitted = (method: string): string | undefined => {
+      const head = { getPath: () => method, getPeer: () => peer, metadata: new Metadata(), identity };
       try {
-        admit({ getPath: () => method, getPeer: () => peer, metadata: new Metadata(), identity });
-        return true;
+        return sourceOf(head, admit(head));
       } catch (error) {
         if (!(error instanceof SynodError)) throw error;
         refuse(response, 403, codeNumber(error.code), error.message);
-        return false;
+        return undefined;
       }
     };
     const [path = '', query] = (request.url ?? '').split('?', 2);
     const page = pages[path];
     if (page !== undefined) {
-      if (!OPEN_PAGES.test(path) && !isAdmitted(MaintenanceService.status.path)) return;
+      if (!OPEN_PAGES.test(path) && admitted(MaintenanceService.status.path) === undefined) return;
       sendPage(response, await page(new URLSearchParams(query)), unread);
       return;
     }
@@ -100,8 +103,10 @@ export function gateway(
       refuse(response, 405, 12, `${path} takes POST`);
       return;
     }
-    if (!isAdmitted(method.path)) return;
-    const messages = await readInTurn(method, await bodyOf(request), peer);
+    const source = admitted(method.path);
+    if (source === undefined) return;
+    const body = await bodyOf(request, source === peer ? undefined : source);
+    const messages = await readInTurn(method, body, source);
     startCall(route, method, messages, [request, response, identity, unread]);
   }
 }
@@ -148,13 +153,13 @@ function startCall(
 const STRING_OR_MARK = /"[^"\\]*(?:\\.[^"\\]*)*"?|[{}[,]/g;
 
 /** Undefined if too many bodies wait for their turns. */
-async function readInTurn(method: JsonMethod, body: string, peer: string): Promise<Buffer[] | undefined> {
+async function readInTurn(method: JsonMethod, body: string, source: string): Promise<Buffer[] | undefined> {
   const bytes = REQUEST_BYTES + body.length;
-  if (!waiting.take(peer, bytes)) return undefined;
+  if (!waiting.take(source, bytes)) return undefined;
   try {
-    return await slices.get(peer, () => readMessages(method, body));
+    return await slices.get(source, () => readMessages(method, body));
   } finally {
-    waiting.giveBack(peer, bytes);
+    waiting.giveBack(source, bytes);
   }
 }
 
@@ -183,7 +188,10 @@ function valuesIn(body: string): string[] {
   return values.length === 0 ? ['{}'] : values;
 }
 
-async function bodyOf(request: IncomingMessage): Promise<string> {
+/** `name`: in the certificate of the caller. */
+async function bodyOf(request: IncomingMessage, name: string | undefined): Promise<string> {
+  const end = (): void => void request.destroy(new Refusal('too many requests'));
+  const body = { name, address: request.socket.remoteAddress ?? '', end };
   const chunks: Buffer[] = [];
   let size = 0;
   try {
@@ -191,23 +199,10 @@ async function bodyOf(request: IncomingMessage): Promise<string> {
       size += chunk.length;
       if (size > BODY_BYTES_MAX) throw new Error(`the body has more than ${String(BODY_BYTES_MAX)} bytes`);
       chunks.push(chunk);
-      forgetBody(request);
-      const bytes = size + PIECE_BYTES * chunks.length;
-      bodies.set(request, bytes);
-      bodiesBytes += bytes;
-      for (const slowest of bodies.keys()) {
-        if (bodiesBytes <= BODIES_BYTES_MAX) break;
-        forgetBody(slowest);
-        slowest.destroy(new Refusal('too many requests'));
-      }
+      bodies.hold(body, size + PIECE_BYTES * chunks.length);
     }
     return Buffer.concat(chunks).toString();
   } finally {
-    forgetBody(request);
+    bodies.forget(body);
   }
-}
-
-function forgetBody(request: IncomingMessage): void {
-  bodiesBytes -= bodies.get(request) ?? 0;
-  bodies.delete(request);
 }

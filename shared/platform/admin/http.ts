@@ -16,6 +16,8 @@ import { TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { peerOf } from '../../grpc-server/connection.ts';
+import { whoGivesWay } from '../../grpc-server/giving-way.ts';
+import type { Holder } from '../../grpc-server/giving-way.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
@@ -45,6 +47,8 @@ export interface AdminOptions {
 export interface SecuredPages {
   /** As they are now. */
   readonly tls: () => TlsOptions;
+  /** The name in a valid certificate. */
+  readonly callerOf: (socket: TLSSocket) => string | undefined;
   /** Why the caller may see no more than whether the process is alive and ready; undefined if it may see all. */
   readonly whyNot: (socket: TLSSocket) => string | undefined;
 }
@@ -101,7 +105,7 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     secured === undefined
       ? createServer(limits, onRequest)
       : createTlsServer({ ...limits, handshakeTimeout: 5_000, ...secured.tls() }, onRequest);
-  makeRoom(server);
+  makeRoom(server, secured);
   const port = await listen(server, options.address);
   return {
     address: hostPortText({ host: options.address.host, port }),
@@ -126,33 +130,42 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
 const CONNECTIONS_MAX = 64;
 const SOCKETS_MAX = 1_000;
 
+interface Visit extends Holder {
+  readonly socket: Socket;
+  readonly peer: string;
+  name: string | undefined;
+  hasAsked: boolean;
+}
+
 /**
- * A new connection always finds a place: the oldest one that has not asked for anything yet gives its own, and if there is none, the oldest.
- * Otherwise connections that say nothing would keep out those who ask whether the process is alive.
+ * A new connection always finds a place, at the cost of the caller that gives way: its oldest connection that has not asked for anything yet,
+ * and if there is none, its oldest. Otherwise connections that say nothing would keep out those who ask whether the process is alive.
  */
-function makeRoom(server: Server): void {
+function makeRoom(server: Server, secured: SecuredPages | undefined): void {
   server.maxConnections = SOCKETS_MAX;
-  // By their callers: over TLS, a request comes from another socket than the one that was accepted.
-  const open = new Map<string, Socket>();
-  const silent = new Set<string>();
-  const forget = (peer: string): void => {
-    open.delete(peer);
-    silent.delete(peer);
-  };
+  // By their peers: over TLS, a request comes from another socket than the one that was accepted.
+  const open = new Map<string, Visit>();
   server.on('connection', (socket: Socket) => {
     const peer = peerOf(socket);
-    if (open.size >= CONNECTIONS_MAX) {
-      const [first = ''] = silent.size > 0 ? silent : open.keys();
-      open.get(first)?.destroy();
-      forget(first);
+    const losers = open.size < CONNECTIONS_MAX ? [] : whoGivesWay(open.values(), () => 1, CONNECTIONS_MAX);
+    const loser = losers.find(({ hasAsked }) => !hasAsked) ?? losers[0];
+    if (loser !== undefined) {
+      loser.socket.destroy();
+      open.delete(loser.peer);
     }
-    open.set(peer, socket);
-    silent.add(peer);
+    open.set(peer, { socket, peer, address: socket.remoteAddress ?? '', name: undefined, hasAsked: false });
     socket.once('close', () => {
-      if (open.get(peer) === socket) forget(peer);
+      if (open.get(peer)?.socket === socket) open.delete(peer);
     });
   });
-  server.on('request', ({ socket }: IncomingMessage) => silent.delete(peerOf(socket)));
+  server.on('secureConnection', (socket: TLSSocket) => {
+    const visit = open.get(peerOf(socket));
+    if (visit !== undefined) visit.name = secured?.callerOf(socket);
+  });
+  server.on('request', ({ socket }: IncomingMessage) => {
+    const visit = open.get(peerOf(socket));
+    if (visit !== undefined) visit.hasAsked = true;
+  });
 }
 
 /** What is true of every process: which version it is, and whether it is ready. */

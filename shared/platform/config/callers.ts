@@ -14,7 +14,7 @@ const time = (limit: Limit, describe: string) =>
 
 /** Settings of every role, by the names that messages and metrics use. */
 export const callerSettings = {
-  'connections.max': count('connectionsMax', 'the maximum number of connections; more are closed at once'),
+  'connections.max': count('connectionsMax', 'the maximum number of connections; with TLS, who has most gives way'),
   'connections.address.max': count('connectionsPerAddressMax', 'the same from one address'),
   'connection.calls.max': count('callsPerConnectionMax', 'the maximum number of calls in progress on one connection'),
   'connection.frames.max': count(

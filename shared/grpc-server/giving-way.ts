@@ -1,0 +1,51 @@
+/** Who gives way when callers together want more of something than there is (R14). */
+
+export interface Holder {
+  /** What its certificate says; undefined without a valid one. */
+  readonly name: string | undefined;
+  readonly address: string;
+}
+
+/** Callers without a certificate may be monitors, or clients where anybody may call. So they keep this part against a greedy certificate. */
+const NAMELESS_PART = 1 / 10;
+
+/**
+ * The holders, in the order given, of the caller that has most: a certificate, or an address for those without one. These come before all
+ * certificates while they together have more than their part of `max`. Of equal callers it is the first. Empty if nobody has anything.
+ */
+export function whoGivesWay<T extends Holder>(
+  holders: Iterable<T>,
+  amountOf: (each: T) => number,
+  max: number,
+): readonly T[] {
+  const named = new Map<string, Holdings<T>>();
+  const nameless = new Map<string, Holdings<T>>();
+  let namelessAmount = 0;
+  let order = 0;
+  for (const each of holders) {
+    const amount = amountOf(each);
+    if (amount === 0) continue;
+    if (each.name === undefined) namelessAmount += amount;
+    const callers = each.name === undefined ? nameless : named;
+    const key = each.name ?? each.address;
+    let holdings = callers.get(key);
+    if (holdings === undefined) callers.set(key, (holdings = { amount: 0, order: order++, holders: [] }));
+    holdings.amount += amount;
+    holdings.holders.push(each);
+  }
+  return heaviest([...nameless.values(), ...(namelessAmount > max * NAMELESS_PART ? [] : named.values())]);
+}
+
+interface Holdings<T> {
+  amount: number;
+  readonly order: number;
+  readonly holders: T[];
+}
+
+function heaviest<T>(callers: readonly Holdings<T>[]): readonly T[] {
+  let [most] = callers;
+  if (most === undefined) return [];
+  for (const each of callers)
+    if (each.amount > most.amount || (each.amount === most.amount && each.order < most.order)) most = each;
+  return most.holders;
+}

@@ -1,0 +1,134 @@
+/** The places for the connections of one server, from before their handshakes until they close. */
+import type { Socket } from 'node:net';
+import { peerOf } from './connection.ts';
+import { whoGivesWay } from './giving-way.ts';
+import type { Holder } from './giving-way.ts';
+import type { Refusal, ServerLimits } from './limits.ts';
+
+/** Connections beyond the limit that may still show who they are. */
+const GUESTS_MAX = 200;
+
+export interface Reason {
+  readonly refusal: Refusal;
+  readonly why: string;
+}
+
+export interface Place extends Holder {
+  /** Below TLS, if there is that. */
+  readonly socket: Socket;
+  readonly peer: string;
+  name: string | undefined;
+  /** Whether nothing is lost if it ends. */
+  isIdle: () => boolean;
+}
+
+export class Places {
+  readonly #limits: ServerLimits;
+  readonly #refuse: (socket: Socket, reason: Reason) => void;
+  /** In the order in which they were taken. */
+  readonly #taken = new Set<Place>();
+  readonly #byAddress = new Map<string, Set<Place>>();
+  /** Those that have no place yet, and why not, in the order in which they came. */
+  readonly #guests = new Map<Place, Reason>();
+
+  /** `refuse` ends a connection. */
+  constructor(limits: ServerLimits, refuse: (socket: Socket, reason: Reason) => void) {
+    this.#limits = limits;
+    this.#refuse = refuse;
+  }
+
+  get sockets(): readonly Socket[] {
+    return [...this.#taken, ...this.#guests.keys()].map(({ socket }) => socket);
+  }
+
+  /** Undefined if the connection was refused. `mayWait`: where all places are taken, it becomes a guest. */
+  accept(socket: Socket, mayWait: boolean): Place | undefined {
+    const address = socket.remoteAddress ?? '';
+    const place: Place = { socket, peer: peerOf(socket), address, name: undefined, isIdle: () => true };
+    const reason = this.#whyFull(address);
+    if (reason !== undefined && !mayWait) {
+      this.#refuse(socket, reason);
+      return undefined;
+    }
+    socket.once('close', () => {
+      this.#forget(place);
+    });
+    if (reason === undefined) this.take(place);
+    else this.#invite(place, reason);
+    return place;
+  }
+
+  /** The guest at this address and port, and why it has no place. */
+  guest(peer: string): readonly [Place, Reason] | undefined {
+    for (const guest of this.#guests) if (guest[0].peer === peer) return guest;
+    return undefined;
+  }
+
+  /** Whether or not one is free. */
+  take(place: Place): void {
+    this.#guests.delete(place);
+    this.#taken.add(place);
+    this.#byAddress.set(place.address, (this.#byAddress.get(place.address) ?? new Set<Place>()).add(place));
+  }
+
+  /** A guest whose name is known gets a free place, or one of the caller that gives way. Returns why it gets none. */
+  claim(guest: Place): Reason | undefined {
+    const reason = this.#whyFull(guest.address);
+    if (reason !== undefined) {
+      const loser = this.#loser(guest, reason);
+      if (loser === undefined) return reason;
+      this.#driveOut(loser, { ...reason, why: `another caller needs its place: ${reason.why}` });
+    }
+    this.take(guest);
+    return undefined;
+  }
+
+  #loser(guest: Place, { refusal }: Reason): Place | undefined {
+    const { connectionsMax, connectionsPerAddressMax } = this.#limits;
+    const [rivals = [], max] =
+      refusal === 'connections.max'
+        ? [this.#taken, connectionsMax]
+        : [this.#byAddress.get(guest.address), connectionsPerAddressMax];
+    // The guest comes first, so that it loses against an equal: else two callers would drive each other out without end.
+    const losers = whoGivesWay([guest, ...rivals], () => 1, max);
+    const idle = losers.find((each) => each !== guest && each.isIdle());
+    if (losers[0] !== guest) return idle ?? losers.at(-1);
+    // One address may be that of many callers, as behind a balancer.
+    return guest.name === undefined ? idle : undefined;
+  }
+
+  #invite(guest: Place, reason: Reason): void {
+    this.#guests.set(guest, reason);
+    if (this.#guests.size <= GUESTS_MAX) return;
+    const [oldest = guest] = whoGivesWay(this.#guests.keys(), () => 1, GUESTS_MAX);
+    this.#driveOut(oldest, this.#guests.get(oldest) ?? reason);
+  }
+
+  #driveOut(place: Place, reason: Reason): void {
+    // Now: the socket says only later that it has closed.
+    this.#forget(place);
+    this.#refuse(place.socket, reason);
+  }
+
+  #forget(place: Place): void {
+    this.#guests.delete(place);
+    this.#taken.delete(place);
+    const same = this.#byAddress.get(place.address);
+    same?.delete(place);
+    if (same?.size === 0) this.#byAddress.delete(place.address);
+  }
+
+  /** Why there is no place for another connection from an address. Its own limit comes first: a place of another address would not help. */
+  #whyFull(address: string): Reason | undefined {
+    const { connectionsMax, connectionsPerAddressMax } = this.#limits;
+    const same = this.#byAddress.get(address)?.size ?? 0;
+    if (same >= connectionsPerAddressMax)
+      return {
+        refusal: 'connections.address.max',
+        why: `${same} connections from this address are open; connections.address.max is ${connectionsPerAddressMax}`,
+      };
+    const open = this.#taken.size;
+    if (open < connectionsMax) return undefined;
+    return { refusal: 'connections.max', why: `${open} connections are open; connections.max is ${connectionsMax}` };
+  }
+}

@@ -1,0 +1,40 @@
+/** Goal: who has most gives way, and callers without a certificate before all. Method: holders without a network. */
+import { expect, test } from '@jest/globals';
+import { Bodies } from '../../../services/learner/etcd/bodies.ts';
+import { whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
+
+type Holding = readonly [name: string | undefined, address: string, amount: number];
+
+/** The positions of those that give way, where the limit is 100. */
+function losers(...holdings: readonly Holding[]): number[] {
+  const holders = holdings.map(([name, address, amount], at) => ({ name, address, amount, at }));
+  return whoGivesWay(holders, ({ amount }) => amount, 100).map(({ at }) => at);
+}
+
+test('what one certificate holds counts together, from whatever address', () => {
+  expect(losers(['ann', 'a', 40], ['bob', 'b', 30], ['bob', 'c', 31])).toEqual([1, 2]);
+  expect(losers(['ann', 'a', 40], ['bob', 'b', 30], ['eve', 'b', 31])).toEqual([0]);
+});
+
+test('callers without a certificate give way first, the address with most before the others, but keep a tenth', () => {
+  expect(losers(['ann', 'a', 90], [undefined, 'a', 5], [undefined, 'b', 3], [undefined, 'b', 3])).toEqual([2, 3]);
+  expect(losers(['ann', 'a', 91], [undefined, 'a', 5], [undefined, 'b', 5])).toEqual([0]);
+});
+
+test('of equal callers the first gives way, and none that holds nothing', () => {
+  expect(losers(['ann', 'a', 5], [undefined, 'b', 5])).toEqual([0]);
+  expect(losers([undefined, 'a', 0])).toEqual([]);
+});
+
+test.each([
+  ['callers without a certificate', undefined, 'first'],
+  ['another certificate', 'eve', 'first'],
+  ['its own certificate (control)', 'ann', 'slow'],
+])('a slow body by HTTP/1 meets many faster ones of %s', (_, name, loser) => {
+  const bodies = new Bodies(100);
+  const ended: string[] = [];
+  const body = (label: string, of: string | undefined) => ({ name: of, address: 'a', end: () => ended.push(label) });
+  bodies.hold(body('slow', 'ann'), 40);
+  for (const label of ['first', 'second', 'third']) bodies.hold(body(label, name), 25);
+  expect(ended).toEqual([loser]);
+});
