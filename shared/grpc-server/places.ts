@@ -1,6 +1,6 @@
 /** The places for the connections of one server, from before their handshakes until they close. */
 import type { Socket } from 'node:net';
-import { peerOf } from './connection.ts';
+import { peerOf } from './peer.ts';
 import { whoGivesWay } from './giving-way.ts';
 import type { Holder } from './giving-way.ts';
 import type { Refusal, ServerLimits } from './limits.ts';

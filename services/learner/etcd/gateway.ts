@@ -7,7 +7,7 @@ import { Metadata } from '@grpc/grpc-js';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { Shares } from '../../../shared/base/shares.ts';
 import { Slices } from '../../../shared/platform/shared-work.ts';
-import { peerOf } from '../../../shared/grpc-server/connection.ts';
+import { peerOf } from '../../../shared/grpc-server/peer.ts';
 import { sourceOf } from '../../../shared/platform/grpc/context.ts';
 import type { Caller } from '../../../shared/wire/codec/header.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';

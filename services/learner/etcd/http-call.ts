@@ -3,7 +3,7 @@ import type { IncomingMessage, ServerResponse } from 'node:http';
 import { messageOf } from '../../../shared/base/errors.ts';
 import type { Unread } from '../../../shared/platform/grpc/http1.ts';
 import type { CallListener, ServedCall } from '../../../shared/grpc-server/call.ts';
-import { peerOf } from '../../../shared/grpc-server/connection.ts';
+import { peerOf } from '../../../shared/grpc-server/peer.ts';
 import { Field, RequestHeaders } from '../../../shared/grpc-server/headers.ts';
 import { SERVER_LIMITS } from '../../../shared/grpc-server/limits.ts';
 import type { CallStatus } from '../../../shared/grpc-server/response-headers.ts';

@@ -15,7 +15,7 @@ import type { AddressInfo, Socket } from 'node:net';
 import { TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import { peerOf } from '../../grpc-server/connection.ts';
+import { peerOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import type { Log } from '../../ports/telemetry.ts';

@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import { SERVER_LIMITS } from '../../grpc-server/limits.ts';
 import { Pulse } from '../../grpc-server/pulse.ts';
 import { Room } from '../../grpc-server/relief.ts';
-import { peerOf } from '../../grpc-server/connection.ts';
+import { peerOf } from '../../grpc-server/peer.ts';
 import type { Hub } from '../../grpc-server/connection.ts';
 import { BOUNDED, inOrder } from '../http-server.ts';
 import { PacedSocket } from './paced-socket.ts';
