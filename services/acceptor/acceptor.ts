@@ -14,7 +14,7 @@ import { openFolder } from '../../shared/platform/disk.ts';
 import { Host } from '../../shared/platform/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/host.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
-import { watchFolder } from '../../shared/platform/watched.ts';
+import { watchDisk } from '../../shared/platform/watched.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -61,14 +61,14 @@ export interface Data {
 
 /**
  * Opens the folder and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: another process
- * took the folder, or its files are gone, and this one must end.
+ * took the folder, or a segment was removed or replaced, and this one must end.
  */
 export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
-  const disk = await openFolder(path);
+  const folder = await openFolder(path);
   const lock = await lockFolder(path, ({ message }) => {
     onLost(message);
   });
-  const unwatch = watchFolder(path, '.seg', onLost);
+  const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost);
   return { disk, release: () => lock.release().finally(unwatch) };
 }
 

@@ -1,7 +1,9 @@
 /**
  * Files that a process has open can be removed or replaced by others, and nothing says so: it goes on with a file that is gone when it ends.
  */
-import { readdirSync, statSync } from 'node:fs';
+import { statSync } from 'node:fs';
+import { join } from 'node:path';
+import type { Disk } from '../ports/disk.ts';
 
 const LOOK_MS = 250;
 
@@ -9,33 +11,70 @@ type OnGone = (reason: string) => void;
 
 /** Calls `onGone` once, if the name leads to another file than now, or to none. Returns the function that ends this. */
 export function watchFile(file: string, onGone: OnGone): () => void {
-  const inodeOf = (): number | undefined => statSync(file, { throwIfNoEntry: false })?.ino;
-  const before = inodeOf();
-  return watch(() => inodeOf() === before, `${file} was removed or replaced while it was open`, onGone);
+  const inodes = [[file, inodeOf(file)]] as const;
+  return watch(() => inodes, onGone);
 }
 
-/** The same for a folder in which there must always be a file with this ending, once there is one. */
-export function watchFolder(folder: string, ending: string, onGone: OnGone): () => void {
-  const has = (): boolean => readdirSync(folder).some((name) => name.endsWith(ending));
-  let had = has();
-  const isThere = (): boolean => {
-    const isNow = has();
-    had ||= isNow;
-    return isNow || !had;
+/**
+ * The same for the files with this ending that are written through the returned disk, until they are removed through it. A file that was
+ * replaced since it was opened cannot be renamed (ENOENT): the new name would not lead to what is written.
+ */
+export function watchDisk(
+  disk: Disk,
+  folder: string,
+  ending: string,
+  onGone: OnGone,
+): { readonly disk: Disk; readonly unwatch: () => void } {
+  const inodes = new Map<string, number | undefined>();
+  const watched: Disk = {
+    list: () => disk.list(),
+    syncFolder: () => disk.syncFolder(),
+    async open(name, mode) {
+      const file = await disk.open(name, mode);
+      const path = join(folder, name);
+      if (mode !== 'read') inodes.set(path, inodeOf(path));
+      return file;
+    },
+    async rename(from, to) {
+      const path = join(folder, from);
+      const inode = inodeOf(path);
+      if (inodes.has(path) && inodes.get(path) !== inode)
+        throw Object.assign(new Error(`ENOENT: ${goneText(path)}`), { code: 'ENOENT' });
+      await disk.rename(from, to);
+      inodes.delete(path);
+      inodes.set(join(folder, to), inode);
+    },
+    remove(name) {
+      inodes.delete(join(folder, name));
+      return disk.remove(name);
+    },
   };
-  return watch(isThere, `all files ${ending} in ${folder} were removed while they were open`, onGone);
+  return { disk: watched, unwatch: watch(() => [...inodes].filter(([path]) => path.endsWith(ending)), onGone) };
 }
 
-function watch(isThere: () => boolean, what: string, onGone: OnGone): () => void {
-  const timer = setInterval(() => {
+/** Undefined where the file or its folder is missing. */
+function inodeOf(file: string): number | undefined {
+  return statSync(file, { throwIfNoEntry: false })?.ino;
+}
+
+function goneText(file: string): string {
+  return `${file} was removed or replaced while it was open`;
+}
+
+function watch(inodes: () => readonly (readonly [string, number | undefined])[], onGone: OnGone): () => void {
+  const gone = (): string | undefined => {
     try {
-      if (isThere()) return;
+      return inodes().find(([file, inode]) => inode === undefined || inodeOf(file) !== inode)?.[0];
     } catch {
-      // Nothing can be seen now: too many files are open, for example.
-      return;
+      // Nothing can be seen now: the folder may not be searched, for example.
+      return undefined;
     }
+  };
+  const timer = setInterval(() => {
+    const file = gone();
+    if (file === undefined) return;
     clearInterval(timer);
-    onGone(`${what}: what this process writes would be lost at its end`);
+    onGone(`${goneText(file)}: what this process writes would be lost at its end`);
   }, LOOK_MS);
   timer.unref();
   return () => {
