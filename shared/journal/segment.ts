@@ -3,8 +3,9 @@
  * and head, synced again, and only then renamed to the name under which a start looks for it. A visible segment therefore always has a
  * whole beginning, and a lack of space shows before any record depends on it (R4).
  */
-import { SynodError } from '../base/errors.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
+import { diskErrorCode } from '../ports/disk.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
 import { align, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
 
@@ -107,7 +108,7 @@ export async function prepareBlank(disk: Disk, number: number, size: number, see
   try {
     await fill(file, 0, size, patternWord(seed, number));
   } catch (error) {
-    await discard(disk, name, file);
+    await discard(disk, { name, file });
     throw error;
   }
   return { file, name, number, size };
@@ -124,12 +125,15 @@ export async function fill(file: DiskFile, from: number, to: number, word: Uint8
   await file.sync();
 }
 
-/** Frees the space of an unfinished file. The error that interrupted it is the one to report. */
-async function discard(disk: Disk, name: string, file: DiskFile): Promise<void> {
+/** Frees the space of a file that does not become a segment. It never fails. */
+export async function discard(disk: Disk, { name, file }: Pick<Blank, 'name' | 'file'>): Promise<void> {
   const ignore = (): void => undefined; // The next start removes the file; that it is still there harms nothing.
   await file.close().catch(ignore);
   await disk.remove(name).catch(ignore);
 }
+
+/** Somebody removed a blank file, a cleaner of temporary files for example. Nothing depended on it, so another one will do. */
+export class BlankGone extends Error {}
 
 /** The beginning of a segment. */
 export interface Beginning {
@@ -159,7 +163,13 @@ export async function beginSegment(
   await blank.file.write(0, bytes);
   await blank.file.sync();
   const name = segmentName(blank.number);
-  await disk.rename(blank.name, name);
+  try {
+    await disk.rename(blank.name, name);
+  } catch (error) {
+    if (diskErrorCode(error) !== 'ENOENT') throw error;
+    await discard(disk, blank);
+    throw new BlankGone(messageOf(error), { cause: error });
+  }
   await disk.syncFolder();
   const segment: Segment = {
     name,

@@ -486,3 +486,36 @@ test('a last write without a mark is moved to a new segment once, however often 
   }
   expect(counts).toEqual([2, 2, 2, 2, 2]);
 });
+
+describe('the preallocated next segment is removed by somebody else', () => {
+  const dropBlanks = async (disk: MemoryDisk): Promise<void> => {
+    await settled();
+    const blanks = (await disk.list()).filter((name) => name.endsWith('.tmp'));
+    expect(blanks).toHaveLength(1);
+    for (const name of blanks) disk.drop(name);
+  };
+
+  test('another one is prepared, also for a segment that ends early after a crash, and a close does not miss it', async () => {
+    let disk = new MemoryDisk();
+    for (const end of [10, 20]) {
+      const { journal } = await open(disk);
+      await dropBlanks(disk);
+      await appendSynced(journal, 10, 3_500);
+      expect(await positions(journal)).toEqual(range(0, end));
+      disk = disk.kill();
+    }
+    const { journal } = await open(disk);
+    expect(await positions(journal)).toEqual(range(0, 20));
+    await dropBlanks(disk);
+    await journal.close();
+  });
+
+  test('any other failure to name it ends the journal (R4)', async () => {
+    const disk = new MemoryDisk();
+    const fatals: string[] = [];
+    const { journal } = await open(disk, { onFatal: ({ message }) => fatals.push(message) });
+    disk.fault = ({ kind }) => (kind === 'rename' ? diskError('EIO', 'rename') : undefined);
+    await expect(appendSynced(journal, 10, 3_500)).rejects.toThrow('did not sync');
+    expect(fatals).toEqual(['EIO: rename']);
+  });
+});

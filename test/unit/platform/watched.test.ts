@@ -1,10 +1,14 @@
 /** Goal: a process notices that its files are gone. Method: files in a folder of its own. */
-import { copyFileSync, mkdtempSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, existsSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
-import { watchFile, watchFolder } from '../../../shared/platform/watched.ts';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { openData } from '../../../services/acceptor/acceptor.ts';
+import type { Data } from '../../../services/acceptor/acceptor.ts';
+import type { Journal } from '../../../shared/ports/journal.ts';
+import { watchFile } from '../../../shared/platform/watched.ts';
 import { until } from '../../support/until.ts';
+import { entry, open, positions, range, SEGMENT } from '../journal/support.ts';
 
 let folder: string;
 let file: string;
@@ -42,20 +46,71 @@ test.each([
   unwatch();
 });
 
-test('the last segment of a folder that had some, and no other', () => {
-  jest.useFakeTimers();
-  try {
-    for (const name of ['1.seg', '2.seg']) writeFileSync(join(folder, name), '');
-    const gone: string[] = [];
-    const unwatch = watchFolder(folder, '.seg', (reason) => gone.push(reason));
-    const after = (name: string): string[] => {
-      rmSync(join(folder, name));
-      jest.advanceTimersByTime(10_000);
-      return [...gone];
-    };
-    expect([after('1.seg'), after('2.seg')]).toEqual([[], [expect.stringContaining('were removed')]]);
-    unwatch();
-  } finally {
+describe('the folder of an acceptor', () => {
+  let data: Data;
+  let journal: Journal;
+  let lost: string[];
+  const path = (name = ''): string => join(folder, 'data', name);
+  const replace = (name: string): void => {
+    copyFileSync(path(name), path('copy'));
+    renameSync(path('copy'), path(name));
+  };
+  const looked = (): string[] => {
+    jest.advanceTimersByTime(250);
+    return lost;
+  };
+  /** Three entries fill a segment. */
+  const append = async (count: number): Promise<void> => {
+    for (let i = 0; i < count; i++) journal.append(entry(journal.newest + 1, 3_500));
+    await until(() => journal.synced === journal.newest || lost.length > 0);
+  };
+  const start = async (): Promise<void> => {
+    data = await openData(path(), (reason) => lost.push(reason));
+    ({ journal } = await open(data.disk, { onFatal: ({ message }) => lost.push(message) }));
+  };
+  const stop = (): Promise<void> => journal.close().finally(data.release);
+
+  beforeEach(async () => {
+    // Only the looks at the files stand still.
+    jest.useFakeTimers({
+      doNotFake: ['setTimeout', 'clearTimeout', 'setImmediate', 'nextTick', 'performance', 'Date'],
+    });
+    lost = [];
+    await start();
+  });
+  afterEach(async () => {
+    await stop();
     jest.useRealTimers();
-  }
+  });
+
+  test.each(['began', 'found at its start'])('is lost when a segment that it %s is replaced by a copy', async (how) => {
+    if (how !== 'began') await stop().then(start);
+    expect(looked()).toEqual([]);
+    replace('0000000000.seg');
+    expect(looked()).toEqual([expect.stringContaining('0000000000.seg was removed or replaced')]);
+  });
+
+  test('is lost when it is taken away as a whole', async () => {
+    await until(() => existsSync(path('0000000001.tmp')));
+    renameSync(path(), join(folder, 'elsewhere'));
+    expect(looked()).toContainEqual(expect.stringContaining('0000000000.seg was removed or replaced'));
+  });
+
+  test('is not lost when the journal begins and trims segments', async () => {
+    await append(10);
+    expect(looked()).toEqual([]);
+    await journal.trim(10);
+    expect([existsSync(path('0000000000.seg')), looked()]).toEqual([false, []]);
+  });
+
+  test.each(['removed', 'replaced by a copy'])('loses nothing when the next segment is %s', async (how) => {
+    const next = '0000000001.tmp';
+    await until(() => statSync(path(next), { throwIfNoEntry: false })?.size === SEGMENT);
+    if (how === 'removed') rmSync(path(next));
+    else replace(next);
+    await append(10);
+    expect(looked()).toEqual([]);
+    await stop().then(start);
+    expect(await positions(journal)).toEqual(range(0, 10));
+  });
 });
