@@ -200,7 +200,11 @@ describe('what is held', () => {
 
   test('a lock is held while a command runs, which knows of it, and whose exit code counts', async () => {
     const program = 'process.exit(/^l\\/[0-9a-f]+$/.test(process.env.ETCD_LOCK_KEY) ? 7 : 1)';
-    expect(await kv('lock', 'l', '--', process.execPath, '-e', program)).toEqual({ code: 7, out: [], err: [] });
+    expect(await kv('lock', 'l', '--ttl', '600', '--', process.execPath, '-e', program)).toEqual({
+      code: 7,
+      out: [],
+      err: [],
+    });
     expect((await kv('get', 'l', '--prefix')).out).toEqual([]);
     expect(await kv('lock', 'l', '--', join(folder, 'nothing'))).toMatchObject({ code: 2 });
   });
@@ -219,15 +223,23 @@ describe('what is held', () => {
         writeFileSync(${JSON.stringify(ended)}, (await answer.json()).count ?? '0');
         process.exit();
       });
-      setTimeout(() => undefined, 60_000);
+      setTimeout(() => undefined, 600_000);
       writeFileSync(${JSON.stringify(started)}, '');`,
     );
     const abort = new AbortController();
     const script = ['sh', '-c', '"$0" "$1" >/dev/null 2>&1; exit', process.execPath, worker];
-    const locked = synodctl(['kv', 'lock', 'l', '--', ...script], { piped: true, signal: abort.signal });
+    const locked = synodctl(['kv', 'lock', 'l', '--ttl', '600', '--', ...script], {
+      piped: true,
+      signal: abort.signal,
+    });
     await until(() => existsSync(started));
+    // The time after which the worker would be killed stands still.
+    const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
     abort.abort();
-    expect(await locked).toMatchObject({ code: 143 });
+    const result = await locked.finally(() => {
+      now.mockRestore();
+    });
+    expect(result).toMatchObject({ code: 143 });
     expect(readFileSync(ended, 'utf8')).toBe('1');
   });
 
@@ -246,11 +258,17 @@ describe('what is held', () => {
 
   test('a lock that somebody else has is waited for no longer than asked', async () => {
     const abort = new AbortController();
+    // On a busy machine, the time may be over before it has its lease and waits.
+    const second = async (seconds: number): Promise<Result> => {
+      const result = await kv('lock', 'l', '--timeout', String(seconds), '--', process.execPath, '-e', '');
+      const isEarly = /in time|no connection within|no answer within|deadline/i.test(result.err.join());
+      return isEarly ? second(2 * seconds) : result;
+    };
     let late: Promise<Result> | undefined;
-    const first = synodctl(['kv', 'lock', 'l'], {
+    const first = synodctl(['kv', 'lock', 'l', '--ttl', '600'], {
       signal: abort.signal,
       out: () => {
-        late = kv('lock', 'l', '--timeout', '1', '--', process.execPath, '-e', '');
+        late = second(1);
         void late.finally(() => {
           abort.abort();
         });

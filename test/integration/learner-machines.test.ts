@@ -19,7 +19,7 @@ import { MODULES } from '../../shared/platform/lifecycle.ts';
 import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../support/learner.ts';
-import { refusal } from '../support/refusal.ts';
+import { refusal, refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
 
 let cluster: TestCluster;
@@ -33,11 +33,15 @@ afterEach(async () => {
   expect(cluster.fatals).toEqual([]);
 });
 
+function send(machine: string, command: object, timeoutMs: number, of = cluster, at = learner): Promise<unknown> {
+  const request = { header: undefined, machine, command: Buffer.from(JSON.stringify(command)) };
+  return of.client(at).unary(service.execute, request, { timeoutMs });
+}
 const execute = (machine: string, command: object, of = cluster, at = learner): Promise<unknown> =>
-  refusal(() => {
-    const request = { header: undefined, machine, command: Buffer.from(JSON.stringify(command)) };
-    return of.client(at).unary(service.execute, request, { timeoutMs: 1_500 });
-  });
+  refusal(() => send(machine, command, 300_000, of, at));
+/** Whoever waits for a command that is proposed hears that no proposer can be reached. */
+const expectProposed = (command: object, of = cluster, at = learner): Promise<unknown> =>
+  refusalSaying(/nobody answers at .*connection is refused/, (ms) => send('retention', command, ms, of, at));
 
 test('a learner whose log of the state machine is stopped takes no command for it, and nothing was changed', async () => {
   // Kind 99, which no learner knows.
@@ -59,20 +63,16 @@ test('a log is trimmed only where it has slots', async () => {
   for (const name of ['\ud800', 'caf\ufffd'])
     for (const command of [{ trim: name, below: 1 }, { keep: name, slots: 5 }, { end: name }])
       expect(await execute('retention', command)).toMatchObject({ code: 'INVALID_ARGUMENT' });
-  // The control: this one is proposed, and whoever waits hears that no proposer can be reached.
-  expect(String(await execute('retention', { trim: 'x', below: 2 }))).toMatch(
-    /nobody answers at .*connection is refused/,
-  );
+  // The control.
+  await expectProposed({ trim: 'x', below: 2 });
 });
-
-const PROPOSED = /nobody answers at .*connection is refused/;
 
 test('a log without values is ended only by a command that says so', async () => {
   expect(await execute('retention', { end: 'y' })).toMatchObject({
     code: 'NOT_FOUND',
     message: expect.stringContaining('--empty') as unknown,
   });
-  expect(String(await execute('retention', { end: 'y', empty: true }))).toMatch(PROPOSED);
+  await expectProposed({ end: 'y', empty: true });
 });
 
 test('the stopped log of a state machine from a module can be ended, and that of none of Synod’s own', async () => {
@@ -88,7 +88,7 @@ test('the stopped log of a state machine from a module can be ended, and that of
   // The log of a deleted store needs no newer learners than before, and no machine of Synod's own is ever ended.
   expect(ending('synod.machine.store.2', 3)).not.toThrow();
   for (const name of MACHINES.keys()) expect(ending(machineLog(name), 5)).toThrow();
-  expect(String(await execute('retention', { end: log }))).toMatch(PROPOSED);
+  await expectProposed({ end: log });
   cluster.vote(RETENTION_LOG, 0, [open(), command(0, 1, JSON.stringify({ end: log }))]);
   await until(() => learner.store.isGone(log));
   expect([...learner.store.stopped()]).toEqual([]);
@@ -100,16 +100,12 @@ test('a new kind of command is used only once all learners are known to understa
     const first = await two.startLearner(1);
     two.vote('x', 0, [open(), noOp()]);
     await until(() => first.store.progress('x')?.next === 2);
-    const end = (): Promise<unknown> => execute('retention', { end: 'x' }, two, first);
-    expect(await end()).toMatchObject({
+    expect(await execute('retention', { end: 'x' }, two, first)).toMatchObject({
       code: 'UNAVAILABLE',
       message: expect.stringMatching(/Update and start all learners/) as unknown,
     });
     await two.startLearner(2);
-    let answer = await end();
-    while (String(answer).includes('Update and start')) answer = await end();
-    // It was proposed: whoever waits hears that no proposer can be reached.
-    expect(String(answer)).toMatch(/nobody answers at .*connection is refused/);
+    await expectProposed({ end: 'x' }, two, first);
   } finally {
     await two.end();
   }

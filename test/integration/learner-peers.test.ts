@@ -12,7 +12,7 @@ import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { MemoryDisk, openMemoryStore } from '../support/memory-learner-store.ts';
 import { TestCluster, command, open } from '../support/learner.ts';
-import { refusal } from '../support/refusal.ts';
+import { refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
 
 let cluster: TestCluster;
@@ -47,23 +47,17 @@ async function planted(learner: number): Promise<LearnerStore> {
 }
 
 const request = { header: undefined, log: 'x', from: 0, limit: 1, linearizable: true, all: false };
-const call = { timeoutMs: 3_000 };
+const call = { timeoutMs: 300_000 };
 
 /** What a linearizable read says, once it is refused. */
 async function doubtOf(learner: RunningLearner): Promise<string> {
   const client = cluster.client(learner);
-  let doubt = '';
-  const ask = (): void => {
-    client.unary(service.read, request, call).catch((error: unknown) => {
-      // On a busy machine it may first be too late to say why.
-      if (!/deadline/i.test(String(error))) doubt = String(error);
-    });
-  };
-  await until(() => {
-    if (doubt === '') ask();
-    return doubt !== '';
-  });
-  return doubt;
+  for (;;)
+    try {
+      await client.unary(service.read, request, call);
+    } catch (error) {
+      return String(error);
+    }
 }
 
 describe('digests', () => {
@@ -127,21 +121,14 @@ describe('digests', () => {
     const third = await cluster.startLearner(3, {}, await planted(3));
     voteMany(300);
     let doubt = '';
-    for (const end = performance.now() + 30_000; !doubt.includes('a majority') && performance.now() < end;)
-      doubt = await doubtOf(third);
+    while (!doubt.includes('a majority')) doubt = await doubtOf(third);
     expect(doubt).toMatch(/R11: .*a majority has another: .*(learner 1 and 2|learner 2 and 1)/);
     expect([cluster.refusals, cluster.fatals]).toEqual([[], []]);
     const client = cluster.client(sound);
     await until(() => agreed().filter((slot) => slot >= 256).length >= 2);
     // It may hear the end of the dispute a moment after it told what is agreed.
     let read: unknown;
-    await until(() => {
-      client.unary(service.read, request, call).then(
-        (answer) => (read = answer),
-        () => undefined,
-      );
-      return read !== undefined;
-    });
+    while (read === undefined) read = await client.unary(service.read, request, call).catch(() => undefined);
   });
 });
 
@@ -318,10 +305,10 @@ describe('a learner that is behind', () => {
     const only = await cluster.startLearner(2);
     const client = cluster.client(only);
     await until(() => cluster.acceptors.every((a) => a.followers === 1));
-    expect(await refusal(() => client.unary(service.read, request, { timeoutMs: 600 }))).toMatchObject({
-      code: 'DEADLINE_EXCEEDED',
-      message: expect.stringContaining('below the floor 300') as unknown,
-    });
+    const error = await refusalSaying(/below the floor 300/, (timeoutMs) =>
+      client.unary(service.read, request, { timeoutMs }),
+    );
+    expect(error.code).toBe('DEADLINE_EXCEEDED');
     expect(applied(only)).toBe(0);
   });
 

@@ -16,7 +16,7 @@ import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1
 import type { ReadRequest, SubscribeResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { CLIENT, TestCluster, command, noOp, open } from '../support/learner.ts';
 import { MemoryDisk, openMemoryStore } from '../support/memory-learner-store.ts';
-import { refusal } from '../support/refusal.ts';
+import { refusal, refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
 
 let cluster: TestCluster;
@@ -223,10 +223,10 @@ describe('linearizable reads', () => {
   test('end with UNAVAILABLE and name the quorum that is missing', async () => {
     for (const acceptor of cluster.acceptors.slice(1)) acceptor.losesQuestions = true;
     const request = { header: undefined, log: 'x' };
-    expect(await refusal(() => client.unary(service.end, request, { timeoutMs: 400 }))).toMatchObject({
-      code: 'UNAVAILABLE',
-      message: expect.stringMatching(/1 of 3 acceptors answered and 3 are connected; .*any 2 of 3/) as unknown,
-    });
+    const error = await refusalSaying(/1 of 3 acceptors answered and 3 are connected; .*any 2 of 3/, (timeoutMs) =>
+      client.unary(service.end, request, { timeoutMs }),
+    );
+    expect(error.code).toBe('UNAVAILABLE');
     // Negative control: one more answer is enough.
     for (const acceptor of cluster.acceptors) acceptor.losesQuestions = false;
     await expect(client.unary(service.end, request, call)).resolves.toMatchObject({ end: 0 });
@@ -236,10 +236,10 @@ describe('linearizable reads', () => {
     cluster.vote('x', 0, [open()], cluster.acceptors.slice(0, 1));
     for (const acceptor of cluster.acceptors.slice(1, 2)) await acceptor.close();
     const request = { header: undefined, log: 'x', from: 0, limit: 0, linearizable: true, all: false };
-    expect(await refusal(() => client.unary(service.read, request, { timeoutMs: 500 }))).toMatchObject({
-      code: 'DEADLINE_EXCEEDED',
-      message: expect.stringContaining('slot 0 has votes of 1') as unknown,
-    });
+    const error = await refusalSaying(/slot 0 has votes of 1/, (timeoutMs) =>
+      client.unary(service.read, request, { timeoutMs }),
+    );
+    expect(error.code).toBe('DEADLINE_EXCEEDED');
   });
 
   test('end with what keeps chosen slots from being applied', async () => {
@@ -251,10 +251,10 @@ describe('linearizable reads', () => {
     };
     cluster.vote('x', 0, [open()]);
     const request = { header: undefined, log: 'x', from: 0, limit: 0, linearizable: true, all: false };
-    expect(await refusal(() => client.unary(service.read, request, { timeoutMs: 500 }))).toMatchObject({
-      code: 'DEADLINE_EXCEEDED',
-      message: expect.stringContaining('did not come in time: they are being applied') as unknown,
-    });
+    const error = await refusalSaying(/did not come in time: they are being applied/, (timeoutMs) =>
+      client.unary(service.read, request, { timeoutMs }),
+    );
+    expect(error.code).toBe('DEADLINE_EXCEEDED');
     isHeld = false;
     expect(await read({ linearizable: true, all: true })).toEqual(['0:']);
   });
