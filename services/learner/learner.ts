@@ -149,7 +149,7 @@ class LearnerProcess implements RunningLearner {
       subscriptions: this.#subscriptions,
       queueBytesMax: config['apply.queue.max'],
       storeBytes: () => data.bytes,
-      etcdUrl: () => this.#stores.url,
+      stores: () => this.#stores,
     });
     this.#stores = new Stores(config, {
       host,

@@ -15,6 +15,7 @@ import type {
   RememberedAcceptor,
 } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { AcceptorStreams } from './acceptors.ts';
+import type { Stores } from './etcd/stores.ts';
 import type { Peers } from './peers.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
@@ -27,7 +28,7 @@ export interface StatusOptions {
   readonly queueBytesMax: number;
   readonly storeBytes: () => number;
   /** Where clients of etcd reach this learner. */
-  readonly etcdUrl: () => string | undefined;
+  readonly stores: () => Pick<Stores, 'url' | 'places'>;
 }
 
 const LOGS_MAX = 1_000;
@@ -43,7 +44,7 @@ export class StatusPages {
   }
 
   status(): LearnerServiceStatusResponse {
-    const { host, node, peers, subscriptions, storeBytes, etcdUrl } = this.#options;
+    const { host, node, peers, subscriptions, storeBytes, stores } = this.#options;
     const { store, stopped } = node;
     return {
       process: host.process(),
@@ -60,7 +61,8 @@ export class StatusPages {
       stopped: stopped.list().slice(0, STOPPED_MAX),
       stoppedLogs: stopped.length,
       lost: node.lost(peers.links.map(({ id }) => id)).slice(0, STOPPED_MAX),
-      etcdUrl: etcdUrl() ?? '',
+      etcdUrl: stores().url ?? '',
+      stores: stores().places,
     };
   }
 

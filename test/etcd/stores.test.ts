@@ -2,6 +2,7 @@
  * Goal: a cluster has many stores, each with keys, revisions and a port of its own; one that is deleted is gone, and nobody takes a later one for
  * it. Method: real processes, which die meanwhile.
  */
+import { once } from 'node:events';
 import { createServer } from 'node:net';
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { STORES_LOG } from '../../shared/machine/machines.ts';
@@ -101,6 +102,24 @@ test('a learner starts although another program has the port of its store, and s
   await harness.back('learner', 2);
   await new Promise((resolve) => other.close(resolve));
   expect(await get(address, 'none')).toMatchObject({ count: '0' });
+});
+
+test('an address at which another program listens is not named as that of a store, until the learner has it', async () => {
+  const [served, taken = ''] = await create('taken');
+  await ctl('delete', 'taken');
+  const other = createServer((socket) => socket.destroy());
+  await eventually('the port of the deleted store is free', () =>
+    once(other.listen(Number(new URL(taken).port), '127.0.0.1'), 'listening').catch(() => undefined),
+  );
+  const place = { name: 'taken', urls: [served], notServed: [expect.stringContaining(new URL(taken).port)] };
+  try {
+    expect(await ctl('create', 'taken')).toMatchObject([place]);
+    expect(await ctl('list')).toContainEqual(expect.objectContaining(place));
+  } finally {
+    other.close();
+  }
+  await eventually('both learners serve it', async () => JSON.stringify(await ctl('list')).includes(taken));
+  await ctl('delete', 'taken');
 });
 
 test('what cannot be done changes nothing, and says why', async () => {

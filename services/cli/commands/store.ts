@@ -1,4 +1,5 @@
 /** `synodctl store`: the stores for clients of etcd. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ClientError, clientHeader } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
@@ -9,8 +10,9 @@ import type {
   StoresList,
   StoresResult,
 } from '../../../shared/machine/stores.ts';
-import { sizeText, urlAbove } from '../../../shared/platform/config/values.ts';
+import { sizeText } from '../../../shared/platform/config/values.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { StoreAddress } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ask, OK, parseDuration, parseNumber, parseSize } from '../context.ts';
 import type { Context } from '../context.ts';
 import { ageText, table } from '../table.ts';
@@ -22,6 +24,13 @@ export interface StoreOptions {
   readonly keepRevisions?: string;
 }
 
+/** What one learner says of its stores. */
+interface Learner {
+  readonly address: string;
+  readonly stores: readonly StoreAddress[];
+}
+
+const LOOK_MS = 50;
 const MACHINE = 'stores';
 const YEAR_MS = 365 * 24 * 3_600_000;
 
@@ -39,13 +48,13 @@ export async function deleteStore(name: string, context: Context): Promise<numbe
 
 export async function listStores(context: Context): Promise<number> {
   const { stores } = decodeJson(await askBytes(MACHINE, encodeJson({}), context)) as StoresList;
-  const urls = await defaultUrls(context);
+  const learners = await askLearners(context);
   const all = [DEFAULT_STORE, ...stores];
-  if (context.json) for (const store of all) context.io.out(JSON.stringify(plain(store, urls)));
+  if (context.json) for (const store of all) context.io.out(JSON.stringify(plain(store, learners)));
   else
     for (const line of table(
       ['store', 'clients connect to', 'limits'],
-      all.map((store) => cells(store, urls)),
+      all.map((store) => cells(store, learners)),
     ))
       context.io.out(line);
   return OK;
@@ -57,42 +66,60 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   if ('late' in answer && 'create' in command) return change(command, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
-  const urls = 'delete' in command ? [] : await defaultUrls(context);
-  if (context.json) context.io.out(JSON.stringify(plain(store, urls)));
+  const learners = 'delete' in command ? [] : await askLearners(context, 'create' in command ? store : undefined);
+  if (context.json) context.io.out(JSON.stringify(plain(store, learners)));
   else if ('delete' in command) context.io.out(`store ${store.name} is deleted, with all its keys`);
   else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
-  else context.io.out(`store ${store.name}: ${placeText(store, urls)}`);
+  else context.io.out(`store ${store.name}: ${placeText(store, learners)}`);
   return OK;
 }
 
-/** Where clients reach the default store, at each learner that serves it and answers. */
-async function defaultUrls(context: Context): Promise<string[]> {
+/** The learners that serve clients of etcd and answer. `awaited`: a new store, which each is given time to learn of and to try. */
+async function askLearners(context: Context, awaited?: StoreEntry): Promise<Learner[]> {
+  const end = performance.now() + context.timeoutMs;
   const asked = context.endpoints.reachable('learner').map(async (address) => {
     const request = { header: clientHeader() };
     const { status } = LearnerServiceService;
-    const { etcdUrl } = await ask(context, 'learner', address, status, request, context.timeoutMs);
-    return etcdUrl;
+    for (;;) {
+      const { stores } = await ask(context, 'learner', address, status, request, context.timeoutMs);
+      const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
+      if (isTried || performance.now() >= end || context.io.signal.aborted) return { address, stores };
+      await sleep(LOOK_MS);
+    }
   });
   const answers = await Promise.allSettled(asked);
-  return answers.flatMap((each) => (each.status === 'fulfilled' && each.value !== '' ? [each.value] : []));
+  return answers.flatMap((each) => (each.status === 'fulfilled' && each.value.stores.length > 0 ? [each.value] : []));
 }
 
-function urlsOf({ port }: StoreEntry, urls: readonly string[]): string[] {
-  return urls.map((url) => urlAbove(url, port));
+function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddress | undefined {
+  return stores.find(({ number, url, failure }) => number === store.number && (url !== '' || failure !== ''));
 }
 
-function placeText(store: StoreEntry, urls: readonly string[]): string {
-  if (urls.length > 0) return urlsOf(store, urls).join(',');
-  return 'no learner serves clients of etcd; start them with --etcd-listen';
+/** Only a learner knows whether it has the port of a store: clients must not be sent to another program that has it. */
+function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: string[]; notServed: string[] } {
+  const urls: string[] = [];
+  const notServed: string[] = [];
+  for (const { address, stores } of learners) {
+    const { url, failure } = triedAt(stores, store) ?? { url: '', failure: 'it has not begun to yet' };
+    if (url === '') notServed.push(`not served by the learner at ${address}: ${failure}`);
+    else urls.push(url);
+  }
+  return { urls, notServed };
 }
 
-function plain(store: StoreEntry, urls: readonly string[]): object {
+function placeText(store: StoreEntry, learners: readonly Learner[]): string {
+  if (learners.length === 0) return 'no learner serves clients of etcd; start them with --etcd-listen';
+  const { urls, notServed } = placesOf(store, learners);
+  return [urls.join(','), ...notServed.map((why) => `(${why})`)].join(' ').trim();
+}
+
+function plain(store: StoreEntry, learners: readonly Learner[]): object {
   const { name, quota = null, keepMs = null, keepRevisions = null } = store;
-  return { name, urls: urlsOf(store, urls), quota, keepMs, keepRevisions };
+  return { name, ...placesOf(store, learners), quota, keepMs, keepRevisions };
 }
 
-function cells(store: StoreEntry, urls: readonly string[]): string[] {
-  return [store.name, placeText(store, urls), limitsText(store)];
+function cells(store: StoreEntry, learners: readonly Learner[]): string[] {
+  return [store.name, placeText(store, learners), limitsText(store)];
 }
 
 function limitsText({ quota, keepMs, keepRevisions }: StoreLimits): string {

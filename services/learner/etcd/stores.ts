@@ -10,6 +10,7 @@ import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
 import type { HostPort } from '../../../shared/platform/config/values.ts';
 import { storeLog, storeNumber } from '../../../shared/store/log.ts';
+import type { StoreAddress } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../config.ts';
 import type { Gauges } from '../metrics.ts';
 import { unlessDeleted } from './deleted.ts';
@@ -28,7 +29,7 @@ export class Stores {
   readonly #default: StoreServer;
   /** By log. */
   readonly #servers = new Map<string, StoreServer>();
-  /** Stores that cannot be served here, and why. */
+  /** Stores that cannot be served here, by log, and why. */
   readonly #failed = new Map<string, string>();
   /** What the servers are as of: slots of the log that says which stores there are. −1: something is left to do. */
   #seen = -1;
@@ -48,6 +49,15 @@ export class Stores {
   /** Where clients reach the default store at this learner; undefined if it serves none. */
   get url(): string | undefined {
     return this.#default.url;
+  }
+
+  get places(): StoreAddress[] {
+    if (this.#config['etcd.listen'] === undefined) return [];
+    return [...this.#servers].map(([log, { entry, url = '' }]) => ({
+      number: entry.number,
+      url,
+      failure: this.#failed.get(log) ?? '',
+    }));
   }
 
   gauges(): Pick<Gauges, 'kv_revision' | 'kv_bytes' | 'kv_bytes_max' | 'kv_watches' | 'kv_watches_behind'> {
@@ -98,6 +108,7 @@ export class Stores {
       for (const [log, server] of this.#servers)
         if (!wanted.has(log)) {
           this.#servers.delete(log);
+          this.#failed.delete(log);
           await server.end();
         }
       let isDone = isKnown;
@@ -130,13 +141,13 @@ export class Stores {
       if (own > PORT_MAX)
         throw new SynodError('FAILED_PRECONDITION', `its port would be ${String(own)}: choose a lower etcd.listen`);
       await server.serve({ host, port: own });
-      this.#failed.delete(entry.name);
+      this.#failed.delete(server.node.log);
       return true;
     } catch (error) {
       const reason = messageOf(error);
-      if (this.#failed.get(entry.name) !== reason)
+      if (this.#failed.get(server.node.log) !== reason)
         log.warn({ store: entry.name, reason }, 'a store cannot be served here yet; it is tried again');
-      this.#failed.set(entry.name, reason);
+      this.#failed.set(server.node.log, reason);
       return false;
     }
   }

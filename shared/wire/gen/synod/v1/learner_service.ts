@@ -174,6 +174,18 @@ export interface LearnerServiceStatusResponse {
   lost: string[];
   /** Where clients of etcd reach the default store at this learner; empty if it serves none. */
   etcdUrl: string;
+  /** The stores that it knows of; none if it does not serve clients of etcd. */
+  stores: StoreAddress[];
+}
+
+/** A store at one learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
+export interface StoreAddress {
+  /** No other store ever has this number; 1 is the default store. */
+  number: number;
+  /** Where clients of etcd reach it; empty while it is not served. */
+  url: string;
+  /** Why it is not served. */
+  failure: string;
 }
 
 export interface RememberedAcceptor {
@@ -1191,6 +1203,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     stoppedLogs: 0,
     lost: [],
     etcdUrl: "",
+    stores: [],
   };
 }
 
@@ -1240,6 +1253,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     if (message.etcdUrl !== "") {
       writer.uint32(122).string(message.etcdUrl);
+    }
+    for (const v of message.stores) {
+      StoreAddress.encode(v!, writer.uint32(130).fork()).join();
     }
     return writer;
   },
@@ -1375,6 +1391,82 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.etcdUrl = reader.string();
+            continue;
+          }
+          case 16: {
+            if (tag !== 130) {
+              break;
+            }
+
+            message.stores.push(StoreAddress.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseStoreAddress(): StoreAddress {
+  return { number: 0, url: "", failure: "" };
+}
+
+export const StoreAddress: MessageFns<StoreAddress> = {
+  encode(message: StoreAddress, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.number !== 0) {
+      writer.uint32(8).uint64(message.number);
+    }
+    if (message.url !== "") {
+      writer.uint32(18).string(message.url);
+    }
+    if (message.failure !== "") {
+      writer.uint32(26).string(message.failure);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): StoreAddress {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseStoreAddress();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.number = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.url = reader.string();
+            continue;
+          }
+          case 3: {
+            if (tag !== 26) {
+              break;
+            }
+
+            message.failure = reader.string();
             continue;
           }
         }
