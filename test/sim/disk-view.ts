@@ -44,8 +44,8 @@ interface DurableSegment {
 
 export class DiskView {
   readonly #logs = new Map<string, DurableLog>();
-  /** The tombstones of ended logs. */
-  readonly ended = new Set<string>();
+  /** The tombstones of ended logs, with the last segment that has each. */
+  readonly ended = new Map<string, number>();
   readonly #segments = new Map<string, DurableSegment>();
   #seed = 0;
   /** Why a segment must not have been removed, if so. */
@@ -141,10 +141,11 @@ export class DiskView {
 
   #record(segment: DurableSegment, entry: Uint8Array): void {
     const record = decodeRecord(entry);
-    if (record.kind === 'tombstones') for (const tombstone of record.tombstones) this.ended.add(tombstone);
+    if (record.kind === 'tombstones')
+      for (const tombstone of record.tombstones) this.ended.set(tombstone, segment.number);
     if (record.kind === 'tombstones' || record.kind === 'forget' || record.kind === 'resign' || record.kind === 'any')
       return;
-    if (record.kind === 'ended') return void this.ended.add(tombstoneOf(record.log));
+    if (record.kind === 'ended') return void this.ended.set(tombstoneOf(record.log), segment.number);
     const log = this.log(record.log);
     switch (record.kind) {
       case 'promise':
@@ -184,6 +185,8 @@ export class DiskView {
   /** R10: the votes of a segment that goes are below a durable floor, or were written again later, or their log was ended. */
   #removed(name: string, segment: DurableSegment): void {
     this.#segments.delete(name);
+    if ([...this.ended.values()].includes(segment.number))
+      this.broken ??= `R1: ${name} was removed with the only tombstone of a log that was ended`;
     for (const { log: of, first, end } of segment.votes) {
       if (this.ended.has(tombstoneOf(of))) continue;
       const log = this.log(of);
