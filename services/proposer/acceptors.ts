@@ -8,6 +8,8 @@
 import { messageOf } from '../../shared/base/errors.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
+import { formatDisks, sameDisks } from '../../shared/paxos/membership/introduction.ts';
+import type { Disks } from '../../shared/paxos/membership/introduction.ts';
 import type { Accept, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import { Member } from '../../shared/platform/member.ts';
@@ -23,6 +25,8 @@ import { LargeAccepts } from './large-accepts.ts';
 export interface LinkPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
   readonly queueBytesMax: number;
+  /** The process must end, and may be started again. */
+  readonly onFatal: (reason: string) => void;
 }
 
 interface AcceptorLink {
@@ -43,6 +47,8 @@ export class AcceptorLinks {
   /** Messages of this turn, in their order. */
   #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
   #stopPulse: (() => void) | undefined;
+  /** The first one that an acceptor told this start. */
+  #roster: Disks | undefined;
 
   /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
   constructor(addresses: ReadonlyMap<number, string>, ports: LinkPorts) {
@@ -159,6 +165,18 @@ export class AcceptorLinks {
     }
   }
 
+  /** R5: ballots and watermarks hold for one roster. At other disks, a leader would skip phase 1 and leave slots empty for ever. */
+  #isSameRoster(acceptor: number, roster: Disks | undefined): boolean {
+    const known = (this.#roster ??= roster);
+    if (known === undefined || roster === undefined || sameDisks(known, roster)) return true;
+    this.close();
+    this.#ports.onFatal(
+      `acceptor ${String(acceptor)} belongs to a cluster with other disks (${formatDisks(roster)}) than this proposer has worked with ` +
+        `(${formatDisks(known)}). If the cluster was started afresh, start the proposer again`,
+    );
+    return false;
+  }
+
   #link(id: number, address: string, position: number): AcceptorLink {
     const { header, log, post, queueBytesMax } = this.#ports;
     const member = new Member('acceptor', id, address, this.#ports);
@@ -173,6 +191,7 @@ export class AcceptorLinks {
       read: decodeSessionResponse,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
       onUp: ({ welcome }) => {
+        if (!this.#isSameRoster(id, welcome?.roster)) return;
         log.info({ acceptor: id, disk: welcome?.disk, start: welcome?.start }, 'an acceptor is connected');
         post({ kind: 'acceptor-up', acceptor: position });
       },

@@ -68,7 +68,7 @@ class ProposerProcess implements RunningProposer {
     this.host = host;
     this.#config = config;
     this.#quorum = quorum;
-    this.links = this.#makeLinks();
+    this.links = this.#makeLinks(ports);
     this.node = this.#makeNode({ proposer: id, incarnation }, metrics, ports);
     const clients = {
       expected: header,
@@ -152,7 +152,7 @@ class ProposerProcess implements RunningProposer {
     this.links.close();
   }
 
-  #makeLinks(): Links {
+  #makeLinks(ports: RolePorts): Links {
     const { host } = this;
     const config = this.#config;
     return new Links(
@@ -171,6 +171,9 @@ class ProposerProcess implements RunningProposer {
           this.node.post(event);
         },
         queueBytesMax: config['stream.queue.bytes'],
+        onFatal: (reason) => {
+          ports.onFatal(reason, undefined);
+        },
       },
     );
   }

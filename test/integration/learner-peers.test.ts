@@ -356,7 +356,7 @@ describe('a learner that is behind', () => {
       [2, third.address],
     ]);
     const first = await cluster.startLearner(1, { learners });
-    await counted(first, /outcome="failed"\} ([2-9]|\d\d)/);
+    await counted(first, /outcome="failed"[^}]*\} ([2-9]|\d\d)/);
     expect(await (await fetch(`http://${first.http}/readyz`)).text()).toContain(
       '1 to go; no other learner is connected',
     );

@@ -123,6 +123,19 @@ export class TestCluster {
     this.acceptors.delete(id);
   }
 
+  /** Stops the acceptors and the learner, and starts them again. `wipes`: on empty disks, as a new cluster with the same id. */
+  async restartAllButProposers(wipes: boolean): Promise<void> {
+    await this.stopLearner();
+    const ids = [...this.acceptors.keys()];
+    await Promise.all(ids.map((id) => this.stopAcceptor(id)));
+    if (wipes) {
+      this.#disks.clear();
+      rmSync(join(this.#folder, 'learner'), { recursive: true });
+    }
+    await Promise.all(ids.map((id) => this.startAcceptor(id)));
+    await this.startLearner();
+  }
+
   /** Names of the logs that acceptors know. */
   async logsOfAcceptors(): Promise<string[]> {
     const request = { header: undefined, log: '', after: '', limit: 0, all: false };

@@ -301,7 +301,7 @@ export interface Welcome {
   now:
     | Remembered
     | undefined;
-  /** The complete roster. A learner keeps the first one that it hears (R5). Empty: from an earlier version. */
+  /** The complete roster. Learners and proposers keep the first one that they hear (R5). Empty: from an earlier version. */
   roster: RosterMember[];
 }
 
