@@ -10,6 +10,7 @@ import { experimental } from '@grpc/grpc-js';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { readWhole } from '../whole-file.ts';
+import { isValidNow, leadsToRoot } from './chain.ts';
 
 /** PEM files. Without a certificate and its key, this process shows none. */
 export interface CertificateFiles {
@@ -31,6 +32,8 @@ export interface CertificatesOptions {
   readonly files: CertificateFiles;
   /** Why a certificate is not for this process. Default: every one is. */
   readonly check?: (certificate: X509Certificate) => string | undefined;
+  /** Whether `ca` signs the certificate of this process, too. Not so for clients, which may have an authority of their own. */
+  readonly isMember?: boolean;
   /** New files are in use. */
   readonly onRenewed?: () => void;
   /** New files cannot be used, and why. Called once for each reason. */
@@ -84,9 +87,11 @@ export class Certificates {
   reread(): void {
     try {
       const loaded = this.#load(readWhole);
+      const isNew = !isSame(loaded, this.#loaded);
+      if (isNew) this.#requireUsable(loaded);
       this.#trouble = undefined;
       this.#said = undefined;
-      if (isSame(loaded, this.#loaded)) return;
+      if (!isNew) return;
       this.#loaded = loaded;
     } catch (error) {
       const trouble = messageOf(error);
@@ -135,6 +140,23 @@ export class Certificates {
     return own === undefined ? null : { certificate: own.cert, privateKey: own.key };
   }
 
+  /** Throws if others would refuse the new files. Open connections would hide that until some restart. */
+  #requireUsable({ own, ca }: Loaded): void {
+    const old = this.own;
+    if (own === undefined || old === undefined) return;
+    const { files, isMember = false } = this.#options;
+    const what = `the certificate in ${files.cert ?? ''} (tls.cert)`;
+    if (!own.cert.equals(old.cert) && !isValidNow(own.x509))
+      throw refusal(
+        `${what} is valid from ${own.x509.validFrom} to ${own.x509.validTo}, and not now: issue another, or correct the clock`,
+      );
+    // Where the old one did not lead to these authorities either, the others may trust other ones.
+    if (isMember && !leadsToRoot(own.cert, ca, isValidNow) && leadsToRoot(old.cert, this.ca, () => true))
+      throw refusal(
+        `${what} is not signed by an authority in ${files.ca ?? ''} (tls.ca) that is valid now: add its authority there, and intermediate ones after the certificate`,
+      );
+  }
+
   #load(readFile: (file: string) => Buffer): Loaded {
     const read = (file: string, setting: string): Buffer => {
       try {
@@ -170,11 +192,14 @@ export class Certificates {
 }
 
 function certificateOf(pem: Buffer, file = ''): X509Certificate {
+  let first: X509Certificate;
   try {
-    return new X509Certificate(pem);
+    first = new X509Certificate(pem);
   } catch (error) {
     throw refusal(`${file} holds no certificate in PEM: ${messageOf(error)}`);
   }
+  if (pem.includes('-----BEGIN ')) return first;
+  throw refusal(`${file} holds no certificate in PEM, but one in DER: convert it with openssl x509 -inform der`);
 }
 
 function refusal(message: string): SynodError {

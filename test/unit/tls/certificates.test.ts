@@ -1,10 +1,12 @@
 /** Goal: certificates are renewed while a process runs, and what is wrong with new ones is said and not used. Method: files, and no clock. */
+import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, test } from '@jest/globals';
 import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
 import type { Pair } from '../../../services/cli/cert/authority.ts';
+import { makePair } from '../../../services/cli/cert/x509.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
 
 let authority: Pair;
@@ -28,7 +30,7 @@ afterEach(() => {
 });
 
 const file = (name: string): string => join(folder, name);
-const write = (name: string, text: string): void => {
+const write = (name: string, text: string | Buffer): void => {
   writeFileSync(file(name), text);
 };
 const writePair = ({ certificate, key }: Pair): void => {
@@ -37,11 +39,12 @@ const writePair = ({ certificate, key }: Pair): void => {
 };
 
 /** The certificates in the folder, and what is said of them. */
-function open(): { readonly certificates: Certificates; readonly said: string[] } {
+function open(isMember = true): { readonly certificates: Certificates; readonly said: string[] } {
   const said: string[] = [];
   const certificates = new Certificates({
     files: { ca: file('ca'), cert: file('cert'), key: file('key') },
     check: ({ subjectAltName = '' }) => (subjectAltName.includes('acceptor/1') ? undefined : 'it is of somebody else'),
+    isMember,
     onRenewed: () => said.push('renewed'),
     onTrouble: (why) => said.push(why),
   });
@@ -94,4 +97,89 @@ test('a certificate of another member keeps a process from starting', async () =
 test('the process knows when its certificate expires', () => {
   const days = (open().certificates.expiresAt - Date.now()) / 86_400_000;
   expect(Math.round(days)).toBe(365);
+});
+
+const MEMBER = { cluster: 'shop', name: 'acceptor/1', hosts: ['localhost'] };
+const inDays = (days: number): Date => new Date(Date.now() + days * 86_400_000);
+
+/** An authority that was made a month ago: a root, or one below `above`. */
+function authorityOf(name: string, daysLeft: number, above?: Pair): Promise<Pair> {
+  const content = { uri: 'spiffe://shop', hosts: [], from: inDays(-30), until: inDays(daysLeft) };
+  const signer = above && { certificate: new X509Certificate(above.certificate), key: createPrivateKey(above.key) };
+  return makePair({ ...content, subject: ['shop', name], use: 'authority' }, signer);
+}
+
+/** What is said when the files are read twice more. */
+function news({ certificates, said }: ReturnType<typeof open>): string[] {
+  for (let i = 0; i < 2; i++) certificates.reread();
+  return said.splice(0);
+}
+
+test.each([
+  ['has expired', -9],
+  ['is not valid yet', 1],
+])('a new certificate that %s does not take the place of the old one', async (_, days) => {
+  const root = await authorityOf('root', 30);
+  write('ca', authority.certificate + root.certificate);
+  const member = open();
+  writePair(await issue(root, { ...MEMBER, from: inDays(days), days: 8 }));
+  expect(news(member)).toEqual([expect.stringContaining('and not now')]);
+  expect(member.certificates.own?.cert.toString()).toBe(first!.certificate);
+  writePair(await issue(root, MEMBER));
+  expect(news(member)).toEqual(['renewed']);
+});
+
+test('a certificate of another authority of the same name is taken only once that authority is trusted', async () => {
+  const [member, other] = [open(), await makeAuthority({ cluster: 'shop' })];
+  writePair(await issue(other, MEMBER));
+  expect(news(member)).toEqual([expect.stringContaining('is not signed by an authority in')]);
+  expect(member.certificates.own?.cert.toString()).toBe(first!.certificate);
+  write('ca', other.certificate);
+  expect(news(member)).toEqual(['renewed']);
+});
+
+test('the authority is replaced in three steps, and the last is not taken before the second', async () => {
+  const [member, other] = [open(), await makeAuthority({ cluster: 'shop' })];
+  write('ca', other.certificate);
+  expect(news(member)).toEqual([expect.stringContaining('is not signed by an authority in')]);
+  write('ca', authority.certificate + other.certificate);
+  expect(news(member)).toEqual(['renewed']);
+  writePair(await issue(other, MEMBER));
+  expect(news(member)).toEqual(['renewed']);
+  write('ca', other.certificate);
+  expect(news(member)).toEqual(['renewed']);
+});
+
+test('an intermediate authority may be in either file, and must be valid and lead to a root', async () => {
+  const [member, middle] = [open(), await authorityOf('middle', 30, authority)];
+  const pair = await issue(middle, MEMBER);
+  writePair(pair);
+  write('ca', middle.certificate);
+  expect(news(member)).toEqual([expect.stringContaining('is not signed')]);
+  write('ca', authority.certificate + middle.certificate);
+  expect(news(member)).toEqual(['renewed']);
+  write('ca', authority.certificate);
+  write('cert', pair.certificate + middle.certificate);
+  expect(news(member)).toEqual(['renewed']);
+  const expired = await authorityOf('expired', -1, authority);
+  const below = await authorityOf('below', 30, expired);
+  const { certificate, key } = await issue(below, MEMBER);
+  writePair({ certificate: certificate + below.certificate + expired.certificate, key });
+  expect(news(member)).toEqual([expect.stringContaining('is not signed')]);
+});
+
+test('a client, and a member that never trusted its own authority, take a certificate of another one', async () => {
+  const [client, other] = [open(false), await makeAuthority({ cluster: 'shop' })];
+  writePair(await issue(other, MEMBER));
+  expect(news(client)).toEqual(['renewed']);
+  const member = open();
+  writePair(await issue(other, MEMBER));
+  expect(news(member)).toEqual(['renewed']);
+});
+
+test('an authority in DER, which TLS would ignore, is refused', () => {
+  const member = open();
+  write('ca', new X509Certificate(authority.certificate).raw);
+  expect(news(member)).toEqual([expect.stringContaining('but one in DER')]);
+  expect(open).toThrow('but one in DER');
 });
