@@ -17,6 +17,7 @@ import type { StoresCommand, StoresList } from '../../shared/machine/stores.ts';
 import { readHead } from '../../shared/store/head.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { stoppedError } from '../../shared/replica/damage.ts';
+import { BEHIND_BYTES } from '../../shared/node/learner/applier.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type {
   AskRequest,
@@ -68,6 +69,8 @@ export class Machines {
     // The command would take effect, and this learner could not say how. Another one may.
     if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message);
     this.#others.requireEverywhere(request.machine);
+    // Operators must always be able to make room.
+    if (machine !== retention && machine !== stores) requireRoom(this.#node, log);
     const checked = ofMachine(request.machine, () =>
       bytesOfMachine(
         machine.check(request.command, this.#others.versionOf(request.machine)),
@@ -128,6 +131,15 @@ export class Machines {
       `this learner has no state machine ${JSON.stringify(name)}; it has ${[...this.#machines.keys()].join(', ')}. Others come from modules, with which all learners are started (SYNOD_MACHINES)`,
     );
   }
+}
+
+/** Commands that wait behind a long one stay in the journals, which all logs share. */
+function requireRoom(node: LearnerNode, log: string): void {
+  if (!node.applier.isFarBehind(log)) return;
+  throw new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_BYTES / 2 ** 20)} MiB, or what apply.queue.max leaves. Try again later`,
+  );
 }
 
 /** Revisions that a store may still get while it is being deleted, and those of one that cannot be read. */

@@ -49,6 +49,9 @@ const TURN_MS = 10;
 const SPACE_MS = 100;
 const LARGE_LOG_BYTES = 1024 * 1024;
 
+/** A log with so many bytes waiting is far behind. It is the part of the journals that a stopped log gets. */
+export const BEHIND_BYTES = 4 * 1024 * 1024;
+
 /** What waits of one log. */
 interface Work {
   readonly waiting: Fifo<ChosenBatch>;
@@ -110,6 +113,12 @@ export class Applier {
 
   get isFull(): boolean {
     return this.queuedBytes >= this.#options.queueBytesMax;
+  }
+
+  /** Whether so much of this log is chosen and not applied that it should get no more: acceptors must keep all of it. */
+  isFarBehind(log: string): boolean {
+    const work = this.#work.get(log);
+    return work !== undefined && (work.bytes >= BEHIND_BYTES || this.#isFullFor(log));
   }
 
   /** Whether this log waits for space on the disk. */
@@ -225,7 +234,7 @@ export class Applier {
     try {
       for (const [log, work] of [...this.#work]) {
         this.#work.delete(log);
-        if (!this.#advance(work, until)) this.#work.set(log, work);
+        if (!this.#advance(log, work, until)) this.#work.set(log, work);
         this.#tellApplied(log);
         if (this.#options.clock.now() >= until) break;
       }
@@ -238,7 +247,7 @@ export class Applier {
   }
 
   /** Applies batches of one log. Returns true when none are left. */
-  #advance(work: Work, until: number): boolean {
+  #advance(log: string, work: Work, until: number): boolean {
     // At least one step, however late it is: a log must not wait for ever, nor be taken for done in the middle of a command.
     do {
       if (work.running === undefined) {
@@ -246,7 +255,8 @@ export class Applier {
         if (next === undefined) return true;
         work.running = { run: this.#store.apply(next), bytes: next.batch.bytes.length };
       }
-      if (work.running.run.next().done !== true) return false;
+      // The command of a log that was ended is dropped: it might never end, and the rows that it would change are gone.
+      if (!this.#store.isGone(log) && work.running.run.next().done !== true) return false;
       work.bytes -= work.running.bytes;
       this.#queuedBytes -= work.running.bytes;
       work.running = undefined;

@@ -1,14 +1,19 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
 import { expect, test } from '@jest/globals';
+import { Machines } from '../../../services/learner/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
+import type { SynodClient } from '../../../shared/client/client.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { machineLog, MACHINES, RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../shared/node/learner/applier.ts';
+import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { StoppedLogs } from '../../../shared/node/learner/stopped.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { MemoryDisk, openMemoryStore } from '../../support/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -175,4 +180,70 @@ test('the reasons of a thousand stopped logs fit into one status, and a short on
   stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row' });
   expect(Buffer.byteLength(stopped.of('a')?.reason ?? '')).toBeLessThan(3_100);
   expect(stopped.of('b')?.reason).toBe('a damaged row');
+});
+
+/** A machine whose commands go on while `isLong` says so. */
+const longWhile = (isLong: () => boolean): StateMachine => ({
+  ...counters(1),
+  *apply() {
+    while (isLong()) yield;
+    return new Uint8Array(0);
+  },
+});
+
+test.each([
+  ['4 MiB', 1e9, 1_100_000],
+  ['its part of a small queue', 7_000, 1_000],
+])(
+  'no command is proposed while %s of its log waits behind a long one, except those of retention',
+  async (_, max, bytes) => {
+    let isLong = true;
+    const { applier, store, run } = await rigOf(
+      100,
+      max,
+      longWhile(() => isLong),
+    );
+    const node = { applier, store, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
+    const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
+    const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+    const machines = new Machines(MACHINES, node, client, others, silentLog);
+    const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+    const execute = (machine: string, command: object): Promise<unknown> =>
+      machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
+    const fill = (log: string): void => {
+      const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
+      for (let first = 2; first < 6; first++) applier.post({ kind: 'chosen', log, first, batch, ballot: BALLOT });
+      run(10);
+    };
+    const log = machineLog('counters');
+    applier.post(chosen(log, [{}]));
+    run(10);
+    await expect(execute('counters', { add: 'x' })).rejects.toThrow('it is proposed');
+    fill(log);
+    await expect(execute('counters', { add: 'x' })).rejects.toMatchObject({
+      code: 'RESOURCE_EXHAUSTED',
+      outcome: 'none',
+    });
+    isLong = false;
+    run();
+    await expect(execute('counters', { add: 'x' })).rejects.toThrow('it is proposed');
+    applier.isFarBehind = (name) => name === RETENTION_LOG;
+    await expect(execute('retention', { keep: 'a', slots: 1 })).rejects.toThrow('it is proposed');
+  },
+);
+
+test('the running command of a log that was ended is dropped, and that of another log goes on', async () => {
+  const { applier, store, run } = await rigOf(
+    100,
+    1e9,
+    longWhile(() => true),
+  );
+  const batches = ['ended', 'other'].map((log) => chosen(log, [{}]));
+  for (const batch of batches) applier.post(batch);
+  run(10);
+  store.isEnded = (log) => log === 'ended';
+  store.end('ended');
+  run(10);
+  expect(applier.queuedBytes - store.unsavedBytes).toBe(batches[1]?.batch.bytes.length);
+  expect(store.progress('ended')).toBeUndefined();
 });
