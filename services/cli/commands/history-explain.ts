@@ -63,12 +63,7 @@ export async function explain(
   const learners = await askLearners(log, row ?? id, row?.best.slot ?? null, context);
   const slot = row?.best.slot ?? learners.flatMap(({ found }) => found.map((each) => each.slot))[0] ?? null;
   if (row === undefined && slot === null)
-    throw notFound(
-      id,
-      told,
-      learners.map((each) => learnerText(each, null)).join('; '),
-      learners.some(({ droppedBelow }) => droppedBelow !== null),
-    );
+    throw notFound(id, told, learners.map((each) => learnerText(each, null)).join('; '));
   const acceptors = await askAcceptors(log, context);
   const shown = row?.id ?? idText(id);
   if (context.json) {
@@ -91,11 +86,11 @@ export async function explain(
   return OK;
 }
 
-/** `mayBeDropped`: it may have been chosen in a slot that nobody keeps. */
-function notFound(id: ProposalIdPrefix, told: readonly Told[], more: string, mayBeDropped = false): ClientError {
+/** Not finding it proves nothing: its slot may be dropped, not searched or not applied yet, and it may still be chosen. */
+function notFound(id: ProposalIdPrefix, told: readonly Told[], more: string): ClientError {
   const who = told.map(keptText).join('; ');
   const message = `nobody knows proposal ${idText(id)} any more: ${who}; ${more}`;
-  return new ClientError('NOT_FOUND', message, mayBeDropped ? 'unknown' : 'none');
+  return new ClientError('NOT_FOUND', message, 'unknown');
 }
 
 function idText({ client, session = 0, sequence = 0 }: ProposalIdPrefix): string {
@@ -167,37 +162,27 @@ async function searchLearner(
   from: number,
   context: Context,
 ): Promise<AtLearner> {
+  const read = (slot: number, limit: number): Promise<ReadResponse> => {
+    const request = { header: clientHeader(), log, from: slot, to: undefined, limit, linearizable: false, all: true };
+    return ask(context, 'learner', place.address, LearnerServiceService.read, request, context.timeoutMs);
+  };
+  // A learner refuses to read from a slot that it has dropped, except from 0.
+  const { first } = await read(0, 1);
+  const start = Math.max(from, first);
   const found: Found[] = [];
   let applied = 0;
-  let first = 0;
-  let next = from;
-  while (next < from + SEARCHED_MAX) {
-    const request = {
-      header: clientHeader(),
-      log,
-      from: next,
-      to: undefined,
-      limit: PAGE,
-      linearizable: false,
-      all: true,
-    };
-    const page: ReadResponse = await ask(
-      context,
-      'learner',
-      place.address,
-      LearnerServiceService.read,
-      request,
-      context.timeoutMs,
-    );
+  let next = start;
+  while (next < start + SEARCHED_MAX) {
+    const page = await read(next, PAGE);
     const before = found.length;
     for (const entry of page.entries.map(readEntry)) if (isIt(entry, id)) found.push(foundAt(entry));
-    ({ applied, first } = page);
+    ({ applied } = page);
     const isEnd = page.next >= page.applied || page.next <= next;
     next = Math.max(next, page.next);
     if (isEnd || before > 0) break;
   }
   const droppedBelow = first > from ? first : null;
-  return { learner: place.id, found, applied, from: Math.max(from, first), to: next, droppedBelow, trouble: null };
+  return { learner: place.id, found, applied, from: start, to: next, droppedBelow, trouble: null };
 }
 
 function isIt(entry: Entry, { client, session, sequence }: ProposalIdPrefix): boolean {

@@ -258,7 +258,7 @@ describe('history --id', () => {
     expect(out).toContain('  no proposer remembers it any more:');
     expect(out).toContain('It is chosen in slot 2 and applied, once.');
     const unknown = await synodctl(['history', '--id', `${CLIENT}:1:4`, '--log', 'orders']);
-    expect([unknown.code, unknown.out]).toEqual([1, []]);
+    expect([unknown.code, unknown.out]).toEqual([3, []]);
     expect(unknown.err.join()).toMatch(
       /nobody knows proposal .*:1:4 any more: proposer 1.*learner 1: does not have it in slots 1 to 2/,
     );
@@ -275,11 +275,25 @@ describe('history --id', () => {
     );
   });
 
+  test('finds a proposal in the slots that are kept, when the opening of its session is dropped', async () => {
+    log.values.push(Buffer.from('a'), Buffer.from('b'), Buffer.from('c'));
+    log.first = 2;
+    const { out } = await synodctl(['history', '--id', `${CLIENT}:1:3`, '--log', 'orders']);
+    expect(out).toContain('It is chosen in slot 2 and applied, once.');
+  });
+
+  test('does not say that a proposal had no effect when no learner answers', async () => {
+    endpoints = `proposer=${one.address},learner=${await deadAddress()}`;
+    const { code, err } = await synodctl(['history', '--id', `${CLIENT}:1:1`, '--log', 'orders']);
+    expect(code).toBe(3);
+    expect(err.join()).toMatch(/learner 1 cannot say.*outcome unknown/);
+  });
+
   test('without a log says that nobody knows it, and what would help', async () => {
     const { code, err } = await synodctl(['history', '--id', `${CLIENT}:1:3`]);
-    expect(code).toBe(1);
+    expect(code).toBe(3);
     expect(err.join()).toMatch(
-      /nobody knows proposal .* with --log L the learners are searched, too \[NOT_FOUND, outcome none/,
+      /nobody knows proposal .* with --log L the learners are searched, too \[NOT_FOUND, outcome unknown/,
     );
   });
 

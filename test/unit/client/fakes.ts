@@ -284,6 +284,10 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
     {
       read: ({ request }: ServerUnaryCall<ReadRequest, ReadResponse>, answer: sendUnaryData<ReadResponse>) => {
         fake.reads.push(request);
+        if (request.from > 0 && request.from < log.first) {
+          answer(statusOf({ code: 11, outcome: 'none' }));
+          return;
+        }
         const from = Math.max(log.first, request.from);
         const to = Math.min(log.values.length, from + (request.limit === 0 ? 1_000 : request.limit));
         const entries = Array.from({ length: Math.max(0, to - from) }, (_, at) => entry(from + at));
