@@ -87,6 +87,9 @@ function judge(
     return isLed
       ? yes(`NO ELECTIONS: ${silent}; logs with a leader go on, and no other leader can be elected`)
       : no(`NO QUORUM: ${silent}, and no log has a leader; nothing can be chosen`);
+  // A connection can stand while nothing gets through. A proposer finds that out with its probes.
+  if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
+    return no('NO QUORUM: no proposer gets answers from enough acceptors; nothing can be chosen');
   if (learners.all) {
     const rest = 'nothing can be read, and no new leader can begin';
     return isLed ? yes(`NO LEARNER: ${learners.text}; ${rest}`) : no(`NO LEARNER: ${learners.text}; ${rest}`);
@@ -96,6 +99,9 @@ function judge(
     return no(
       `VALUES MISSING: no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
     );
+  // One that lacks learners, or is not found yet, may still choose values.
+  if (awayOf('proposer', members, isReady).all)
+    return { canDecide: null, summary: 'NOT READY: no proposer is ready, so proposals may fail; their notes say why' };
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
   return yes(`OK: values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
 }
@@ -195,6 +201,11 @@ function awayOf(
 
 function isReady(said: Said | string): boolean {
   return typeof said === 'string' || said.status.process === undefined || said.status.process.notReady.length === 0;
+}
+
+/** A reason for not being ready begins with the name of its check. */
+function failsCheck({ status: { process } }: Said, check: string): boolean {
+  return process?.notReady.some((reason) => reason.startsWith(`${check}: `)) ?? false;
 }
 
 /** `2 of 3 acceptors are silent`; empty where none is. */

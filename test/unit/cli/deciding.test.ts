@@ -9,6 +9,7 @@ import type { Member, Said } from '../../../services/cli/commands/gather.ts';
 import type { RoleName } from '../../../services/cli/endpoints.ts';
 
 const ROLE_NUMBERS = { proposer: 1, acceptor: 2, learner: 3 } as const;
+const UNANSWERED = 'acceptors: the last 3 probes were not answered by a quorum';
 
 interface World {
   readonly acceptors?: number;
@@ -21,6 +22,8 @@ interface World {
   readonly unnamed?: readonly string[];
   /** Acceptors whose journals take no votes, and learners that are not ready. */
   readonly waiting?: readonly string[];
+  /** Why members are not ready, by their names. */
+  readonly notReady?: Readonly<Record<string, string>>;
   /** Proposers hear no acceptor. */
   readonly cut?: boolean;
   /** Learners hear no acceptor. */
@@ -37,6 +40,7 @@ function cluster({
   led = 0,
   unnamed = [],
   waiting = [],
+  notReady = {},
   cut = false,
   deaf = false,
   lost = [],
@@ -69,7 +73,8 @@ function cluster({
             !(other.role === 'acceptor' && (each.role === 'learner' ? deaf : each.role === 'proposer' && cut)),
         }));
       const isWaiting = waiting.includes(each.name);
-      const process = { quorum: '', quorumSetting: setting, notReady: isWaiting ? ['its disk is full'] : [] };
+      const why = isWaiting ? 'its disk is full' : notReady[each.name];
+      const process = { quorum: '', quorumSetting: setting, notReady: why === undefined ? [] : [why] };
       const journal = { hasRoom: !isWaiting };
       return {
         place,
@@ -85,7 +90,7 @@ function cluster({
 }
 
 describe('the first line of status', () => {
-  test.each<[string, World, boolean, string]>([
+  test.each<[string, World, boolean | null, string]>([
     ['all are there', {}, true, 'OK: values can be chosen'],
     ['a minority is silent', { down: ['a3'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is silent'],
     [
@@ -123,6 +128,25 @@ describe('the first line of status', () => {
     ['no learner has what was dropped', { lost: ['x'] }, false, 'VALUES MISSING: no learner has'],
     ['who may have it is away', { lost: ['x'], down: ['l2'] }, true, 'OK: values can be chosen, although'],
     ['proposers hear no acceptor', { cut: true }, false, 'NO QUORUM: no proposer is connected to enough acceptors'],
+    [
+      'connected acceptors answer no proposer',
+      { notReady: { p1: UNANSWERED, p2: UNANSWERED }, led: 1 },
+      false,
+      'NO QUORUM: no proposer gets answers',
+    ],
+    [
+      'they do not answer the proposer that is left',
+      { notReady: { p1: UNANSWERED }, down: ['p2'] },
+      false,
+      'NO QUORUM: no proposer gets answers',
+    ],
+    ['they answer one of two proposers', { notReady: { p1: UNANSWERED } }, true, 'OK: values can be chosen'],
+    [
+      'no proposer is ready, for other reasons',
+      { notReady: { p1: 'learners: no learner answers', p2: 'running: it is stopping' } },
+      null,
+      'NOT READY: no proposer is ready',
+    ],
     // Two choose, three elect: with two lost a leader goes on, and nobody can follow it.
     [
       'a leader goes on',
