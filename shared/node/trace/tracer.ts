@@ -205,7 +205,7 @@ export class TraceQueue {
     this.#left--;
     const { values, storeValues = false } = this.filter;
     const isShown = values && (storeValues || !event.log.startsWith(STORE_LOG_PREFIX));
-    this.#events.push(isShown || event.value === undefined ? event : { ...event, value: undefined });
+    this.#events.push(isShown ? event : withoutValues(event));
     if (this.#events.length === 1) this.#onEvent();
   }
 
@@ -234,4 +234,10 @@ export class TraceQueue {
     if (event.kind === 'promised' || event.kind === 'voted') this.#awaitsSync = true;
     return true;
   }
+}
+
+/** An event without values stays the same object, because it may still count more (`Tracer.newest`). */
+function withoutValues(event: AnyTraceEvent): AnyTraceEvent {
+  if (event.value === undefined && event.votes.length === 0) return event;
+  return { ...event, value: undefined, votes: event.votes.map((vote) => ({ ...vote, value: undefined })) };
 }

@@ -82,6 +82,18 @@ describe('a tracer', () => {
     expect(operator.take(9).map((event) => event.value)).toEqual([value, value, value]);
   });
 
+  test('does the same with the values of the votes that a promise reports', () => {
+    const each = tracer();
+    const [reader, operator] = [each.follow(EVERYTHING), each.follow({ ...EVERYTHING, storeValues: true })];
+    const without = each.follow({ ...EVERYTHING, storeValues: true, values: false });
+    const shown = [4, 5].map((first) => ({ first, count: 1, ballot, value: Buffer.from('a password') }));
+    const hidden = shown.map((vote) => ({ ...vote, value: undefined }));
+    for (const log of ['a', storeLog(1)]) each.record({ kind: 'sent', message: 'promise', log, votes: shown });
+    expect(reader.take(9).map(({ votes }) => votes)).toEqual([shown, hidden]);
+    expect(without.take(9).map(({ votes }) => votes)).toEqual([hidden, hidden]);
+    expect(operator.take(9).map(({ votes }) => votes)).toEqual([shown, shown]);
+  });
+
   test('a slow follower costs another one nothing', () => {
     const each = tracer();
     const [slow, quick] = [each.follow({ ...EVERYTHING, queueEvents: 1 }), each.follow(EVERYTHING)];
