@@ -8,7 +8,7 @@ import {
 } from '../wire/gen-store/etcd/rpc.ts';
 import type { RangeRequest, RangeResponse } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
-import { boundsOf, countKeys, eachKey, keyValue, withValues } from './reading.ts';
+import { boundsOf, countKeys, eachKey, keyValue, PAUSE_BYTES, withValues } from './reading.ts';
 import type { AnswerRows, Found } from './reading.ts';
 import type { KeyState } from './rows.ts';
 import type { Steps } from './steps.ts';
@@ -51,14 +51,14 @@ export function* range(
   const isEnough = (): boolean => counting !== undefined && (countOnly || (isCutEarly && found.length > limit));
   yield* eachKey(rows, bounds, revision, visit, isEnough);
   if (counting !== undefined && isEnough()) count = yield* counting;
-  const sorted = isSorted(request) ? yield* sort(answered, found, request) : found;
+  const sorted = isSorted(request) ? yield* sort(answered, found, request, limit) : found;
   const first = sorted.slice(0, limit);
   // Sorted by their values, keys are read whole, and so have their leases.
   const leaseOf = ({ lease }: KeyState): bigint => (sortTarget === Target.VALUE ? lease : 0n);
   const kvs = keysOnly
     ? first.map(({ key, state }) => keyValue(key, { ...state, lease: leaseOf(state) }, NOTHING))
     : yield* withValues(answered, first);
-  return { header: revisionHeader(now.revision), kvs, more: sorted.length > limit, count: BigInt(count) };
+  return { header: revisionHeader(now.revision), kvs, more: found.length > limit, count: BigInt(count) };
 }
 
 function revisionOf(wanted: bigint, { revision, compacted }: Readable): number {
@@ -88,22 +88,59 @@ function passes(request: RangeRequest, { state: { revision, create } }: Found): 
   );
 }
 
-/** Equal ones stay in the order of their keys. */
+/** Equal ones stay in the order of their keys. Those after the first `limit` may be missing. */
 function* sort(
   rows: ReadableRows,
   found: readonly Found[],
   { sortTarget, sortOrder }: RangeRequest,
+  limit: number,
 ): Steps<readonly Found[]> {
+  // They were found in ascending order.
+  if (sortTarget === Target.KEY) return [...found].reverse();
   const sign = sortOrder === Order.DESCEND ? -1 : 1;
   if (sortTarget === Target.VALUE) {
     const kvs = yield* withValues(rows, found);
     const values = found.map((each, at) => ({ each, value: kvs[at]?.value ?? NOTHING }));
-    return values.sort((a, b) => sign * compareBytes(a.value, b.value)).map(({ each }) => each);
+    return (yield* byValue(values, { sign, limit, bytes: 0 })).map(({ each }) => each);
   }
-  const order = (a: Found, b: Found): number => {
-    if (sortTarget === Target.KEY) return compareBytes(a.key, b.key);
-    const of = sortTarget === Target.VERSION ? 'version' : sortTarget === Target.CREATE ? 'create' : 'revision';
-    return a.state[of] - b.state[of];
-  };
-  return [...found].sort((a, b) => sign * order(a, b));
+  const of = sortTarget === Target.VERSION ? 'version' : sortTarget === Target.CREATE ? 'create' : 'revision';
+  return [...found].sort((a, b) => sign * (a.state[of] - b.state[of]));
+}
+
+interface Valued {
+  readonly each: Found;
+  readonly value: Uint8Array;
+}
+
+interface Sorting {
+  readonly sign: number;
+  readonly limit: number;
+  /** Compared since the last pause, at most. */
+  bytes: number;
+}
+
+/** A comparison of empty values takes about as long as so many bytes do. */
+const COMPARISON_BYTES = 64;
+
+/** The first `limit`, by a merge sort: the built-in sort cannot pause, and long values with a common beginning take it seconds. */
+function* byValue(values: readonly Valued[], sorting: Sorting): Steps<readonly Valued[]> {
+  if (values.length < 2) return values;
+  const half = values.length >> 1;
+  const left = yield* byValue(values.slice(0, half), sorting);
+  const right = yield* byValue(values.slice(half), sorting);
+  const merged: Valued[] = [];
+  let [l, r] = [0, 0];
+  while (merged.length < sorting.limit) {
+    const [a, b] = [left[l], right[r]];
+    if (a === undefined || b === undefined) break;
+    const isLeft = sorting.sign * compareBytes(a.value, b.value) <= 0;
+    merged.push(isLeft ? a : b);
+    if (isLeft) l++;
+    else r++;
+    sorting.bytes += COMPARISON_BYTES + Math.min(a.value.length, b.value.length);
+    if (sorting.bytes < PAUSE_BYTES) continue;
+    sorting.bytes = 0;
+    yield;
+  }
+  return merged.concat(left.slice(l), right.slice(r)).slice(0, sorting.limit);
 }
