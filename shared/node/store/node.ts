@@ -139,7 +139,7 @@ export class StoreNode {
   }
 
   stop(): void {
-    for (const stop of this.#stops) stop();
+    for (const stop of this.#stops.splice(0)) stop();
     this.watches.close();
   }
 
@@ -371,7 +371,14 @@ export class StoreNode {
     // Without a quorum there is nothing to do; it is tried again.
     void Promise.allSettled([this.ready(), work]).then(() => {
       this.#isWorking = false;
+      // A command ends only so many leases. At one command a tick, those behind many others would end minutes late.
+      if (this.#head !== head && this.#isOverdue()) this.#work();
     });
+  }
+
+  /** Whether the store runs here, and the last command has left leases whose time is over. */
+  #isOverdue(): boolean {
+    return this.#stops.length > 0 && this.#due !== undefined && this.#due <= this.head.clock;
   }
 
   /** The greatest round of the ballots by which the log was learned. */
