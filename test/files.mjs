@@ -74,8 +74,10 @@ export const USUAL = {
   'test/sim/sim.test.ts': 20,
   'test/tidy/learn.test.ts': 6,
   'test/unit/base/batch.test.ts': 4,
+  'test/unit/cli/cert.test.ts': 4,
   'test/unit/cli/cli.test.ts': 4,
   'test/unit/cli/reader-gone.test.ts': 6,
+  'test/unit/client/client.test.ts': 3,
   'test/unit/grpc-server/abuse.test.ts': 4,
   'test/unit/grpc-server/cost.test.ts': 20,
   'test/unit/grpc-server/fuzz.test.ts': 4,
@@ -90,9 +92,12 @@ export const USUAL = {
   'test/unit/paxos/histories-acceptor.test.ts': 12,
   'test/unit/paxos/phase1.test.ts': 5,
   'test/unit/runtime/full-journal.test.ts': 4,
+  'test/unit/runtime/held-back.test.ts': 17,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,
+  'test/unit/store/work.test.ts': 11,
+  'test/unit/tls/certificates.test.ts': 3,
 };
 
 const OTHERS = 1;
