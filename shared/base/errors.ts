@@ -44,9 +44,14 @@ export class SynodError extends Error {
   }
 }
 
-/** The text of anything that was thrown. */
+/** The text of anything that was thrown. Never throws: a user's module may throw what has no text. */
 export function messageOf(error: unknown): string {
-  return error instanceof Error ? error.message : String(error);
+  try {
+    const said: unknown = error instanceof Error ? error.message : error;
+    return String(said);
+  } catch {
+    return 'something was thrown that has no text';
+  }
 }
 
 /** Limit for the characters of a text for people in a status or an error. */

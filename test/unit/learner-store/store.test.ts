@@ -319,6 +319,19 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       expect(reason).toMatch(/unknown command: x+…. This is a bug .* for the bug report$/);
     });
 
+    test('at a command that throws what has no text, which is no damage', async () => {
+      await applyAll(
+        store,
+        batchesOf('x', someLog(10), () => 10),
+      );
+      const apply = jest.spyOn(Session.prototype, 'record').mockImplementationOnce(() => {
+        throw Object.create(null);
+      });
+      await applyAll(store, [holding(10, encodeEntry(command(1, 1, 900, 899)))]);
+      apply.mockRestore();
+      expect([...store.stopped()]).toMatchObject([{ slot: 10, isDamaged: false }]);
+    });
+
     test('at a command that throws, whose table is not kept', async () => {
       await applyAll(
         store,
