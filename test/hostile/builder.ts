@@ -260,8 +260,8 @@ export class Builder {
   }
 }
 
-/** What nobody may say falsely (lies.ts). */
-const LEFT_OUT = new Set(['synod.v1.FollowHello.remembered']);
+/** What nobody may say falsely (lies.ts), and a roster: one that is made up would be refused. */
+const LEFT_OUT = new Set(['synod.v1.FollowHello.remembered', 'synod.v1.FollowHello.roster']);
 
 function ballotZero(): Tree {
   return tree('synod.v1.Ballot', { incarnation: bytes(Buffer.alloc(8)), kind: number(1) });
