@@ -5,7 +5,7 @@
  * loses what the queue held. When the acceptor is back, the machine sends again what still matters. Large values never fill a queue
  * (`LargeAccepts`).
  */
-import { messageOf } from '../../shared/base/errors.ts';
+import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
 import { formatDisks, sameDisks } from '../../shared/paxos/membership/introduction.ts';
@@ -49,6 +49,8 @@ export class AcceptorLinks {
   #stopPulse: (() => void) | undefined;
   /** The first one that an acceptor told this start. */
   #roster: Disks | undefined;
+  /** Acceptors whose last welcome had another. */
+  readonly #foreign = new Set<number>();
 
   /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
   constructor(addresses: ReadonlyMap<number, string>, ports: LinkPorts) {
@@ -165,16 +167,20 @@ export class AcceptorLinks {
     }
   }
 
-  /** R5: ballots and watermarks hold for one roster. At other disks, a leader would skip phase 1 and leave slots empty for ever. */
-  #isSameRoster(acceptor: number, roster: Disks | undefined): boolean {
+  /**
+   * R5: ballots and watermarks hold for one roster. At other disks, a leader would skip phase 1 and leave slots empty for ever. If most
+   * acceptors have another roster, only a new start of the proposer can work with them.
+   */
+  #objection(acceptor: number, roster: Disks | undefined): SynodError | undefined {
     const known = (this.#roster ??= roster);
-    if (known === undefined || roster === undefined || sameDisks(known, roster)) return true;
-    this.close();
-    this.#ports.onFatal(
-      `acceptor ${String(acceptor)} belongs to a cluster with other disks (${formatDisks(roster)}) than this proposer has worked with ` +
-        `(${formatDisks(known)}). If the cluster was started afresh, start the proposer again`,
-    );
-    return false;
+    this.#foreign.delete(acceptor);
+    if (known === undefined || roster === undefined || sameDisks(known, roster)) return undefined;
+    const why =
+      `acceptor ${String(acceptor)} belongs to a cluster with other disks (${formatDisks(roster)}) ` +
+      `than this proposer has worked with (${formatDisks(known)})`;
+    if (this.#foreign.add(acceptor).size > this.#links.length / 2)
+      this.#ports.onFatal(`${why}, as do most others. If the cluster was started afresh, start the proposer again`);
+    return new SynodError('FAILED_PRECONDITION', why);
   }
 
   #link(id: number, address: string, position: number): AcceptorLink {
@@ -190,8 +196,8 @@ export class AcceptorLinks {
       queueBytesMax,
       read: decodeSessionResponse,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
+      objection: ({ welcome }) => this.#objection(id, welcome?.roster),
       onUp: ({ welcome }) => {
-        if (!this.#isSameRoster(id, welcome?.roster)) return;
         log.info({ acceptor: id, disk: welcome?.disk, start: welcome?.start }, 'an acceptor is connected');
         post({ kind: 'acceptor-up', acceptor: position });
       },

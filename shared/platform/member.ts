@@ -194,6 +194,8 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly read: (message: Res) => Frame;
   /** The member that a welcome names. Only the first frame of a stream is a welcome. */
   readonly welcome: (frame: Frame) => Pick<Header, 'role' | 'id'> | undefined;
+  /** Why the member that sent this welcome must not count, although its role and id are right. */
+  readonly objection?: (frame: Frame) => SynodError | undefined;
   /** The member sent its welcome. `onFrame` gets the same frame next. */
   readonly onUp?: (frame: Frame) => void;
   readonly onFrame?: (frame: Frame) => void;
@@ -275,7 +277,7 @@ export class MemberStream<Message, Req, Res, Frame> {
       this.#log.error({ [role]: id, error: messageOf(error) }, 'a message of a member cannot be read and is dropped');
       return;
     }
-    if (from !== undefined && this.#isRight(from)) {
+    if (from !== undefined && this.#isRight(from, frame)) {
       this.#isWelcome = true;
       this.#member.works();
       onUp?.(frame);
@@ -284,11 +286,13 @@ export class MemberStream<Message, Req, Res, Frame> {
   }
 
   /** R9, R11: votes and digests count by member, so one member must not count as two. */
-  #isRight(from: Pick<Header, 'role' | 'id'>): boolean {
+  #isRight(from: Pick<Header, 'role' | 'id'>, frame: Frame): boolean {
     const { role, id } = this.#member;
-    if (from.role === role && from.id === id) return true;
+    const isMeant = from.role === role && from.id === id;
+    const wrong = isMeant ? this.#options.objection?.(frame) : this.#member.wrongAddress(from);
+    if (wrong === undefined) return true;
     this.#isWelcome = false;
-    this.#member.fails(this.#member.wrongAddress(from));
+    this.#member.fails(wrong);
     // The member at this address may keep one stream per caller: this one would end the stream that is meant for it.
     this.#stream.startElsewhere(WRONG_MS);
     return false;
