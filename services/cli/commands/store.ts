@@ -108,7 +108,8 @@ function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: stri
 }
 
 function placeText(store: StoreEntry, learners: readonly Learner[]): string {
-  if (learners.length === 0) return 'no learner serves clients of etcd; start them with --etcd-listen';
+  if (learners.length === 0)
+    return 'no learner says that it serves clients of etcd; start them with --etcd-listen, or update them';
   const { urls, notServed } = placesOf(store, learners);
   return [urls.join(','), ...notServed.map((why) => `(${why})`)].join(' ').trim();
 }

@@ -94,7 +94,11 @@ export function ownTransport(
     ...(room === undefined ? {} : { room }),
     ...(pages === undefined ? {} : { onHttp1: pages.take.bind(pages) }),
     onRefused: (peer, why, refusal) => {
-      log.warn({ peer, why, sinceStart: server.refusals.get(refusal) }, 'a connection was refused or ended');
+      // Lines are limited by their message, and a flood of one kind must not hide the others.
+      log.warn(
+        { peer, why, sinceStart: server.refusals.get(refusal) },
+        `a connection was refused or ended: ${refusal}`,
+      );
     },
   });
   const services = new Services({
