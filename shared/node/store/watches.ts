@@ -49,6 +49,8 @@ interface Watch {
 /** What is read at a time, for one watch and for all together. A revision is always read to its end. */
 const EVENTS_MAX = 1_000;
 const COMPARED_MAX = 100_000;
+/** So many new events are searched at once for the watches that they do not concern. */
+const SEARCHED_MAX = 10_000;
 /** More watches than this that are behind do not make the steps of each one smaller: they may all be at other revisions. */
 const CROWD = 1_000;
 /** Looking for events is work too, whether or not any is wanted: so many comparisons count like one event that is handed out. */
@@ -146,13 +148,7 @@ export class Watches {
         for (const watch of this.#synced) this.#queue(watch);
         return;
       }
-      const { events, upTo } = eventsFrom(rows, before + 1, revision, this.#synced.size);
-      const eventsIn = finder(events, this.#synced.size);
-      let given = 0;
-      for (const watch of [...this.#synced]) {
-        if (watch.next <= revision && given < GIVEN_MAX) given += this.#give(watch, eventsIn, upTo, rows);
-        if (watch.next <= revision) this.#queue(watch);
-      }
+      this.#giveNew(rows, before + 1, revision);
     });
     for (const listener of this.#listeners) listener();
   }
@@ -169,6 +165,22 @@ export class Watches {
     this.#synced.clear();
     this.#reading.clear();
     this.#revision = undefined;
+  }
+
+  /** A watch whose range has no event moves on, however much the others take: if it fell behind, a compaction could end it for nothing. */
+  #giveNew(rows: ReadableRows, from: number, revision: number): void {
+    const { size } = this.#synced;
+    const step = eventsFrom(rows, from, revision, stepFor(size));
+    const all = step.upTo === revision ? step : eventsFrom(rows, from, revision, SEARCHED_MAX);
+    const inStep = finder(step.events, size);
+    const inAll = all === step ? inStep : finder(all.events, size);
+    let given = 0;
+    for (const watch of [...this.#synced]) {
+      if (watch.next > revision) continue;
+      if (inAll(watch.watcher.bounds).count === 0) watch.next = Math.max(watch.next, all.upTo + 1);
+      else if (given < GIVEN_MAX) given += this.#give(watch, inStep, step.upTo, rows);
+      if (watch.next <= revision) this.#queue(watch);
+    }
   }
 
   #known(): number {
@@ -216,7 +228,7 @@ export class Watches {
     const { revision, compacted } = readHead(rows);
     const known = Math.min(revision, this.#known());
     const from = Math.max(first.next, compacted);
-    const { events, upTo } = eventsFrom(rows, from, known, Math.min(this.behind, CROWD));
+    const { events, upTo } = eventsFrom(rows, from, known, stepFor(Math.min(this.behind, CROWD)));
     const eventsIn = finder(events, this.behind);
     const served: Watch[] = [];
     let given = 0;
@@ -257,9 +269,9 @@ export class Watches {
   /** Returns the work, in events: those that it took, large ones counted several times, or the search for them if that was more. */
   #give(watch: Watch, eventsIn: ReturnType<typeof finder>, upTo: number, rows: ReadableRows): number {
     const { watcher, next } = watch;
-    const { found, comparisons } = eventsIn(watcher.bounds);
-    const wanted = found.filter((event) => event.revision >= next && watcher.wants(event));
-    const compared = (comparisons + found.length) / COMPARED_PART;
+    const { count, list, comparisons } = eventsIn(watcher.bounds);
+    const wanted = list().filter((event) => event.revision >= next && watcher.wants(event));
+    const compared = (comparisons + count) / COMPARED_PART;
     watch.isFull = wanted.length > 0 && !watcher.hasRoom();
     if (watch.isFull) return compared;
     watch.next = Math.max(next, upTo + 1);
@@ -296,15 +308,19 @@ function callerOf({ watcher }: Watch): string {
   return watcher.caller ?? '';
 }
 
-/** The events of these revisions, or of the first of them if there are many for so many watches. */
+/** How many events are read at a time for so many watches. */
+function stepFor(watches: number): number {
+  return Math.min(EVENTS_MAX, COMPARED_MAX / Math.max(1, watches));
+}
+
+/** The events of these revisions, or of the first of them if there are many. */
 function eventsFrom(
   rows: ReadableRows,
   from: number,
   to: number,
-  watches: number,
+  eventsMax: number,
 ): { readonly events: readonly Event[]; readonly upTo: number } {
   const events: Event[] = [];
-  const eventsMax = Math.min(EVENTS_MAX, COMPARED_MAX / Math.max(1, watches));
   let bytes = 0;
   let last = from;
   for (const { key, value } of rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.all(KIND.event)[1])) {
@@ -319,7 +335,9 @@ function eventsFrom(
 }
 
 interface Found {
-  readonly found: readonly Event[];
+  readonly count: number;
+  /** Takes time for each event, unlike the search. */
+  readonly list: () => readonly Event[];
   /** What the search took. */
   readonly comparisons: number;
 }
@@ -334,10 +352,10 @@ function weightOf({ from, below }: Bounds): number {
  */
 function finder(events: readonly Event[], watches: number): (bounds: Bounds) => Found {
   if (events.length * watches <= COMPARED_MAX)
-    return (bounds) => ({
-      found: events.filter(({ key }) => isWithin(bounds, key)),
-      comparisons: LOOK + events.length * weightOf(bounds),
-    });
+    return (bounds) => {
+      const found = events.filter(({ key }) => isWithin(bounds, key));
+      return { count: found.length, list: () => found, comparisons: LOOK + events.length * weightOf(bounds) };
+    };
   const sorted = events.map((event) => ({ text: textOfBytes(event.key), event }));
   sorted.sort((a, b) => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0));
   /** How many have keys below this one. */
@@ -349,7 +367,9 @@ function finder(events: readonly Event[], watches: number): (bounds: Bounds) => 
     const { from, below } = bounds;
     const first = countBelow(from);
     const end = below === undefined ? sorted.length : countBelow(below);
-    const found = end - first === sorted.length ? events : sorted.slice(first, end).map(({ event }) => event);
-    return { found, comparisons: 2 * LOOK * weightOf(bounds) };
+    const count = Math.max(0, end - first);
+    const list = (): readonly Event[] =>
+      count === sorted.length ? events : sorted.slice(first, end).map(({ event }) => event);
+    return { count, list, comparisons: 2 * LOOK * weightOf(bounds) };
   };
 }

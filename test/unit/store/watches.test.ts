@@ -245,3 +245,27 @@ test('a turn does not look at all watches that are behind', () => {
   world.settle();
   expect(world.watches.behind).toBe(0);
 });
+
+test.each([1, 1_500])('any number of watches stay up to date while other keys change, %i at a time', (puts) => {
+  const world = new World();
+  // These use up each turn.
+  for (let i = 0; i < 2_001; i++) world.watch();
+  const touched = world.watch();
+  const bounds = boundsOf(utf8('b'), new Uint8Array(0));
+  const { heard, watcher } = world.watch(0, { bounds });
+  for (let i = 0; i < 40_000; i++) world.watches.add({ ...watcher }, 0);
+  for (let turn = 0; turn < 2; turn++) {
+    for (let i = 0; i < puts; i++) world.store.put('a', '');
+    world.watches.advance();
+  }
+  const { revision } = world.store.head;
+  expect(world.watches.syncedAt(watcher)).toBe(revision);
+  expect(world.watches.behind).toBeLessThanOrEqual(2_002);
+  world.store.run({ $case: 'compaction', value: { revision: BigInt(revision), physical: false } });
+  world.store.put('b', '');
+  world.watches.advance();
+  world.settle();
+  expect(heard).toEqual(Array(40_001).fill(revision + 1));
+  // The control: one that did miss an event hears so.
+  expect(touched.heard).toEqual([`compacted at ${revision}`]);
+});
