@@ -22,9 +22,15 @@ const RIGHTS_BYTES = 16;
 const COPIES = 1;
 /** What a request brings along for itself and for each operation: enough for single keys with small values. */
 const ALLOWANCE = 40;
+/** What a renewal brings along: a lease may end if it is put off, so this covers the rights of a user with some 2 KB of permissions, too. */
+const RENEWAL_ALLOWANCE = 240;
 
 export function opsIn({ request }: Pick<Request, 'request'>): number {
   return request?.$case === 'txn' ? countOps(request.value) : 1;
+}
+
+function allowanceOf(request: Request): number {
+  return request.request?.$case === 'leaseKeepAlive' ? RENEWAL_ALLOWANCE : ALLOWANCE * (1 + opsIn(request));
 }
 
 /** The work of one caller. */
@@ -60,7 +66,7 @@ export class Work {
     this.#account = account;
     // What a request brings along pays for debts, but is not saved up for a costly one.
     account.spare = Math.min(account.spare, Math.max(0, account.left));
-    account.left = Math.min(account.left, account.spare) + (costly ? 0 : ALLOWANCE * (1 + opsIn(request)));
+    account.left = Math.min(account.left, account.spare) + (costly ? 0 : allowanceOf(request));
     this.#mayPutOff = !costly || at > 0;
     return account.left >= 0;
   }

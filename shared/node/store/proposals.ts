@@ -37,7 +37,7 @@ const IN_FLIGHT_MAX = 8;
 /** Work that an ordinary command has to spare for all its callers, and that of a command of costly requests. */
 const SPARE = 10_000;
 const COSTLY_SPARE = 40_000;
-/** A request that was put off is refused if its turn has not come so long after its arrival: its caller may have left. Milliseconds. */
+/** A request is refused if its turn has not come so long after it was first put off: its caller may have left. Milliseconds. */
 const WAIT_MS = 5_000;
 /** Requests that wait or are on their way; more are refused (R14). */
 const REQUESTS_MAX = 10_000;
@@ -57,7 +57,9 @@ interface Waiting {
   readonly bytes: Uint8Array;
   /** The bytes that it counts as; never fewer than it has. */
   readonly weight: number;
-  readonly arrivedAt: number;
+  readonly isRenewal: boolean;
+  /** When it entered its queue. */
+  readonly queuedAt: number;
   readonly resolve: (result: Result) => void;
   readonly reject: (error: unknown) => void;
 }
@@ -79,12 +81,21 @@ class Queue {
     this.#waiting.set(request.caller, own);
   }
 
+  /** Renewals pass the other requests of their callers, or leases could end while they wait. */
+  pushPutOff(requests: readonly Waiting[]): void {
+    for (const each of requests) this.push(each);
+    for (const caller of new Set(requests.filter(({ isRenewal }) => isRenewal).map(({ caller }) => caller))) {
+      const own = this.#waiting.get(caller) as Fifo<Waiting>;
+      for (const each of own.drain().sort((a, b) => Number(b.isRenewal) - Number(a.isRenewal))) own.push(each);
+    }
+  }
+
   /** These come before the others of their callers, who go to the end of the line in this order: so whoever was first is not first again. */
   putBack(requests: readonly Waiting[]): void {
     const callers = [...new Set(requests.map(({ caller }) => caller))];
     const later = callers.flatMap((caller) => this.#waiting.get(caller)?.toArray() ?? []);
     for (const caller of callers) this.#waiting.delete(caller);
-    for (const each of [...requests, ...later]) this.push(each);
+    this.pushPutOff([...requests, ...later]);
   }
 
   /** As many requests as fit into one value by their weights; the first always does. */
@@ -139,7 +150,8 @@ export class Proposals {
       return Promise.reject(new Refusal('too many requests'));
     }
     return new Promise((resolve, reject) => {
-      this.#ordinary.push({ caller, bytes, weight, arrivedAt: this.#ports.clock.now(), resolve, reject });
+      const isRenewal = request.request?.$case === 'leaseKeepAlive';
+      this.#ordinary.push({ caller, bytes, weight, isRenewal, queuedAt: this.#ports.clock.now(), resolve, reject });
       this.#schedule();
     });
   }
@@ -164,7 +176,7 @@ export class Proposals {
     const since = this.#ports.clock.now() - WAIT_MS;
     const batch: Waiting[] = [];
     for (const each of this.#costly.take()) {
-      if (each.arrivedAt >= since) batch.push(each);
+      if (each.queuedAt >= since) batch.push(each);
       else {
         this.#release(each);
         each.reject(new Refusal('too many requests'));
@@ -192,7 +204,7 @@ export class Proposals {
       queue.inFlight--;
       for (const each of batch) if (!again.has(each)) this.#release(each);
       if (isCostly) queue.putBack([...again]);
-      else for (const each of again) this.#costly.push(each);
+      else this.#costly.pushPutOff([...again].map((each) => ({ ...each, queuedAt: this.#ports.clock.now() })));
       if (!this.#ordinary.isEmpty || !this.#costly.isEmpty) this.#schedule();
     }
   }

@@ -263,3 +263,69 @@ test('a deletion does not go through all of a huge range, except in older comman
     ['request is too large', false],
   ]);
 });
+
+test('the time that the first command of a request takes does not count as waiting for its turn', async () => {
+  const errorAfter = async (steps: number): Promise<string> => {
+    const learner = new Learner(withBig());
+    const answer = learner.submit(compares, 'a');
+    for (let step = 0; step < steps; step++) await learner.step();
+    learner.clock.advance(7_000);
+    await learner.workUntil(answer);
+    return answer;
+  };
+  expect(await errorAfter(0)).toBe('');
+  // The control: the same time after it was put off.
+  expect(await errorAfter(1)).toBe('too many requests');
+});
+
+describe('the renewal of a lease by a user', () => {
+  /** A user with so many permissions, whose lease holds a key. */
+  function setUp(permissions: number): { store: TestStore; renewal: Request; costly: Request } {
+    const store = withBig();
+    store.grant(1, 1_000);
+    const grants = times(permissions, (at) => ({ name: 'r', perm: { permType: 2, key: utf8(`${at}`.padEnd(50)) } }));
+    store.apply({
+      requests: [
+        put('0'.padEnd(50), { lease: 1n }),
+        of({ $case: 'roleAdd', value: { name: 'r' } }),
+        ...grants.map((value) => of({ $case: 'roleGrantPermission', value })),
+        ...['root', 'u'].flatMap((name) => [
+          of({ $case: 'userAdd', value: { name } }),
+          of({ $case: 'userGrantRole', value: { user: name, role: name === 'root' ? name : 'r' } }),
+        ]),
+        of({ $case: 'authEnable', value: { tokenKey: utf8('key') } }),
+      ],
+    });
+    const authRevision = BigInt(readRights(store.rows).revision);
+    const renewal = { ...of({ $case: 'leaseKeepAlive', value: { ID: 1n } }), user: 'u', authRevision };
+    return { store, renewal, costly: { ...compares, user: 'root', authRevision } };
+  }
+
+  test('needs no spare work, unless the user has very many permissions', () => {
+    const errors = [20, 200].map((permissions) => {
+      const { store, renewal } = setUp(permissions);
+      return store.apply({ requests: [renewal], budget: { spare: 0, callers: [], costly: false } })[0]?.error;
+    });
+    expect(errors).toEqual(['', 'too many requests']);
+  });
+
+  test('passes the costly requests of its caller if it is put off', async () => {
+    const { store, renewal, costly } = setUp(1_000);
+    const learner = new Learner(store);
+    let done = 0;
+    for (let at = 0; at < 100; at++) void learner.submit(costly, 'a').then(() => done++);
+    for (let step = 0; step < 2; step++) await learner.step();
+    const renewals = Promise.all(
+      times(3, () => [learner.submit(costly, 'a'), learner.submit(renewal, 'a')]).map(([, answer]) => answer!),
+    );
+    const last = learner.submit(costly, 'a');
+    await learner.workUntil(renewals);
+    expect(await renewals).toEqual(['', '', '']);
+    const logged = store.log.flatMap((command) => Command.decode(command).requests);
+    expect(logged.filter(({ user }) => user === 'u').length).toBeGreaterThan(3);
+    expect(done).toBeLessThan(20);
+    // The control: another request waits for them all.
+    await learner.workUntil(last);
+    expect(done).toBe(100);
+  });
+});
