@@ -124,3 +124,35 @@ test('many requests for progress do not each look at all of many watches', async
   // The control: with few watches, each request is answered at once.
   expect(await looksFor(2)).toBe(40);
 });
+
+test('a request for progress is answered before later requests change many watches, with one look at each', async () => {
+  const { path, requestSerialize, responseDeserialize } = WatchService.watch;
+  const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
+  const heard: WatchResponse[] = [];
+  stream.on('error', () => undefined).on('data', (answer: WatchResponse) => heard.push(answer));
+  const create = (more = {}): void => {
+    const value = WatchCreateRequest.fromPartial({ key: utf8('a'), ...more });
+    stream.write({ requestUnion: { $case: 'createRequest', value } });
+  };
+  const ask = (): unknown => stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
+  for (let i = 0; i < 200; i++) create();
+  await until(() => heard.length === 200);
+  const revision = heard.splice(0)[0]!.header!.revision;
+  // No turn comes, as if all requests had come together.
+  jest.spyOn(store.node, 'turn').mockReturnValue(new Promise(() => undefined));
+  const look = jest.spyOn(store.node.watches, 'syncedAt');
+  for (let i = 0; i < 20; i++) {
+    ask();
+    create({ watchId: 1_000n, startRevision: revision + 1n });
+    stream.write({ requestUnion: { $case: 'cancelRequest', value: { watchId: 1_000n } } });
+  }
+  // The control: a watch that has not begun holds back the answer to a later request.
+  create({ startRevision: revision + 1n });
+  ask();
+  create({ watchId: 2_000n });
+  await until(() => heard.some(({ watchId }) => watchId === 2_000n));
+  const progress = heard.filter(({ watchId }) => watchId === -1n);
+  expect(progress.map(({ header }) => header?.revision)).toEqual(Array(20).fill(revision));
+  expect(look.mock.calls.length).toBeLessThan(300);
+  stream.cancel();
+});

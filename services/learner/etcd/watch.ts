@@ -60,6 +60,14 @@ interface Open {
   isOver: boolean;
 }
 
+/** How the watches of a stream stand. Those that are over are left out. */
+interface Standing {
+  /** Of those that are up to date. */
+  revision: number;
+  readonly synced: Set<Open>;
+  readonly behind: Set<Open>;
+}
+
 export function watchService(store: ServedStore): ServedService {
   const latest = new LatestAnswer();
   return service(METHODS, {
@@ -105,6 +113,8 @@ class WatchStream {
   #isAsked = false;
   /** A look at all watches waits for its turn, and serves all requests for progress until then. */
   #willLook = false;
+  /** Kept from a look that could not wait for its turn, until that turn comes or watches have had more. */
+  #standing: Standing | undefined;
   #isTelling = false;
   #isFull = false;
 
@@ -123,6 +133,7 @@ class WatchStream {
       if (!this.#isTelling) this.#tellProgress().catch(this.#fail);
     }, settings.progressMs);
     const unlisten = node.watches.listen(() => {
+      this.#standing = undefined;
       this.#answerProgress();
     });
     stream.on('data', (request: WatchRequest | SynodError) => {
@@ -170,15 +181,18 @@ class WatchStream {
       this.#send({ watchId: NO_WATCH, created: true, canceled: true, cancelReason: refused });
       return;
     }
+    this.#answerBeforeChange();
     let id = request.watchId;
     if (id === 0n) {
       while (this.#open.has(this.#nextId)) this.#nextId++;
       id = this.#nextId++;
     }
     const watcher = this.#watcher(id, request);
-    this.#open.set(id, { watcher, places, wantsProgress: request.progressNotify, isFresh: false, isOver: false });
+    const open = { watcher, places, wantsProgress: request.progressNotify, isFresh: false, isOver: false };
+    this.#open.set(id, open);
     this.#send({ watchId: id, created: true });
     node.watches.add(watcher, Number(request.startRevision));
+    if (this.#standing !== undefined) this.#note(this.#standing, open);
   }
 
   /** Why a watch cannot be, as etcd says it. */
@@ -240,6 +254,9 @@ class WatchStream {
   #cancel(id: bigint): void {
     const open = this.#open.get(id);
     if (open === undefined) return;
+    this.#answerBeforeChange();
+    this.#standing?.synced.delete(open);
+    this.#standing?.behind.delete(open);
     this.#open.delete(id);
     this.#store.watches.giveBack(this.#source, open.places);
     this.#store.node.watches.delete(open.watcher);
@@ -260,9 +277,29 @@ class WatchStream {
       .turn(this.#source)
       .then(() => {
         this.#willLook = false;
+        this.#standing = undefined;
         this.#answerProgress();
       })
       .catch(this.#fail);
+  }
+
+  /** A watch that comes or goes must not hold back the answer to an earlier request. Thousands may do so in one turn, so they share one look. */
+  #answerBeforeChange(): void {
+    if (!this.#willLook || !this.#isAsked) return;
+    if (this.#standing === undefined) {
+      this.#standing = { revision: 0, synced: new Set(), behind: new Set() };
+      for (const open of this.#open.values()) if (!open.isOver) this.#note(this.#standing, open);
+    }
+    const { revision, synced, behind } = this.#standing;
+    if (behind.size > 0 || synced.size === 0) return;
+    this.#isAsked = false;
+    this.#send({ watchId: NO_WATCH }, revision);
+  }
+
+  #note(standing: Standing, open: Open): void {
+    const revision = this.#store.node.watches.syncedAt(open.watcher);
+    (revision === undefined ? standing.behind : standing.synced).add(open);
+    standing.revision = revision ?? standing.revision;
   }
 
   /** Answers whoever asked, once every watch has had all changes up to the revision that it names. */
