@@ -25,6 +25,7 @@ export const LONG = {
   'test/e2e/discovery.test.ts': 60,
   'test/e2e/disks.test.ts': 74,
   'test/e2e/faults.test.ts': 60,
+  'test/e2e/kill.test.ts': 55,
   'test/e2e/last-words.test.ts': 40,
   'test/e2e/machines.test.ts': 40,
   'test/e2e/readme.test.ts': 60,
@@ -56,7 +57,6 @@ export const LONG = {
 /** Files of `npm test` that take more than a few seconds. */
 export const USUAL = {
   'test/deploy/startup.test.ts': 5,
-  'test/e2e/kill.test.ts': 55,
   'test/e2e/start.test.ts': 38,
   'test/etcd/kv.test.ts': 5,
   'test/etcd/served.test.ts': 8,
@@ -92,11 +92,11 @@ export const USUAL = {
   'test/unit/paxos/histories-acceptor.test.ts': 12,
   'test/unit/paxos/phase1.test.ts': 5,
   'test/unit/runtime/full-journal.test.ts': 4,
-  'test/unit/runtime/held-back.test.ts': 17,
+  'test/unit/runtime/held-back.test.ts': 6,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,
-  'test/unit/store/work.test.ts': 11,
+  'test/unit/store/work.test.ts': 16,
   'test/unit/tls/certificates.test.ts': 3,
 };
 

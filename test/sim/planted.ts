@@ -213,7 +213,6 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     file: 'shared/paxos/acceptor/acceptor.ts',
     find: 'yield* this.#ended.head();',
     replace: '',
-    isSeldom: true,
   },
   {
     name: 'an acceptor that was away keeps an ended log',
