@@ -59,7 +59,7 @@ describe('the kinds of test files', () => {
   test('let a file start fewer processes the shorter it must be', () => {
     const [quick, usual, long] = [
       'test/unit/paxos/leader.test.ts',
-      'test/e2e/kill.test.ts',
+      'test/e2e/start.test.ts',
       'test/sim/planted.test.ts',
     ];
     expect(files.processesMax(quick)).toBeLessThan(files.processesMax(usual));
