@@ -27,7 +27,7 @@ export interface StatusOptions {
   readonly subscriptions: Subscriptions;
   readonly queueBytesMax: number;
   readonly storeBytes: () => number;
-  /** Where clients of etcd reach this learner. */
+  /** The stores, and the addresses at which clients of etcd reach them here. */
   readonly stores: () => Pick<Stores, 'url' | 'places'>;
 }
 

@@ -1,4 +1,4 @@
-/** Whom a caller means, by the address that it dialled (`:authority`). */
+/** Tells from the address that a caller dialled (`:authority`) whether it meant this machine. */
 import { hostname } from 'node:os';
 
 const firstLabel = (name: string): string => name.toLowerCase().replace(/\..*/, '');

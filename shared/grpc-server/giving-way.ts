@@ -1,4 +1,4 @@
-/** Who gives way when callers together want more of something than there is (R14). */
+/** Chooses the caller that gives way when callers together want more of something than there is (R14). */
 
 export interface Holder {
   /** What its certificate says; undefined without a valid one. */

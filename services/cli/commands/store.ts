@@ -100,7 +100,7 @@ function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: stri
   const urls: string[] = [];
   const notServed: string[] = [];
   for (const { address, stores } of learners) {
-    const { url, failure } = triedAt(stores, store) ?? { url: '', failure: 'it has not begun to yet' };
+    const { url, failure } = triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' };
     if (url === '') notServed.push(`not served by the learner at ${address}: ${failure}`);
     else urls.push(url);
   }

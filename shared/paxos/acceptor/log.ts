@@ -21,7 +21,7 @@ import { VoteIndex } from './vote-index.ts';
 
 /** Maximum size of a journal record beyond its values. */
 export const RECORD_BYTES = 1024;
-/** A log that is held back takes new slots up to this size, and all such logs together up to that one. */
+/** A log that is held back takes new slots up to `PART_BYTES`. If there are many, they share `PARTS_BYTES`. */
 const PART_BYTES = 4 * 1024 * 1024;
 const PARTS_BYTES = 16 * 1024 * 1024;
 

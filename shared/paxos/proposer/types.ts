@@ -116,7 +116,7 @@ export interface Proposal {
   readonly deadline: number;
   /** The peer that forwarded it, with that peer's number for it. Undefined if a client sent it. */
   readonly via: { readonly peer: number; readonly id: number; readonly incarnation: string } | undefined;
-  /** Who sent it, to this proposer or to the peer. Undefined if it counts for no caller. */
+  /** The caller that sent it, to this proposer or to the peer. Undefined if it counts for no caller. */
   readonly caller?: string | undefined;
   /** Its progress is reported to its caller. */
   readonly progress: boolean;

@@ -14,7 +14,10 @@ const time = (limit: Limit, describe: string) =>
 
 /** Settings of every role, by the names that messages and metrics use. */
 export const callerSettings = {
-  'connections.max': count('connectionsMax', 'the maximum number of connections; with TLS, who has most gives way'),
+  'connections.max': count(
+    'connectionsMax',
+    'the maximum number of connections; with TLS, the caller with most gives way',
+  ),
   'connections.address.max': count('connectionsPerAddressMax', 'the same from one address'),
   'connection.calls.max': count('callsPerConnectionMax', 'the maximum number of calls in progress on one connection'),
   'connection.frames.max': count(

@@ -1,8 +1,8 @@
 /**
- * When a member that is no longer ready asks its clients to connect again. A Service of Kubernetes, like other balancers, chooses a member
+ * Decides when a member that is no longer ready asks its clients to connect again. A Service of Kubernetes, like other balancers, chooses a member
  * only for a new connection.
  *
- * It asks once, and again only after it was ready in between: who connects after that has no other member, or wants this one.
+ * It asks once, and again only after it was ready in between: a client that connects after that has no other member, or wants this one.
  */
 import type { ArrivalOptions } from './arrival.ts';
 

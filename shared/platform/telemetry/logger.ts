@@ -55,7 +55,7 @@ export function createLogger(options: LoggerOptions): Log {
     (fields: object, message: string): void => {
       if (!logger.isLevelEnabled(level)) return;
       const text = shortened(message, TEXT_MAX);
-      // Whoever asks for the level debug wants every line.
+      // At the level debug, no line is left out.
       const isFree = level === 'fatal' || 'audit' in fields || options.level === 'debug';
       const used = isFree ? { bytes: 0, leftOut: 0 } : period.of(text);
       if (used.bytes >= MESSAGE_BYTES_MAX) {
