@@ -21,6 +21,10 @@ export const PINNED: readonly PinnedSeed[] = [
     why: 'a leader at rest never heard that it was deposed by one that was gone, and slots above its own stayed unfinished',
   },
   {
+    seed: 3785,
+    why: 'a deposed leader waited for ever for room at acceptors that had once been full, and now refused its ballot',
+  },
+  {
     seed: 6978,
     why: 'a leader could not finish slots at its ballot, as an acceptor that it needed had promised a higher one, and kept trying',
   },

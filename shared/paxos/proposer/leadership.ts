@@ -60,6 +60,8 @@ export class Leadership {
   /** Acceptors that have no place for new slots, and the last reason that one gave. */
   #full = 0;
   #fullFor: 'space' | 'logs' = 'space';
+  /** When each of them last said so, by position. */
+  readonly #fullAt: number[] = [];
   #isResigning = false;
   #finishing: LeaderFinishing | undefined;
   #lostBecause: string | undefined;
@@ -364,6 +366,7 @@ export class Leadership {
     if (message.reason === 'space' || message.reason === 'logs') {
       this.#full |= 1 << acceptor;
       this.#fullFor = message.reason;
+      this.#fullAt[acceptor] = this.#ctx.now;
     }
     if (message.reason === 'floor' && message.floor > this.watermark) {
       this.#lostBecause = 'slots that were in flight are below a trim floor';
@@ -384,20 +387,33 @@ export class Leadership {
     const { now, options } = this.#ctx;
     if (this.#admission === undefined && !this.#isResting && now - this.#askedSessionsAt >= options.resendMs)
       this.#askSessions();
-    // Where journals are full, no vote is expected until learners let them be trimmed: that is no reason to give the log up.
     const slackMs = transferMs(this.#flights.all);
-    if (this.#flights.stuckMs >= 2 * options.timeoutMs + slackMs && isReachable(this.#ctx.quorum, 2, this.#full)) {
+    const patienceMs = 2 * options.timeoutMs + slackMs;
+    const resendMs = options.resendMs + slackMs;
+    this.#forgetFull(now - resendMs - patienceMs);
+    // Where journals are full, no vote is expected until learners let them be trimmed: that is no reason to give the log up.
+    if (this.#flights.stuckMs >= patienceMs && isReachable(this.#ctx.quorum, 2, this.#full)) {
       this.#lostBecause = this.#rejected !== 0 ? 'acceptors refused its ballot' : 'no phase-2 quorum answered';
       return;
     }
     for (const flight of this.#flights.all) {
-      if (now - flight.sentAt < options.resendMs + slackMs) continue;
+      if (now - flight.sentAt < resendMs) continue;
       flight.sentAt = now;
       this.#resend(flight);
     }
     // Acceptors drop chosen values from memory once they hear of the watermark. No Accept is about to carry it.
     if (!this.hasFlights && this.#told < this.watermark) this.tellWatermark();
     if (this.#finishing !== undefined && now - this.#finishing.since >= 2 * options.timeoutMs) this.#endFinishing();
+  }
+
+  /**
+   * A full acceptor says so each time that a batch is sent again. One that has not since `time` is cut off or has promised a higher
+   * ballot, and a leader that waited for its room would keep the log for ever.
+   */
+  #forgetFull(time: number): void {
+    this.#fullAt.forEach((saidAt, acceptor) => {
+      if (saidAt <= time) this.#full &= ~(1 << acceptor);
+    });
   }
 
   tellWatermark(): void {

@@ -433,6 +433,23 @@ describe('a leader that is refused', () => {
     expect(sentBy(rig)).toEqual(['1 z']);
   });
 
+  test.each([
+    ['say so again', 'space', true],
+    ['then refuse its ballot', 'ballot', false],
+    ['then fall silent', undefined, false],
+  ] as const)('for lack of space keeps the log only while that is so: acceptors %s', (_, reason, keeps) => {
+    const { rig, ballot } = led();
+    // Both are needed for a quorum, and one refusal of its ballot does not depose it.
+    for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { first: 0, reason: 'space' }));
+    for (let i = 0; i < 12; i++) {
+      rig.tick(200);
+      rig.from(0, rejected(ballot, ballot, { first: 0, reason: 'space' }));
+      if (reason !== undefined)
+        rig.from(1, rejected(ballot, reason === 'ballot' ? classic(9) : ballot, { first: 0, reason }));
+    }
+    expect(rig.notes().some((note) => note.kind === 'leader' && note.change === 'lost')).toBe(!keeps);
+  });
+
   test('of a promise for lack of space by a quorum refuses what waits, by one acceptor does not', () => {
     for (const refusing of [1, 2]) {
       const rig = new ProposerRig();
