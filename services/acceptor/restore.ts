@@ -57,7 +57,7 @@ export async function restore(disk: Disk, options: RestoreOptions, ports: Restor
   try {
     ports.onOpened(opened);
     await markBegun(disk, stamp);
-    machine = new Acceptor(journal.newest + 1, options.machine);
+    machine = new Acceptor(journal.newest + 1, { journalBytes: bytesMax, ...options.machine });
     await replay(machine, journal, heads, decodeRecord);
     return { disk: stamp.disk, journal, machine, roster: await readRoster(disk) };
   } catch (error) {

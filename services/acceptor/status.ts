@@ -118,18 +118,20 @@ function keptBecause(log: AcceptorLogStatus, wanted: number): string {
 }
 
 /**
- * Which log the journal is kept for, for a person: the one with the most slots above its floor. Stopped logs come first, because they wait
- * for that person. Synod's own come last, unless the journal is full.
+ * Which log the journal is kept for, for a person: the one with the most slots above its floor. Those that are stopped or refused come first,
+ * because they wait for that person. Synod's own come last, unless the journal is full.
  */
 export function oldestKept(machine: Acceptor, hasRoom: boolean): string {
-  const rank = (log: AcceptorLogStatus): number => (log.isHeldBack === true ? 2 : hasRoom && isOwn(log.log) ? 0 : 1);
+  const rank = (log: AcceptorLogStatus): number =>
+    (log.isHeldBack ?? log.hasUsedItsPart) === true ? 2 : hasRoom && isOwn(log.log) ? 0 : 1;
   let most: AcceptorLogStatus | undefined;
   for (const log of machine.status())
     if (keptSlots(log) > 0 && (most === undefined || (rank(log) - rank(most) || keptSlots(log) - keptSlots(most)) > 0))
       most = log;
   if (most === undefined) return '';
   const kept = `log ${JSON.stringify(most.log)}: ${slotsText(most.floor, most.highest)} above its trim floor`;
-  return most.isHeldBack === true ? `stopped ${kept} (make it go on, or end it: synodctl log end)` : kept;
+  if (most.isHeldBack === true) return `stopped ${kept} (make it go on, or end it: synodctl log end)`;
+  return most.hasUsedItsPart === true ? `${kept}; it has used its part of the journal and takes no new values` : kept;
 }
 
 function keptSlots(log: AcceptorLogStatus): number {

@@ -18,14 +18,16 @@ import {
 } from './types.ts';
 import {
   acceptedAt,
+  ALONE_BYTES,
   hasUsedItsPart,
   headOf,
   higherOf,
   holdersWithout,
-  isHeldBack,
+  isBegun,
   isLedByOther,
   identityAt,
   isFarAbove,
+  keptBy,
   newLog,
   newVotes,
   notFast,
@@ -35,6 +37,7 @@ import {
   RECORD_BYTES,
   restoreHead,
   watermarkAfter,
+  type Kept,
   type LogRecord,
   type Vote,
   statusOf,
@@ -85,8 +88,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   #room = Infinity;
   /** The remaining budget in this step. */
   #left = Infinity;
-  /** The number of logs that were held back at the last look. */
-  #heldBack = 0;
+  /** What all logs kept at the last look, and the votes since. */
+  #kept: Kept = { bytes: 0, heldBack: 0 };
   #trimAt = 0;
   #trimmedBelow = 0;
   /** The journal position of the next record. */
@@ -296,7 +299,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed, log);
     // Without room there are no new slots, but slots in flight may be completed, and space may be freed.
-    if (end - 1 > log.highest && !this.#mayGrow(log)) return refuse('space', log);
+    if (end - 1 > log.highest && !this.#mayGrow(log, first)) return refuse('space', log);
     // Above every vote of the log, none can stand in the way: old ones need not be read from the journal.
     const votes =
       compareBallots(ballot, log.voted) > 0
@@ -329,9 +332,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     this.#raiseWatermark(log, accept.watermark);
   }
 
-  #mayGrow(log: LogRecord): boolean {
-    const { relief, holders } = this.#options;
-    return log.name === relief || (this.#hasRoom && !hasUsedItsPart(log, holders, this.#heldBack));
+  #mayGrow(log: LogRecord, first: number): boolean {
+    if (log.name === this.#options.relief) return true;
+    return this.#hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, this.#kept, this.#options));
   }
 
   #vote(log: LogRecord, accept: Accept, from: string): void {
@@ -340,6 +343,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     assert(compareBallots(ballot, log.promised) >= 0, 'R2', () => `${log.name}: a vote below the promise`);
     const position = this.#persist({ kind: 'vote', log: log.name, ballot, first, batch, watermark });
     this.#remember(log, position, ballot, first, batch);
+    this.#kept.bytes += batch.bytes.length + ALONE_BYTES;
     this.#out.push({
       kind: 'publish',
       votes: {
@@ -613,7 +617,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       const log = this.#logs.get(name);
       if (log !== undefined) this.#raiseFloor(log);
     }
-    this.#heldBack = [...this.#logs.values()].filter((log) => isHeldBack(log, this.#options.holders)).length;
+    this.#kept = keptBy(this.#logs.values(), this.#options.holders);
     let oldest = this.#position;
     for (const log of this.#logs.values()) oldest = Math.min(oldest, log.index.oldest ?? this.#position);
     if (oldest > this.#trimmedBelow) {
@@ -796,7 +800,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   /** How each log stands here, and what is kept and why. `names`: of these alone. */
   *status(names = this.names): IterableIterator<AcceptorLogStatus> {
-    for (const name of names) yield* statusOf(this.#logs.get(name), this.#options.holders);
+    for (const name of names) yield* statusOf(this.#logs.get(name), this.#kept, this.#options);
   }
 }
 

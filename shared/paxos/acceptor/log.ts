@@ -16,7 +16,7 @@ import {
 } from '../ballot.ts';
 import { identityOfOne } from '../identity.ts';
 import type { Accept, Accepted, AcceptorRecord, Held, LogState, RejectReason, ToLearner } from '../messages.ts';
-import type { AcceptorLogStatus } from './types.ts';
+import type { AcceptorLogStatus, AcceptorOptions } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
 
 /** Maximum size of a journal record beyond its values. */
@@ -24,6 +24,19 @@ export const RECORD_BYTES = 1024;
 /** A log that is held back takes new slots up to `PART_BYTES`. If there are many, they share `PARTS_BYTES`. */
 const PART_BYTES = 4 * 1024 * 1024;
 const PARTS_BYTES = 16 * 1024 * 1024;
+/** What a record with a sector of its own takes beside its values. */
+export const ALONE_BYTES = 512;
+/** The fraction of the journal that all logs may keep together. With much more, moving votes frees too little in time (`isWorthMoving`). */
+const KEPT_MAX = 9 / 16;
+/** One log may keep so many times what is left of that, and this fraction of the journal in any case. */
+const PART_OF_REST = 4;
+const PART_MIN = 1 / 1024;
+
+/** Of all logs: the sum of `bytesKept`, and the number that are held back. */
+export interface Kept {
+  bytes: number;
+  heldBack: number;
+}
 
 export interface Vote {
   readonly ballot: Ballot;
@@ -107,7 +120,7 @@ export function holdersWithout(log: LogRecord, disk: string): number {
 }
 
 /** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted` (`trim.holders`). */
-export function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
+function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
   let going = 0;
   for (const { isStopped } of holders.values()) if (isStopped !== true) going++;
   return going < holders.size && going < wanted;
@@ -118,13 +131,36 @@ export function bytesToMove(log: LogRecord): number {
   return log.index.bytes + (log.highest + 1 - log.floor) * RECORD_BYTES;
 }
 
+/** About what the votes that a log keeps take of the journal. */
+function bytesKept({ index }: LogRecord): number {
+  return index.bytes + index.records * ALONE_BYTES;
+}
+
+export function keptBy(logs: Iterable<LogRecord>, holders: number): Kept {
+  const all = { bytes: 0, heldBack: 0 };
+  for (const log of logs) {
+    all.bytes += bytesKept(log);
+    if (isHeldBack(log, holders)) all.heldBack++;
+  }
+  return all;
+}
+
 /**
- * A log that cannot be trimmed would fill the journal for all logs, so it gets little; less if there are many (`heldBack`). Slots that a
- * learner asks for are taken in any case: another acceptor may have voted there, and reads wait until they are chosen (R13).
+ * Whether the log keeps so much that it gets no new slots. The more all logs keep, the less each may: one alone gets 45 % of the journal,
+ * the next 9 %, and so on. So logs that are never trimmed stop first, and leave room for the others and for moving their own votes.
+ * A log that is known to be held back gets little from the start.
  */
-export function hasUsedItsPart(log: LogRecord, holders: number, heldBack: number): boolean {
-  if (!isHeldBack(log, holders) || log.asked > log.highest + 1) return false;
-  return bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / heldBack);
+export function hasUsedItsPart(log: LogRecord, all: Kept, { holders, journalBytes }: AcceptorOptions): boolean {
+  if (isHeldBack(log, holders) && bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / all.heldBack)) return true;
+  return bytesKept(log) > Math.max(journalBytes * PART_MIN, PART_OF_REST * (journalBytes * KEPT_MAX - all.bytes));
+}
+
+/**
+ * Whether the slot may have a vote already, so that it must be finished whatever the log keeps: it is not above the votes here, or a learner
+ * asks for it because another acceptor has voted there. Reads wait until such slots are chosen (R13).
+ */
+export function isBegun(log: LogRecord, slot: number): boolean {
+  return slot <= log.highest || slot < log.asked;
 }
 
 /** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */
@@ -209,7 +245,11 @@ export function watermarkAfter(log: LogRecord, told: number, voted: number): num
 }
 
 /** For people; nothing of a log that is not known. */
-export function* statusOf(log: LogRecord | undefined, holders: number): IterableIterator<AcceptorLogStatus> {
+export function* statusOf(
+  log: LogRecord | undefined,
+  all: Kept,
+  options: AcceptorOptions,
+): IterableIterator<AcceptorLogStatus> {
   if (log === undefined) return;
   yield {
     log: log.name,
@@ -221,6 +261,7 @@ export function* statusOf(log: LogRecord | undefined, holders: number): Iterable
     floor: log.floor,
     inMemory: log.votes.size,
     holders: [...log.holders].map(([disk, h]) => ({ disk, held: h.held, agreed: h.agreed })),
-    ...(isHeldBack(log, holders) ? { isHeldBack: true } : {}),
+    ...(isHeldBack(log, options.holders) ? { isHeldBack: true } : {}),
+    ...(hasUsedItsPart(log, all, options) ? { hasUsedItsPart: true } : {}),
   };
 }

@@ -29,6 +29,8 @@ export interface AcceptorOptions {
   /** Limit for the bytes of votes in one reply; a single batch always fits. */
   readonly pageBytes: number;
   readonly logsMax: number;
+  /** `journal.bytes.max`, of which each log gets a part. */
+  readonly journalBytes: number;
   /** The log whose commands free space. It may use what a full journal keeps for slots in flight. */
   readonly relief?: string;
 }
@@ -40,6 +42,7 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
   trimMs: 1_000,
   pageBytes: 1024 * 1024,
   logsMax: LIMITS.logsMax,
+  journalBytes: Infinity,
 };
 
 /** `from`: the stream or call that the event came from, to which replies are sent. */
@@ -100,4 +103,6 @@ export interface AcceptorLogStatus {
   readonly holders: readonly { readonly disk: string; readonly held: number; readonly agreed: number }[];
   /** It is stopped at so many learners that its floor cannot rise. */
   readonly isHeldBack?: true;
+  /** It keeps so much of the journal that it gets no new slots. */
+  readonly hasUsedItsPart?: true;
 }

@@ -18,7 +18,7 @@ import { freshBallot, note, sendTo, type Admission, type Context, type Proposal 
 const REFUSALS = {
   logs: 'the cluster has 100,000 logs (the limit) and takes no new one; use a log that exists',
   space:
-    'the journals of too many acceptors are full (journal.bytes.max, or no space on the disk) while learners hold too little to trim them, or this log is stopped at a learner and has used its part of them (synodctl status says which)',
+    'the journals of too many acceptors are full (journal.bytes.max, or no space on the disk), or this log has used its part of them: learners hold too little of it, or it is stopped there (synodctl status says which)',
 };
 
 export class Leader {

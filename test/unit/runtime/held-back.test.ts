@@ -29,8 +29,9 @@ class Run {
     this.rig = rig;
   }
 
-  static async start(disk = new MemoryDisk()): Promise<Run> {
-    return new Run(await NodeRig.over((await open(disk, OPTIONS)).journal));
+  /** Unless it is told `journalBytes`, the acceptor lets one log take all of the journal. */
+  static async start(disk = new MemoryDisk(), journalBytes = Infinity): Promise<Run> {
+    return new Run(await NodeRig.over((await open(disk, OPTIONS)).journal, { journalBytes }));
   }
 
   async settle(rounds: number): Promise<void> {
@@ -112,6 +113,21 @@ test.each([
     }
     expect([refused, run.rig.fatal]).toEqual([0, []]);
     for (const log of logs) expect(await run.sound(log)).toBe(batches);
+    await run.rig.journal.close();
+  },
+);
+
+test.each([[['a']], [['a', 'b', 'c']]])(
+  'the logs %j, which grow while no learner holds them, are refused before they harm another log',
+  async (logs) => {
+    const run = await Run.start(new MemoryDisk(), OPTIONS.bytesMax);
+    let refused = 0;
+    for (let second = 0; second < 200; second++) {
+      for (let i = 0; i < 4; i++) for (const log of logs) await run.write(log);
+      refused += await run.second();
+    }
+    expect(refused).toBe(0);
+    for (const log of logs) expect([await run.write(log), await run.sound(log)]).toEqual([false, run.taken.get(log)]);
     await run.rig.journal.close();
   },
 );

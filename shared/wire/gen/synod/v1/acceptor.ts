@@ -43,7 +43,7 @@ export const RejectReason = {
   REJECT_REASON_LED: 2,
   /** REJECT_REASON_FLOOR - The slots are below `floor`, so they are chosen and trimmed. Read them from a learner. */
   REJECT_REASON_FLOOR: 3,
-  /** REJECT_REASON_SPACE - The journal (`journal.bytes.max`) or its disk is full, or this log has used its part of it while it is stopped at learners. */
+  /** REJECT_REASON_SPACE - The journal (`journal.bytes.max`) or its disk is full, or this log has used its part of it: learners hold too little of the log. */
   REJECT_REASON_SPACE: 4,
   /** REJECT_REASON_LOGS - The limit on the number of logs is reached. */
   REJECT_REASON_LOGS: 5,
