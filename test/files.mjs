@@ -92,7 +92,7 @@ export const USUAL = {
   'test/unit/paxos/histories-acceptor.test.ts': 12,
   'test/unit/paxos/phase1.test.ts': 5,
   'test/unit/runtime/full-journal.test.ts': 4,
-  'test/unit/runtime/held-back.test.ts': 6,
+  'test/unit/runtime/held-back.test.ts': 9,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,
