@@ -4,6 +4,7 @@
  * Method: real processes, killed. Controls: an acceptor that ignores its promise lets two values be chosen, and the learner that
  * sees them stops; without a majority nothing is chosen.
  */
+import { spawn } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
 import { cpSync } from 'node:fs';
 import { join } from 'node:path';
@@ -18,13 +19,30 @@ import { accept, callAccept, callPrepare, prepare, proposer } from '../integrati
 import { Harness, built, eventually, main, scratch } from '../e2e/cluster.ts';
 import { readAll } from '../e2e/load.ts';
 import { freePorts } from '../support/ports.ts';
-import { describeWith, EXAMPLES, Python, pythonTools, run } from './support.ts';
+import { describeWith, EXAMPLES, Python, pythonTools, run, started } from './support.ts';
 import type { Started } from './support.ts';
 
 jest.setTimeout(120_000);
 
 const tools = pythonTools();
 let python: Python;
+
+/** example.py, but once a value is chosen it waits only a second for each further one. */
+const HASTY_AFTER_ONE = `
+import sys, example
+propose = example.Client.propose
+def then_hasty(self, log, value):
+    answer = propose(self, log, value)
+    self.timeout = 1
+    return answer
+example.Client.propose = then_hasty
+sys.exit(example.main(sys.argv[1:]))
+`;
+
+/** For scripts that import the examples. */
+function importing(): NodeJS.ProcessEnv {
+  return { ...python.env, PYTHONPATH: `${python.env['PYTHONPATH'] ?? ''}:${join(EXAMPLES, 'python')}` };
+}
 
 /** A cluster of three acceptors, of which the third is the Python one, with these flags of its own. */
 function startWithPython(flags: readonly string[], options: Partial<ClusterOptions>): Promise<Harness> {
@@ -57,7 +75,8 @@ describeWith(tools, 'a cluster with an acceptor in Python', () => {
       await (harness as Harness | undefined)?.stop();
     });
 
-    function example(command: string, ...args: string[]): Started {
+    /** No call gives up before the test does, unless `args` says so. */
+    function argumentsOf(command: string, ...args: string[]): string[] {
       const { cluster } = harness;
       const members = [
         '--proposers',
@@ -65,7 +84,11 @@ describeWith(tools, 'a cluster with an acceptor in Python', () => {
         '--learners',
         cluster.addresses('learner').join(),
       ];
-      return python.start('example.py', [command, '--json', ...members, ...args]);
+      return [command, '--json', '--timeout', '300', '--attempt', '300', ...members, ...args];
+    }
+
+    function example(command: string, ...args: string[]): Started {
+      return python.start('example.py', argumentsOf(command, ...args));
     }
 
     /** What a command prints, once it ended well. */
@@ -109,18 +132,26 @@ describeWith(tools, 'a cluster with an acceptor in Python', () => {
       const log = 'unknown';
       await printed('propose', '--log', log, 'before');
       await harness.end('acceptor', 1);
-      const began = example('propose', '--log', log, '--timeout', '6', '-');
+      const args = ['-c', HASTY_AFTER_ONE, ...argumentsOf('propose', '--log', log, '-')];
+      const began = started(spawn(python.command, args, { env: importing() }));
       began.write('one');
       await heard(began, 1);
       // Control: a majority is gone, the Python acceptor alone chooses nothing.
       await harness.end('acceptor', 2);
+      const alone = example('propose', '--log', 'alone', '--timeout', '1', 'x');
+      expect(await alone.ended).not.toBe(0);
+      expect(alone.lines).toEqual([]);
+      // A leader that has noticed the loss refuses with outcome none. One that sleeps says nothing, however long the client waits.
+      for (const id of [1, 2]) harness.cluster.kill('proposer', id, 'SIGSTOP');
       began.write('two');
-      expect(await began.ended).toBe(3);
+      const code = await began.ended;
+      for (const id of [1, 2]) harness.cluster.kill('proposer', id, 'SIGCONT');
+      expect(code).toBe(3);
       const { error } = JSON.parse(began.said()) as { error: { outcome: string; id: string } };
       expect(error.outcome).toBe('unknown');
       await harness.allBack();
 
-      const again = ['--log', log, '--timeout', '120', '--id', error.id, 'two'];
+      const again = ['--log', log, '--id', error.id, 'two'];
       const [first] = await printed('retry', ...again);
       for (const address of harness.cluster.addresses('proposer')) {
         const [later] = await printed('retry', '--proposers', address, ...again);
@@ -134,7 +165,7 @@ describeWith(tools, 'a cluster with an acceptor in Python', () => {
 
     test('a client whose session expired goes on under a new client id, and a retry under the old one is outcome unknown', async () => {
       const log = 'expired';
-      const client = example('propose', '--log', log, '--timeout', '300', '--attempt', '300', '-');
+      const client = example('propose', '--log', log, '-');
       client.write('before');
       await heard(client, 1);
       await openSessions(log, 10_000);
@@ -173,7 +204,7 @@ describeWith(tools, 'a cluster with an acceptor in Python', () => {
       const log = 'break';
       await printed('propose', '--log', log, 'a', 'b');
       const addresses = harness.cluster.addresses('learner').join();
-      const listening = example('subscribe', '--log', log, '--timeout', '60', '--learners', addresses);
+      const listening = example('subscribe', '--log', log, '--learners', addresses);
       await heard(listening, 2);
       await harness.end('learner', 1);
       await printed('propose', '--log', log, 'c', 'd');
@@ -268,8 +299,7 @@ if os.fork() == 0:
 status = os.wait()[1]
 print("own" if status == 0 else "shared", "kept" if mine._session("a").client == before else "lost")
 `;
-    const env = { ...python.env, PYTHONPATH: `${python.env['PYTHONPATH'] ?? ''}:${join(EXAMPLES, 'python')}` };
-    const { code, out, err } = await run(python.command, ['-c', script], env);
+    const { code, out, err } = await run(python.command, ['-c', script], importing());
     expect({ code, out: out.trim(), err }).toEqual({ code: 0, out: 'own kept', err: '' });
   });
 
