@@ -30,6 +30,10 @@ interface Follower {
   /** Writes encoded frames, several at once if they wait. */
   readonly writer: StreamWriter<Buffer, Buffer>;
   greeted: Greeted | undefined;
+  /** Known after the hello, if the learner names one. */
+  incarnation: string | undefined;
+  /** When its last frame came. */
+  heardAt: number;
   values: boolean;
   /** Logs with votes that did not fit into the queue. */
   readonly dirty: Set<string>;
@@ -57,6 +61,8 @@ const FRAME_BYTES = 1024 * 1024;
 const GATHER_MS = 5;
 /** The same while there are some for a state machine: whoever sent the command waits until a learner has applied it. */
 const COMMANDS_GATHER_MS = 1;
+/** A learner whose last frame is this recent is running: it sends a probe every second. Milliseconds. */
+const HEARD_MS = 3_000;
 
 export class Followers {
   readonly #ports: StreamPorts;
@@ -115,6 +121,8 @@ export class Followers {
       context,
       writer,
       greeted: undefined,
+      incarnation: undefined,
+      heardAt: -Infinity,
       values: false,
       dirty: new Set<string>(),
       answer: [],
@@ -235,6 +243,7 @@ export class Followers {
 
   #onFrame(follower: Follower, bytes: Buffer): void {
     const { hello, messages } = decodeFollowRequest(bytes);
+    follower.heardAt = this.#ports.clock.now();
     const greeted = follower.greeted ?? this.#greet(follower, hello);
     for (const message of messages) this.#onMessage(follower, greeted, message);
   }
@@ -242,7 +251,7 @@ export class Followers {
   #greet(follower: Follower, hello: FollowHello | undefined): Greeted {
     if (hello === undefined) throw new SynodError('INVALID_ARGUMENT', 'the first frame of a follower needs a hello');
     const { header, learnerDisk, values, remembered, acceptor } = hello;
-    const { id } = checkHeader(header, this.#ports.expected, ['learner'], follower.context);
+    const { id, incarnation } = checkHeader(header, this.#ports.expected, ['learner'], follower.context);
     const core = this.#ports.core();
     const own = core.welcome().acceptor;
     // Its record is about another acceptor, and says nothing against this one.
@@ -254,7 +263,9 @@ export class Followers {
     core.membership.admitLearner(String(id), remembered, hello.roster);
     const greeted = { learner: id, disk: learnerDisk };
     const before = this.#replace(greeted);
+    this.#endOtherStarts(id, incarnation);
     follower.greeted = greeted;
+    follower.incarnation = incarnation;
     follower.values = values;
     follower.stream.write(encodeFollowWelcome(core.welcome()));
     this.#byToken.set(follower.token, follower);
@@ -278,6 +289,23 @@ export class Followers {
       );
     this.#diskOf.set(learner, disk);
     return before;
+  }
+
+  /**
+   * A copy of a learner's folder has the same disk id, and what one process holds must not count for the other. A start whose host vanished
+   * has closed nothing, but is silent.
+   */
+  #endOtherStarts(learner: number, incarnation: string | undefined): void {
+    const name = `learner ${String(learner)}`;
+    for (const other of this.#byToken.values()) {
+      if (other.greeted?.learner !== learner || other.incarnation === incarnation) continue;
+      if (this.#ports.clock.now() - other.heardAt < HEARD_MS)
+        throw new SynodError(
+          'FAILED_PRECONDITION',
+          `${name} runs already, with the same disk, from ${other.context.peer}: two processes have the same --id, and one runs on a copy of the other's folder`,
+        );
+      this.#fail(other, new SynodError('ABORTED', `${name}: another start of it connected while this one was silent`));
+    }
   }
 
   #onMessage(follower: Follower, { disk }: Greeted, message: FromLearner): void {

@@ -8,11 +8,12 @@ import { machinesByLog } from '../../shared/machine/machines.ts';
 import { withStores } from '../../shared/store/log.ts';
 import { store as storeMachine, STORE_MACHINE } from '../../shared/store/machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
+import { PROBE_MS } from '../../shared/node/learner/acceptors.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { LearnerTrace } from '../../shared/node/trace/learner-trace.ts';
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import { realRandom } from '../../shared/platform/clock.ts';
+import { newIncarnation, realRandom } from '../../shared/platform/clock.ts';
 import { isFixed } from '../../shared/platform/config/values.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
 import { directoryOf } from '../../shared/platform/discovery/directory-of.ts';
@@ -114,7 +115,7 @@ class LearnerProcess implements RunningLearner {
     const { id, cluster, acceptors, proposers, learners } = config;
     const { store } = data;
     const configuration = configurationId(cluster, [...acceptors.keys()], quorum.setting);
-    const header = { cluster, configuration, role: 'learner', id, incarnation: undefined } as const;
+    const header = { cluster, configuration, role: 'learner', id, incarnation: newIncarnation() } as const;
     const host = new Host({ header, quorum, config, ports });
     this.store = store;
     this.#config = config;
@@ -189,9 +190,13 @@ class LearnerProcess implements RunningLearner {
     host.every(COUNT_MS, () => {
       this.#peers.count();
     });
+    host.every(PROBE_MS, () => {
+      this.#node.acceptors.probe();
+    });
     host.every(UNUSED_MS, () => {
       this.#commands.closeUnused();
     });
+    host.checkOwnAddress('learner', () => this.#peers.ownAddress);
     host.started({ disk: this.store.identity.disk });
   }
 
@@ -367,7 +372,7 @@ class LearnerProcess implements RunningLearner {
       digest_mismatches: () => agreement.mismatches,
       stopped_logs: () => stopped.length,
       store_bytes: () => this.#data.bytes,
-      connected_acceptors: () => bitCount(acceptors.connected),
+      connected_acceptors: () => bitCount(acceptors.answering),
       ...this.#stores.gauges(),
     });
   }

@@ -56,6 +56,11 @@ export class Peers {
     this.count();
   }
 
+  /** Where the others look for this learner. */
+  get ownAddress(): string | undefined {
+    return this.#directory.members.get(this.#host.header.id);
+  }
+
   start(): void {
     for (const link of this.links) link.stream.start();
     this.#directory.watch({

@@ -161,7 +161,7 @@ export class StatusPages {
     const { node, acceptors, peers } = this.#options;
     return [
       ...acceptors.links.map(({ member, stream }, position) =>
-        member.link(node.acceptors.all[position]?.state === 'heard', stream.queuedBytes),
+        member.link((node.acceptors.answering & (1 << position)) !== 0, stream.queuedBytes),
       ),
       ...peers.links.map(({ member, stream }) => member.link(stream.up, stream.queuedBytes)),
     ];

@@ -123,6 +123,7 @@ class ProposerProcess implements RunningProposer {
     });
     this.links.start();
     this.node.start();
+    this.host.checkOwnAddress('proposer', () => this.links.addressOf(this.#config.id));
     this.host.started();
   }
 

@@ -25,6 +25,7 @@ import type { HostPort } from './config/values.ts';
 import { Room } from '../grpc-server/relief.ts';
 import { Arrival } from './discovery/arrival.ts';
 import type { ArrivalOptions } from './discovery/arrival.ts';
+import { OwnAddress } from './discovery/own-address.ts';
 import { Referral } from './discovery/referral.ts';
 import { Faults } from './faults/faults.ts';
 import type { CallHead } from './grpc/guard.ts';
@@ -33,7 +34,8 @@ import { serve } from './grpc/server.ts';
 import type { RunningServer, ServeOptions } from './grpc/server.ts';
 import type { LimitSettings } from './grpc/transport.ts';
 import { EventLoop } from './telemetry/event-loop.ts';
-import type { Membership } from './membership.ts';
+import { Member } from './member.ts';
+import type { Membership, MemberRole } from './membership.ts';
 import { membershipOf } from './membership-of.ts';
 import { Metrics } from './telemetry/metrics.ts';
 import { Tracing } from './tracing.ts';
@@ -310,6 +312,33 @@ export class Host {
     });
     const { configuration } = this.header;
     this.log.info({ grpc: this.address, http: this.http, configuration, ...facts }, `the ${this.header.role} serves`);
+  }
+
+  /** Ends the process if another one with its id runs at `address`, which the list of members gives for that id. Call it after `serve`. */
+  checkOwnAddress(role: MemberRole, address: () => string | undefined): void {
+    const { header, clock, log } = this;
+    const own = new OwnAddress({
+      header,
+      address,
+      status: (at, timeoutMs) => {
+        const member = new Member(role, header.id, at, this);
+        return member
+          .asked()
+          .status(timeoutMs)
+          .finally(() => {
+            member.close();
+          });
+      },
+      refuse: (reason) => {
+        this.refuse(reason);
+      },
+      clock,
+      log,
+    });
+    this.#timers.push(() => {
+      own.stop();
+    });
+    own.start();
   }
 
   /** Calls `tick` about every `ms` milliseconds until the host has stopped. */

@@ -13,6 +13,8 @@ import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { ChannelTuning } from '../../shared/platform/grpc/options.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
 import { raw } from '../../shared/wire/raw.ts';
+import { realClock } from '../../shared/platform/clock.ts';
+import type { Clock } from '../../shared/ports/clock.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import {
   decodeSessionResponse,
@@ -69,7 +71,11 @@ export interface Started {
 }
 
 /** Starts an acceptor; alone in its configuration, unless `config` says otherwise, so that it speaks at once. */
-export async function start(config: AcceptorConfig = configOf(), disk: Disk = new MemoryDisk()): Promise<Started> {
+export async function start(
+  config: AcceptorConfig = configOf(),
+  disk: Disk = new MemoryDisk(),
+  clock: Clock = realClock,
+): Promise<Started> {
   const refusals: string[] = [];
   const deaths: string[] = [];
   const logged: string[] = [];
@@ -78,6 +84,7 @@ export async function start(config: AcceptorConfig = configOf(), disk: Disk = ne
   };
   const acceptor = await startAcceptor(config, disk, {
     log: { debug: () => undefined, info: () => undefined, warn: note, error: note, fatal: note },
+    clock,
     onFatal: (reason) => deaths.push(reason),
     onRefused: (reason) => refusals.push(reason),
   });

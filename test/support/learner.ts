@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { encodeEntry } from '../../shared/machine/entry.ts';
+import type { Clock } from '../../shared/ports/clock.ts';
 import { LIMIT_NAMES, SERVER_LIMITS } from '../../shared/grpc-server/limits.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
@@ -38,6 +39,8 @@ export class TestCluster {
   readonly folder = mkdtempSync(join(tmpdir(), 'synod-learner-'));
   readonly refusals: string[] = [];
   readonly fatals: string[] = [];
+  /** For the learners that are started next; default: real time. */
+  clock: Clock | undefined;
   #ports: number[] = [];
   readonly #learners = new Map<number, RunningLearner>();
   readonly #connections: Connection[] = [];
@@ -61,6 +64,7 @@ export class TestCluster {
       log: silentLog,
       onFatal: (reason) => this.fatals.push(reason),
       onRefused: (reason) => this.refusals.push(reason),
+      ...(this.clock === undefined ? {} : { clock: this.clock }),
       ...(store === undefined ? {} : { store }),
     });
     this.#learners.set(id, learner);

@@ -36,8 +36,10 @@ function sameIds(members: readonly Member[]): string[] {
 }
 
 function identityOf(said: Said): Uint8Array | undefined {
-  if (said.role === 'proposer') return said.status.header?.incarnation;
-  return said.role === 'learner' ? said.status.disk : said.status.introduction?.disk;
+  if (said.role === 'acceptor') return said.status.introduction?.disk;
+  const incarnation = said.status.header?.incarnation;
+  // Learners of earlier versions have none.
+  return said.role === 'learner' && (incarnation?.length ?? 0) === 0 ? said.status.disk : incarnation;
 }
 
 function verdictOf(members: readonly Member[]): Deciding {

@@ -43,6 +43,8 @@ export interface HeardAcceptor {
   /** Why it is not heard, for people. */
   reason: string;
   heardAt: number;
+  /** Probes that were sent since its last frame. */
+  unanswered: number;
   /** Until then another acceptor is asked for values, because this one fell behind the rest. */
   slowUntil: number;
 }
@@ -50,6 +52,12 @@ export interface HeardAcceptor {
 /** An acceptor that sends nothing for this long, while another one does and slots are missing, is slow. Milliseconds. */
 const SLOW_MS = 2_000;
 const SLOW_FOR_MS = 10_000;
+/** How often `probe` is to be called. Milliseconds. */
+export const PROBE_MS = 1_000;
+/** After so many probes without any frame, an acceptor is silent. They are counted, not timed, so a pause of this process proves nothing. */
+const UNANSWERED_MAX = 5;
+/** The questions of reads have ids from 1 on, so none of them takes the answer. */
+const PROBE = { kind: 'tip?', log: 'synod.probe', id: 0 } as const;
 
 export class Acceptors {
   readonly #ports: AcceptorsPorts;
@@ -66,6 +74,7 @@ export class Acceptors {
       start: undefined,
       reason: 'not connected yet',
       heardAt: -Infinity,
+      unanswered: 0,
       slowUntil: -Infinity,
     }));
   }
@@ -80,17 +89,26 @@ export class Acceptors {
     return this.all.reduce((set, { state, position }) => (state === 'heard' ? set | (1 << position) : set), 0);
   }
 
+  /** Those of them that are not silent. A stream can stand while nothing gets through. */
+  get answering(): number {
+    return this.all.reduce((set, each) => (answers(each) ? set | (1 << each.position) : set), 0);
+  }
+
   /**
    * True when enough acceptors are heard for this learner to learn values: a phase-2 quorum. Otherwise what is missing, for a person.
    * A linearizable read needs a phase-1 quorum, and reports that itself. `trouble`: why an acceptor cannot be reached.
    */
   hears(quorum: QuorumSystem, trouble: (acceptor: number) => string | undefined): true | string {
-    if (quorum.isPhase2(this.connected)) return true;
-    const down = this.all.filter(({ state }) => state !== 'heard');
-    const why = down
-      .map(({ id, position, reason }) => `acceptor ${String(id)}: ${trouble(position) ?? reason}`)
+    if (quorum.isPhase2(this.answering)) return true;
+    const whyNot = ({ state, position, reason, unanswered }: HeardAcceptor): string =>
+      state === 'heard'
+        ? `it is connected, but has not answered the last ${String(unanswered)} probes`
+        : (trouble(position) ?? reason);
+    const why = this.all
+      .filter((each) => !answers(each))
+      .map((each) => `acceptor ${String(each.id)}: ${whyNot(each)}`)
       .join('; ');
-    return `${String(bitCount(this.connected))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
+    return `${String(bitCount(this.answering))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
   }
 
   /** What a new stream to an acceptor begins with. */
@@ -127,6 +145,7 @@ export class Acceptors {
     const from = this.all[acceptor];
     if (from === undefined) return;
     from.heardAt = this.#ports.clock.now();
+    from.unanswered = 0;
     try {
       if (frame.welcome !== undefined) this.#onWelcome(from, frame.welcome);
       if (from.state !== 'heard' || from.start === undefined) return;
@@ -142,6 +161,14 @@ export class Acceptors {
       if (message.kind === 'tip') this.#ports.onTip(acceptor, message);
       else if (message.kind === 'ended') this.#ports.onEnded(acceptor, message.log);
       else this.#ports.onMessage(acceptor, message);
+  }
+
+  /** Gives every acceptor something to answer. It also tells them that this start still runs. */
+  probe(): void {
+    for (const each of this.all) {
+      each.unanswered++;
+      this.send(each.position, PROBE);
+    }
   }
 
   /** Call about every second. `isBehind`: slots are missing. */
@@ -209,4 +236,8 @@ export class Acceptors {
     this.send(position, { kind: 'wish', values: true });
     this.send(before, { kind: 'wish', values: false });
   }
+}
+
+function answers({ state, unanswered }: HeardAcceptor): boolean {
+  return state === 'heard' && unanswered < UNANSWERED_MAX;
 }

@@ -25,7 +25,7 @@ export interface Header {
   readonly role: Role;
   /** Starts at 1; 0 for a client. */
   readonly id: number;
-  /** 16 hex digits for a proposer, undefined for all others. */
+  /** 16 hex digits that are new at each start of a proposer or a learner. Undefined for all others, and for a learner that names none. */
   readonly incarnation: string | undefined;
 }
 
@@ -57,12 +57,13 @@ export function readHeader(wire: WireHeader | undefined): Header {
   const name = readEnum(ROLES, role, 'header.role');
   if (name === 'client')
     return { cluster, configuration: readConfiguration(configuration), role: name, id, incarnation: undefined };
+  const hasIncarnation = name === 'proposer' || (name === 'learner' && incarnation.length > 0);
   return {
     cluster,
     configuration: readConfiguration(configuration),
     role: name,
     id: member(id, 'header.id'),
-    incarnation: name === 'proposer' ? hexOf(incarnation, INCARNATION_BYTES, 'header.incarnation') : undefined,
+    incarnation: hasIncarnation ? hexOf(incarnation, INCARNATION_BYTES, 'header.incarnation') : undefined,
   };
 }
 

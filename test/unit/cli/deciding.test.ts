@@ -204,6 +204,7 @@ describe('members that others are configured with', () => {
 test.each([
   ['proposer', (byte: number) => ({ header: { incarnation: Buffer.alloc(8, byte) } })],
   ['learner', (byte: number) => ({ disk: Buffer.alloc(16, byte) })],
+  ['learner', (byte: number) => ({ disk: Buffer.alloc(16), header: { incarnation: Buffer.alloc(8, byte) } })],
   ['acceptor', (byte: number) => ({ introduction: { disk: Buffer.alloc(16, byte) } })],
 ])('two %ss with one id are named, and one that answers at two addresses is not', (role, identity) => {
   const members = cluster({});

@@ -123,7 +123,7 @@ export interface Header {
   role: Role;
   /** The sender's number within its role, from 1 on. 0 for a client. */
   id: number;
-  /** A proposer's incarnation, 8 bytes. Empty for other roles. */
+  /** The incarnation of a proposer or a learner: 8 random bytes, new at each start. A learner may leave it empty; other roles do. */
   incarnation: Uint8Array;
 }
 

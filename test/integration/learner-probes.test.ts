@@ -1,0 +1,42 @@
+/**
+ * Goal: a learner whose streams to the acceptors stand, while nothing gets through, is not ready and says so in its status.
+ * Method: real gRPC in one process; acceptors that drop questions; a clock that is moved by hand.
+ */
+import { afterEach, expect, test } from '@jest/globals';
+import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { TestCluster } from '../support/learner.ts';
+import { ManualClock } from '../support/manual-clock.ts';
+
+let cluster: TestCluster;
+afterEach(() => cluster.end());
+
+test('a learner is not ready while a quorum of acceptors leaves its probes unanswered', async () => {
+  cluster = await TestCluster.start();
+  const clock = new ManualClock();
+  cluster.clock = clock;
+  const client = cluster.client(await cluster.startLearner());
+  /** Lets seconds pass until the status shows these acceptors as connected. Returns why the learner is not ready then. */
+  const reasonsWith = async (ids: string): Promise<string[] | undefined> => {
+    for (;;) {
+      const { links, process } = await client.unary(
+        LearnerServiceService.status,
+        { header: undefined },
+        { timeoutMs: 300_000 },
+      );
+      if (links.flatMap(({ id, connected }) => (connected ? [id] : [])).join() === ids)
+        return process?.notReady.filter((reason) => reason.startsWith('acceptors: '));
+      clock.advance(1_000);
+    }
+  };
+  const [, second, third] = cluster.acceptors;
+  await reasonsWith('1,2,3');
+  third!.losesQuestions = true;
+  // Control: a minority is not missed.
+  expect(await reasonsWith('1,2')).toEqual([]);
+  second!.losesQuestions = true;
+  expect(await reasonsWith('1')).toEqual([
+    expect.stringMatching(/1 of 3 are heard.*acceptor 3: it is connected, but has not answered the last \d+ probes/),
+  ]);
+  second!.losesQuestions = false;
+  expect(await reasonsWith('1,2')).toEqual([]);
+});

@@ -1,0 +1,81 @@
+/**
+ * Goal: of two proposers or learners with one id, the one at the listed address stays, whichever began first; an acceptor serves one start
+ * of a learner at a time. Method: real gRPC in one process; every wait is for a condition.
+ */
+import { join } from 'node:path';
+import { afterEach, expect, test } from '@jest/globals';
+import { realClock } from '../../shared/platform/clock.ts';
+import { TestCluster as Learners } from '../support/learner.ts';
+import { MemoryDisk } from '../support/memory-disk.ts';
+import { MemoryDisk as LearnerDisk, openMemoryStore } from '../support/memory-learner-store.ts';
+import { TestCluster } from '../support/proposer.ts';
+import { until } from '../support/until.ts';
+import { cleanUp, cleanups, configOf, follow, proposer, start, to } from './acceptor-support.ts';
+
+afterEach(cleanUp);
+
+test('a proposer at another address gives way to the listed one, although it has the acceptors', async () => {
+  const cluster = await TestCluster.start();
+  cleanups.push(() => cluster.end());
+  const second = await cluster.startProposer(1, { listen: '127.0.0.1:0' });
+  // Control: alone it works, as behind a published port that it cannot reach itself.
+  await until(() => second.links.acceptors.connected === 0b111);
+  expect(cluster.fatals).toEqual([]);
+  const listed = await cluster.startProposer(1);
+  await until(() => cluster.fatals.length > 0);
+  await second.stop(0);
+  await until(() => listed.notReady().length === 0);
+  await cluster.propose(1, { log: 'a' });
+  expect(cluster.fatals).toEqual([expect.stringContaining(`proposer 1 runs already at ${listed.address}`)]);
+});
+
+test('a learner on a copy of the disk of a running one ends, and the first one goes on', async () => {
+  const cluster = await Learners.start();
+  cleanups.push(() => cluster.end());
+  const identity = { cluster: 'test', learner: '1', disk: 'ab'.repeat(16) };
+  const first = await cluster.startLearner(1, {}, await openMemoryStore(new LearnerDisk(), { identity }));
+  cleanups.push(() => first.stop(0));
+  const data = join(cluster.folder, 'copy');
+  const listen = { host: '127.0.0.1', port: 0 };
+  await cluster.startLearner(1, { listen, data }, await openMemoryStore(new LearnerDisk(), { identity }));
+  await until(() => cluster.refusals.length > 0);
+  expect(cluster.refusals).toEqual([expect.stringContaining(`learner 1 runs already at ${first.address}`)]);
+  expect((await fetch(`http://${first.http}/status.json`)).status).toBe(200);
+});
+
+/** An acceptor whose time stands until the test moves it. */
+async function acceptor() {
+  const time = { now: 0 };
+  const clock = { now: () => time.now, after: realClock.after.bind(realClock) };
+  const running = (await start(configOf(), new MemoryDisk(), clock)).acceptor;
+  /** A start of a learner, always on the same disk, once it was welcomed or refused. */
+  const hello = async (digit: string, id = 1) => {
+    const opened = follow(to(running), { header: proposer({ role: 'learner', id, incarnation: digit.repeat(16) }) });
+    await until(() => opened.welcomes.length + opened.errors.length > 0);
+    return opened;
+  };
+  return { time, hello };
+}
+
+test('an acceptor refuses a second start on the same disk until the first was silent for three seconds', async () => {
+  const { time, hello } = await acceptor();
+  const first = await hello('a');
+  time.now = 10_000;
+  first.send({ kind: 'tip?', log: 'x', id: 0 });
+  await until(() => first.received.length > 0);
+  time.now += 2_999;
+  expect((await hello('b')).errors).toMatchObject([
+    { code: 'FAILED_PRECONDITION', message: expect.stringMatching(/^learner 1 runs already.*same --id/) },
+  ]);
+  expect(first.errors).toEqual([]);
+  time.now++;
+  expect((await hello('b')).welcomes).toHaveLength(1);
+  await until(() => first.errors.length === 1);
+});
+
+test('the same start of a learner, and another learner, do not wait (negative control)', async () => {
+  const { hello } = await acceptor();
+  await hello('a');
+  expect((await hello('a')).welcomes).toHaveLength(1);
+  expect((await hello('b', 2)).welcomes).toHaveLength(1);
+});
