@@ -64,6 +64,8 @@ export class Leadership {
   readonly #fullAt: number[] = [];
   #isResigning = false;
   #finishing: LeaderFinishing | undefined;
+  /** The end of the slots that a learner last asked to be finished. */
+  #wantedBelow = 0;
   #lostBecause: string | undefined;
 
   /** Begins with what phase 1 found, and asks for the session table. */
@@ -288,12 +290,27 @@ export class Leadership {
       note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.#preparedAt });
     this.#promised |= 1 << acceptor;
     this.#watched.promised(this.ballot, acceptor);
+    this.#fillUpTo(Math.min(page.highest + 1, this.#wantedBelow));
     if (this.#finishing === undefined) return;
     const step = this.#finishing.onPromised(acceptor, page, this.#start);
     if (step.kind === 'over') this.#finishing = undefined;
     else if (step.kind === 'too-long') this.#beginFinishing(this.#finishing.from, step.to);
     else if (step.kind === 'found')
       for (const { first, batch } of step.flights) this.#sendAccept(undefined, first, batch);
+  }
+
+  /**
+   * An acceptor that phase 1 did not hear may have votes of an earlier leader above all slots of this one. Reads wait for these slots
+   * (R13), and no proposal may come. Phase 1 found them free, so they get no-ops.
+   */
+  #fillUpTo(end: number): void {
+    const count = Math.min(end - this.next, this.#ctx.options.batchValuesMax);
+    if (count <= 0 || this.#isResigning || !this.#flights.hasRoom) return;
+    const { noOp } = this.#ctx;
+    note(this.#ctx, { kind: 'no-op', log: this.#log, first: this.next, count });
+    const flight = this.#send(Batch.of(new Array<Uint8Array>(count).fill(noOp)), undefined);
+    if (this.#admission === undefined) this.#recovered.push(flight);
+    else for (let slot = flight.first; slot < this.next; slot++) this.#admission.feed(slot, noOp);
   }
 
   onAccepted(acceptor: number, message: Accepted): void {
@@ -469,11 +486,12 @@ export class Leadership {
 
   /**
    * A learner cannot count the votes of [from, to). What is in flight is sent again anyway. Slots below the watermark are asked for
-   * at this ballot, and get the value that phase 1 finds there and no other (R10). Slots that this leader never sent belong to another
-   * proposer: acceptors that promised it a higher ballot say so when they are asked, and that deposes this leader (see `onRejected`).
+   * at this ballot, and get the value that phase 1 finds there and no other (R10). Slots that this leader never sent are those of an
+   * earlier proposer (`#fillUpTo`) or of a later one: acceptors that promised it a higher ballot say so, and that deposes this leader.
    * Without that question a leader at rest would never hear that it was deposed, and the proposer that deposed it may be gone.
    */
   finish(from: number, to: number): void {
+    this.#wantedBelow = to;
     for (const flight of this.#flights.all) if (flight.first < to && flightEnd(flight) > from) this.#resend(flight);
     if (this.#finishing !== undefined) return;
     const end = Math.min(to, this.watermark, from + FINISH_SLOTS);

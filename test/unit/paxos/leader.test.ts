@@ -625,6 +625,24 @@ describe('R10: finishing below the watermark', () => {
     expect([again.purpose, compareBallots(again.ballot, ballot) > 0]).toEqual(['finish', true]);
   });
 
+  test.each([
+    ['are filled with no-ops: reads wait for them (R13)', 3, [[2, 2]]],
+    ['control: nothing is sent where no acceptor has one', 1, []],
+  ])('slots above its own with the votes of an earlier leader %s', (_, highest, sent) => {
+    // The earlier leader reached acceptor 2 alone, and this one was elected without that acceptor.
+    const { rig, ballot } = chosenTwo();
+    for (const a of [0, 2]) rig.from(a, promised(ballot, { votes: [vote(0, ballot, 'x y')], highest: 1 }));
+    for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 2));
+    rig.step({ kind: 'finish', log: LOG, from: 2, to: 4 });
+    rig.out.length = 0;
+    // The others make a quorum before it answers.
+    for (const a of [0, 1]) rig.from(a, promised(ballot, { from: 2, highest: 1 }));
+    rig.from(2, promised(ballot, { from: 2, highest }));
+    expect(rig.take('accept').map(({ first, batch }) => [first, batch.count])).toEqual(sent);
+    rig.propose('z');
+    expect(sentBy(rig)).toEqual([`${String(highest + 1)} z`]);
+  });
+
   test('what it cannot finish, as an acceptor promised a higher ballot, is finished at a new one where a quorum is there for that', () => {
     const outcome = (down: readonly number[]): boolean => {
       const { rig, ballot } = chosenTwo();
