@@ -1,6 +1,6 @@
 /** Keeps callers from having the same work done again and again while everybody else waits. */
-import { Fifo } from '../base/fifo.ts';
 import { partitionPoint } from '../base/search.ts';
+import { FairQueue } from '../base/shares.ts';
 
 /** All who ask in one turn of the event loop get one answer, and others have their turn before the next. */
 export function oncePerTurn<T>(work: () => T | Promise<T>): () => Promise<T> {
@@ -43,19 +43,14 @@ const SLICE_MS = 10;
  * leave. What waits is done for one caller after the other, however much each of them asks for.
  */
 export class Slices {
-  readonly #waiting = new Map<string, Fifo<() => void>>();
+  readonly #waiting = new FairQueue<() => void>();
   #spentMs = 0;
   #isPlanned = false;
 
   /** Does the work at once, or in a later turn. */
   do(caller: string, work: () => void): void {
-    if (this.#waiting.size === 0 && this.#spentMs < SLICE_MS) {
-      this.#run(work);
-      return;
-    }
-    const own = this.#waiting.get(caller) ?? new Fifo();
-    own.push(work);
-    this.#waiting.set(caller, own);
+    if (this.#waiting.length === 0 && this.#spentMs < SLICE_MS) this.#run(work);
+    else this.#waiting.push(caller, work);
   }
 
   /** The same, with a result. */
@@ -89,13 +84,10 @@ export class Slices {
   }
 
   #goOn(): void {
-    for (const [caller, own] of this.#waiting) {
-      if (this.#spentMs >= SLICE_MS) return;
-      const work = own.shift();
-      // The caller goes to the end of the line, which this loop reaches as well.
-      this.#waiting.delete(caller);
-      if (own.length > 0) this.#waiting.set(caller, own);
-      if (work !== undefined) this.#run(work);
+    while (this.#spentMs < SLICE_MS) {
+      const work = this.#waiting.shift();
+      if (work === undefined) return;
+      this.#run(work);
     }
   }
 }

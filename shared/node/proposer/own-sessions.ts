@@ -2,13 +2,13 @@
  * The sessions in which this proposer proposes for callers without a session: one per log. A session is opened through the log when
  * it is first needed. When it has expired, the proposer opens another one under a new client id.
  *
- * Proposals get sequence numbers in the order of arrival, and at most a window of numbers is in use. A number is acknowledged as soon
+ * Proposals get sequence numbers as their callers take turns, and at most a window of numbers is in use. A number is acknowledged as soon
  * as its proposal is answered, because it is never retried.
  */
 import { assert } from '../../base/assert.ts';
 import { SESSION_OVER } from '../../base/errors.ts';
-import { Fifo } from '../../base/fifo.ts';
 import { LIMITS, RESERVED_CLIENT_PREFIX } from '../../base/limits.ts';
+import { FairQueue } from '../../base/shares.ts';
 import { encodeEntry } from '../../machine/entry.ts';
 import type { Answer, Refused } from '../../paxos/peers.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -129,7 +129,7 @@ class OwnSession {
   readonly #owner: Owner;
   readonly #client: string;
   #state: State = { kind: 'opening' };
-  readonly #waiting = new Fifo<Job>();
+  readonly #waiting = new FairQueue<Job>();
   #next = 1;
   #floor = 0;
   /** Answered numbers above the floor. */
@@ -161,15 +161,15 @@ class OwnSession {
       this.#send(job);
       return;
     }
-    this.#waiting.push(job);
+    this.#waiting.push(job.origin?.source, job);
     this.#owner.counted(1);
   }
 
   expire(): void {
     const now = this.#ports.clock.now();
-    // Deadlines are almost in the order of arrival. A proposal with an earlier deadline waits until those before it have ended.
-    for (let job = this.#waiting.peek(); job !== undefined && job.deadline <= now; job = this.#waiting.peek()) {
-      this.#take();
+    // Deadlines are almost in the order of arrival. A proposal with an earlier deadline waits until those of its caller before it have ended.
+    for (const job of this.#waiting.drain(({ deadline }) => deadline <= now)) {
+      this.#owner.counted(-1);
       const what =
         this.#state.kind === 'opening'
           ? 'the session of this proposer could not be opened'

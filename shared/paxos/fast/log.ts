@@ -8,8 +8,8 @@
  * each slot that it saw chosen; where it missed one, it asks a learner that applied the slot.
  */
 import { Batch } from '../../base/batch.ts';
-import { Fifo } from '../../base/fifo.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { FairQueue } from '../../base/shares.ts';
 import {
   BALLOT_ZERO,
   compareBallots,
@@ -70,7 +70,8 @@ export class FastLog {
   readonly log: string;
   readonly #ctx: Context;
   readonly #ports: FastPorts;
-  readonly #queue = new Fifo<Proposal>();
+  /** Values leave one at a time, so a burst takes long: callers take turns (R14). */
+  readonly #queue = new FairQueue<Proposal>();
   /** Where fast voting is open, as far as is known here, and the slot that seems to be next. */
   #ballot: Ballot = BALLOT_ZERO;
   #next = 0;
@@ -105,7 +106,7 @@ export class FastLog {
 
   propose(proposal: Proposal): void {
     this.usedAt = this.#ctx.now;
-    this.#queue.push(proposal);
+    this.#queue.push(proposal.caller, proposal);
     this.#pump();
   }
 

@@ -2,6 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { Propose } from '../../../services/proposer/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/propose.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
 import { Intake, proposalRooms } from '../../../shared/node/proposer/intake.ts';
 import type { Origin } from '../../../shared/node/proposer/intake.ts';
 import { OwnSessions } from '../../../shared/node/proposer/own-sessions.ts';
@@ -47,4 +48,22 @@ test('the session of the proposer is opened in the share of who needs it first, 
   intake.settle(3, CHOSEN);
   expect(callers).toEqual(['greedy', 'modest', 'modest']);
   expect([await greedy, await modest]).toMatchObject([{ answer: FULL }, { answer: CHOSEN }]);
+});
+
+test('callers take turns for the numbers of that session, and the time of each runs out by itself', async () => {
+  const { intake, callers } = rig();
+  const clock = new ManualClock();
+  const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1, waitingMax: 9_999 });
+  const propose = (caller: string, ms: number): Promise<unknown> =>
+    sessions.propose('a', Uint8Array.of(1), ms, undefined, 'fast', from(caller));
+  for (let i = 0; i < LIMITS.sessionWindow + 100; i++) void propose('greedy', 1_000);
+  intake.settle(1, CHOSEN);
+  void propose('modest', 1_000);
+  const hasty = propose('hasty', 0);
+  sessions.tick();
+  // The control: the others wait on.
+  expect(sessions.waiting).toBe(101);
+  expect(await hasty).toMatchObject({ answer: { code: 'DEADLINE_EXCEEDED', outcome: 'none' } });
+  for (const token of [2, 3, 4]) intake.settle(token, CHOSEN);
+  expect(callers.slice(-3)).toEqual(['greedy', 'modest', 'greedy']);
 });
