@@ -232,6 +232,7 @@ export class SynodClient {
       attemptMs: this.#options.attemptMs,
       timeoutName: this.#options.timeoutName,
       failFast: this.#options.failFast,
+      largeValues: this.#member === undefined ? this.#largeValues : undefined,
       newClient: () => {
         const sent = this.#newClient();
         return { sent, id: idOfClient(sent) };

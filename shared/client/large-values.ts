@@ -1,6 +1,6 @@
 /**
- * Lets the large values of a client's calls leave a few at a time. The calls on a connection share it evenly, so of hundreds that begin at
- * once, none arrives in time. A proposer would read them all, drop them, and get them again.
+ * Lets the large values of a client's calls and streams leave a few at a time. They share a connection evenly, so of hundreds that begin
+ * at once, none arrives in time, and neither does the answer to a ping. A proposer would read them all, drop them, and get them again.
  */
 import { ClientError } from './errors.ts';
 import type { Patience } from './opening.ts';
@@ -11,6 +11,9 @@ export const LARGE_BYTES = 64 * 1024;
 /** A little more than a proposer has under way at once. More would only wait there, while the time of their attempts runs. */
 const BYTES_MAX = 8 * 1024 * 1024;
 
+export const BEHIND_OTHERS =
+  'it waited behind other large values of this client; send fewer at once, or allow more time';
+
 export class LargeValues {
   #bytes = 0;
   /** What starts each value that waits, in the order of arrival. */
@@ -20,9 +23,9 @@ export class LargeValues {
   async inTurn<T>(bytes: number, patience: Patience, send: (leftMs: number) => Promise<T>): Promise<T> {
     const { timeoutMs: ms, wholeMs, timeoutName, signal } = patience;
     const began = performance.now();
-    const text = `not sent within ${String(Math.round(wholeMs))} ms (${timeoutName}): it waited behind other large values of this client; send fewer at once, or allow more time`;
+    const text = `not sent within ${String(Math.round(wholeMs))} ms (${timeoutName}): ${BEHIND_OTHERS}`;
     const late = (): ClientError => new ClientError('DEADLINE_EXCEEDED', text, 'none');
-    const { turn, leave } = this.#lineUp(bytes);
+    const { turn, leave } = this.lineUp(bytes);
     try {
       await waitWithin({ ms, late, signal }, (over) => Promise.race([turn, over]));
       return await send(Math.max(1, ms - (performance.now() - began)));
@@ -31,7 +34,8 @@ export class LargeValues {
     }
   }
 
-  #lineUp(bytes: number): { turn: Promise<void>; leave: () => void } {
+  /** Call `leave` once, before or after the turn has come. */
+  lineUp(bytes: number): { turn: Promise<void>; leave: () => void } {
     let start: () => void;
     const turn = new Promise<void>((resolve) => {
       start = () => {
@@ -54,5 +58,57 @@ export class LargeValues {
       this.#waiting.delete(start);
       start();
     }
+  }
+}
+
+/** The large values of one stream. It lines up one at a time, so streams take turns, and has half of the room at most: its log may be stuck. */
+export class StreamTurns {
+  readonly #all: LargeValues | undefined;
+  readonly #onTurn: () => void;
+  /** By sequence number: those that have had their turn and have no answer, and the one that waits. */
+  readonly #places = new Map<number, { readonly bytes: number; readonly leave: () => void }>();
+  #bytes = 0;
+  #waiting: number | undefined;
+
+  /** Without `all`, nothing waits. */
+  constructor(all: LargeValues | undefined, onTurn: () => void) {
+    this.#all = all;
+    this.#onTurn = onTurn;
+  }
+
+  get isWaiting(): boolean {
+    return this.#waiting !== undefined;
+  }
+
+  /** The first of these numbers, as far as their values may be sent now. The next one lines up. */
+  ready(numbers: number[], valueOf: (sequence: number) => Uint8Array | undefined): number[] {
+    const end = numbers.findIndex((sequence) => this.#mustWait(sequence, valueOf(sequence)?.length ?? 0));
+    return end < 0 ? numbers : numbers.slice(0, end);
+  }
+
+  /** The value has its answer, or is given up. */
+  leave(sequence: number): void {
+    const place = this.#places.get(sequence);
+    if (place === undefined) return;
+    this.#places.delete(sequence);
+    this.#bytes -= place.bytes;
+    if (this.#waiting === sequence) this.#waiting = undefined;
+    place.leave();
+    this.#onTurn();
+  }
+
+  #mustWait(sequence: number, bytes: number): boolean {
+    if (bytes <= LARGE_BYTES || this.#all === undefined) return false;
+    if (this.#places.has(sequence)) return sequence === this.#waiting;
+    if (this.#bytes >= BYTES_MAX / 2) return true;
+    const { turn, leave } = this.#all.lineUp(bytes);
+    this.#places.set(sequence, { bytes, leave });
+    this.#bytes += bytes;
+    this.#waiting = sequence;
+    void turn.then(() => {
+      if (this.#waiting === sequence) this.#waiting = undefined;
+      this.#onTurn();
+    });
+    return true;
   }
 }

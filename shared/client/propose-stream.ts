@@ -19,6 +19,8 @@ import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import { bytesOfValue } from './arguments.ts';
 import { ClientError, closedError, worthRetrying } from './errors.ts';
+import { BEHIND_OTHERS, StreamTurns } from './large-values.ts';
+import type { LargeValues } from './large-values.ts';
 import { Misses } from './misses.ts';
 import { readTold } from './progress.ts';
 import { asClientError } from './retry.ts';
@@ -38,6 +40,8 @@ export interface StreamSetup extends ProposeStreamOptions {
   /** The name of `timeoutMs` in errors. */
   readonly timeoutName: string;
   readonly failFast: boolean;
+  /** Where large values wait for their turn; undefined if they do not. */
+  readonly largeValues: LargeValues | undefined;
   /** For a new session: what requests send as `client`, and the id that entries show. */
   readonly newClient: () => { readonly sent: Buffer; readonly id: string };
   /** Hears the client id of the session before each message of proposals. */
@@ -89,6 +93,7 @@ export class ProposeStream {
   #flushing = false;
   #full = false;
   readonly #misses: Misses;
+  readonly #turns: StreamTurns;
   /** The stream was opened at another proposer because that one leads the log. */
   #hasMoved = false;
   /** The leader of the log when the last proposal of this stream was chosen. */
@@ -111,6 +116,7 @@ export class ProposeStream {
   constructor(setup: StreamSetup) {
     this.#setup = setup;
     this.#misses = new Misses(setup.routes);
+    this.#turns = new StreamTurns(setup.largeValues, this.#schedule.bind(this));
     this.#client = setup.newClient();
     this.#inFlightMax = Math.max(1, Math.min(setup.inFlightMax ?? LIMITS.sessionWindow, LIMITS.sessionWindow));
     this.#state = this.#connect();
@@ -188,7 +194,8 @@ export class ProposeStream {
   }
 
   #late(timeoutMs: number, outcome: Outcome, what = 'not chosen'): ClientError {
-    const last = this.#trouble === '' ? '' : `; last: ${this.#trouble}`;
+    const trouble = this.#trouble === '' && this.#turns.isWaiting ? BEHIND_OTHERS : this.#trouble;
+    const last = trouble === '' ? '' : `; last: ${trouble}`;
     const text = `${what} within ${String(timeoutMs)} ms (${this.#setup.timeoutName})${last}`;
     return new ClientError('DEADLINE_EXCEEDED', text, outcome);
   }
@@ -200,6 +207,7 @@ export class ProposeStream {
     }
     // It is not sent any more. That is no answer of a proposer, so the limits for those go on.
     const error = this.#late(timeoutMs, 'none');
+    this.#turns.leave(sequence);
     this.#open.remove(sequence)?.reject(error);
     this.#setup.onAnswer?.({ kind: 'refused', firstSequence: sequence, count: 1, error });
     this.#wake();
@@ -246,12 +254,13 @@ export class ProposeStream {
 
   #flush(): void {
     const watched = this.#setup.onProgress !== undefined;
+    const valueOf = this.#open.valueOf.bind(this.#open);
     while (this.#state.kind === 'up' && !this.#full) {
       const retry = this.#again.length > 0;
       // An expired session accepts nothing new. Proposals that were sent earlier may still be answered there.
       const end = this.#homeless.size > 0 ? 0 : Math.min(this.#open.next, this.#open.floor + this.#window + 1);
-      const numbers = retry ? this.#again : range(this.#sent + 1, end);
-      const taken = proposalsOf(numbers, (sequence) => this.#open.valueOf(sequence), this.#open.floor, retry, watched);
+      const numbers = retry ? this.#again : this.#turns.ready(range(this.#sent + 1, end), valueOf);
+      const taken = proposalsOf(numbers, valueOf, this.#open.floor, retry, watched);
       if (taken.count === 0) return;
       if (retry) this.#again = this.#again.slice(taken.count);
       else this.#sent += taken.count;
@@ -402,6 +411,7 @@ export class ProposeStream {
     this.#silences = 0;
     const end = answer.firstSequence + answer.count;
     for (let sequence = answer.firstSequence; sequence < end; sequence++) {
+      this.#turns.leave(sequence);
       const waiter = this.#open.remove(sequence);
       if (waiter === undefined) {
         if (answer.kind === 'refused') this.#refused.add(sequence, answer.error);
@@ -443,6 +453,8 @@ export class ProposeStream {
   #look(): void {
     if (this.#open.length === 0 && this.#session !== undefined) return;
     const now = realClock.now();
+    // The proposer owes no answer while all that is left waits here.
+    if (this.#state.kind === 'up' && this.#turns.isWaiting && this.#sent <= this.#open.floor) this.#heardAt = now;
     const timeoutMs = this.#setup.timeoutMs ?? 30_000;
     if (now - this.#progressAt > timeoutMs) this.#end(this.#late(timeoutMs, 'none', 'no proposal was answered'));
     else if (this.#state.kind === 'up' || this.#state.kind === 'opening') {

@@ -53,6 +53,9 @@ const NEVER_SENT = /waiting for name resolution|Waiting for LB pick/;
 /** What it says of a call that a server did not take, because it stops or has too many. */
 const REFUSED = 'Stream refused by server';
 
+/** What it says where the connection ended, and also where it gave the connection up because a ping had no answer in time. */
+const DROPPED = 'Connection dropped';
+
 /** What a server of ours says of a method that it does not have (`shared/grpc-server/requests.ts`). Others say so without an outcome. */
 const NO_METHOD = 'there is no method ';
 
@@ -87,6 +90,13 @@ export function errorReader(
           address,
           cause: error,
         },
+      );
+    if (error.code === 'UNAVAILABLE' && status.details === DROPPED)
+      return new ClientError(
+        error.code,
+        `the connection to ${address} ended, or a ping had no answer in time: one of its ends, or the network, is down or overloaded`,
+        error.outcome,
+        { address, cause: error },
       );
     if (error.code === 'DEADLINE_EXCEEDED' && NEVER_SENT.test(status.details))
       return new ClientError('UNAVAILABLE', `nobody answers at ${address}: no connection in time`, 'none', {

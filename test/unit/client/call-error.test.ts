@@ -19,3 +19,11 @@ test('a connection that ended without an error is said to have ended', () => {
   const error = errorReader('a:1')({ code: UNAVAILABLE, details, get: () => undefined });
   expect(error.message).toBe('nobody answers at a:1: the connection ended');
 });
+
+test('a connection that was dropped is named, with what may be the cause', () => {
+  const messageOf = (details: string): string =>
+    errorReader('a:1')({ code: UNAVAILABLE, details, get: () => undefined }).message;
+  expect(messageOf('Connection dropped')).toMatch(/^the connection to a:1 .*ping.*overloaded/);
+  // The control: what a member says stays as it is.
+  expect(messageOf('no quorum')).toBe('no quorum');
+});

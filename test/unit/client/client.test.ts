@@ -3,6 +3,7 @@
  * Method: the real client against fake members over real gRPC on loopback; faults are planted one by one.
  */
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Commands } from '../../../services/learner/commands.ts';
 import { clientHeader, connectMember } from '../../../shared/client/client.ts';
 import { connect } from '../../../shared/client/index.ts';
@@ -355,6 +356,44 @@ describe('a stream of proposals', () => {
     await stream.write(values);
     await stream.finish();
     expect(log.texts()).toEqual(values.map(String));
+  });
+
+  test('takes turns with the others of its client for large values, and has at most half of their room', async () => {
+    const sentAtOnce = async (count: number, each: number, bytes: number): Promise<number> => {
+      const synod = client();
+      const streams = Array.from({ length: count }, () => synod.proposeStream('a'));
+      await Promise.all(streams.map((stream) => stream.opened()));
+      one.silent = two.silent = true;
+      const values = Array.from({ length: each }, () => Buffer.alloc(bytes));
+      const errors = streams.flatMap((stream) => values.map((value) => failure(stream.propose(value))));
+      await nextTurn();
+      synod.close();
+      one.silent = two.silent = false;
+      return (await Promise.all(errors)).filter(({ outcome }) => outcome === 'unknown').length;
+    };
+    expect(await sentAtOnce(12, 1, 1024 * 1024)).toBe(8);
+    expect(await sentAtOnce(1, 12, 1024 * 1024)).toBe(4);
+    // The control: smaller values do not wait.
+    expect(await sentAtOnce(140, 1, 64 * 1024)).toBe(140);
+  });
+
+  test('whose large values waited has them chosen in order, also in a new session, and gives their room back', async () => {
+    const synod = client();
+    const values = Array.from({ length: 12 }, (_, i) => Buffer.alloc(i % 3 === 0 ? 1 : 1024 * 1024, i));
+    for (const session of [1, 2]) {
+      const closed = synod.proposeStream('a');
+      await closed.opened();
+      log.expired.add(session);
+      await closed.write(values);
+      await nextTurn();
+      closed.close();
+    }
+    const stream = synod.proposeStream('a');
+    await stream.opened();
+    log.expired.add(3);
+    await stream.write(values);
+    await stream.finish();
+    expect(log.values.map(([first]) => first)).toEqual(values.map((_, i) => i));
   });
 
   test('that breaks goes on at another proposer, in its session, and nothing is chosen twice', async () => {
