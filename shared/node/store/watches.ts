@@ -46,6 +46,14 @@ interface Watch {
   isFull: boolean;
 }
 
+/** All events of the revisions from `from` up to `upTo`. */
+interface Read {
+  readonly from: number;
+  readonly upTo: number;
+  readonly count: number;
+  readonly eventsIn: (bounds: Bounds) => Found;
+}
+
 /** What is read at a time, for one watch and for all together. A revision is always read to its end. */
 const EVENTS_MAX = 1_000;
 const COMPARED_MAX = 100_000;
@@ -74,6 +82,8 @@ export class Watches {
   readonly #reading = new Map<string, Set<Watch>>();
   #revision: number | undefined;
   #isReading = false;
+  /** The latest read with a large revision, while watches are reading: only a few of them get it in each turn. */
+  #large: Read | undefined;
   readonly #listeners = new Set<() => void>();
 
   constructor(ports: WatchPorts) {
@@ -164,23 +174,37 @@ export class Watches {
     this.#watches.clear();
     this.#synced.clear();
     this.#reading.clear();
+    this.#large = undefined;
     this.#revision = undefined;
   }
 
   /** A watch whose range has no event moves on, however much the others take: if it fell behind, a compaction could end it for nothing. */
   #giveNew(rows: ReadableRows, from: number, revision: number): void {
     const { size } = this.#synced;
-    const step = eventsFrom(rows, from, revision, stepFor(size));
-    const all = step.upTo === revision ? step : eventsFrom(rows, from, revision, SEARCHED_MAX);
-    const inStep = finder(step.events, size);
-    const inAll = all === step ? inStep : finder(all.events, size);
+    const step = eventsFrom(rows, from, revision, stepFor(size), size);
+    const isAll = step.upTo === revision || step.count >= SEARCHED_MAX;
+    const all = isAll ? step : eventsFrom(rows, from, revision, SEARCHED_MAX, size);
     let given = 0;
     for (const watch of [...this.#synced]) {
       if (watch.next > revision) continue;
-      if (inAll(watch.watcher.bounds).count === 0) watch.next = Math.max(watch.next, all.upTo + 1);
-      else if (given < GIVEN_MAX) given += this.#give(watch, inStep, step.upTo, rows);
+      if (all.eventsIn(watch.watcher.bounds).count === 0) watch.next = Math.max(watch.next, all.upTo + 1);
+      else if (given < GIVEN_MAX) given += this.#give(watch, step, rows);
       if (watch.next <= revision) this.#queue(watch);
     }
+    this.#keep(step);
+  }
+
+  #keep(read: Read): void {
+    if (read.count > EVENTS_MAX && this.#reading.size > 0) this.#large = read;
+  }
+
+  /** What a watch reads that has had everything below `next`. The events of a revision never change. */
+  #readAt(rows: ReadableRows, next: number, known: number): Read {
+    const large = this.#large;
+    if (large !== undefined && large.from <= next && next <= large.upTo) return large;
+    const read = eventsFrom(rows, next, known, stepFor(Math.min(this.behind, CROWD)), this.behind);
+    this.#keep(read);
+    return read;
   }
 
   #known(): number {
@@ -217,6 +241,7 @@ export class Watches {
         this.#readOn(rows);
       });
       if (this.#reading.size > 0) this.#catchUp();
+      else this.#large = undefined;
       for (const listener of this.#listeners) listener();
     });
   }
@@ -227,9 +252,7 @@ export class Watches {
     if (first === undefined) return;
     const { revision, compacted } = readHead(rows);
     const known = Math.min(revision, this.#known());
-    const from = Math.max(first.next, compacted);
-    const { events, upTo } = eventsFrom(rows, from, known, stepFor(Math.min(this.behind, CROWD)));
-    const eventsIn = finder(events, this.behind);
+    const read = this.#readAt(rows, Math.max(first.next, compacted), known);
     const served: Watch[] = [];
     let given = 0;
     for (const watch of this.#inTurns()) {
@@ -238,8 +261,8 @@ export class Watches {
         this.delete(watch.watcher);
         watch.watcher.compacted(compacted);
         given++;
-      } else if (watch.next > known || (watch.next >= from && watch.next <= upTo)) {
-        given += this.#give(watch, eventsIn, upTo, rows);
+      } else if (watch.next > known || (watch.next >= read.from && watch.next <= read.upTo)) {
+        given += this.#give(watch, read, rows);
         served.push(watch);
       } else given += LOOK / COMPARED_PART;
     }
@@ -267,7 +290,7 @@ export class Watches {
   }
 
   /** Returns the work, in events: those that it took, large ones counted several times, or the search for them if that was more. */
-  #give(watch: Watch, eventsIn: ReturnType<typeof finder>, upTo: number, rows: ReadableRows): number {
+  #give(watch: Watch, { eventsIn, upTo }: Read, rows: ReadableRows): number {
     const { watcher, next } = watch;
     const { count, list, comparisons } = eventsIn(watcher.bounds);
     const wanted = list().filter((event) => event.revision >= next && watcher.wants(event));
@@ -313,25 +336,21 @@ function stepFor(watches: number): number {
   return Math.min(EVENTS_MAX, COMPARED_MAX / Math.max(1, watches));
 }
 
-/** The events of these revisions, or of the first of them if there are many. */
-function eventsFrom(
-  rows: ReadableRows,
-  from: number,
-  to: number,
-  eventsMax: number,
-): { readonly events: readonly Event[]; readonly upTo: number } {
+/** The events of these revisions, or of the first of them if there are many, to be searched for so many watches. */
+function eventsFrom(rows: ReadableRows, from: number, to: number, eventsMax: number, watches: number): Read {
   const events: Event[] = [];
+  const endingAt = (upTo: number): Read => ({ from, upTo, count: events.length, eventsIn: finder(events, watches) });
   let bytes = 0;
   let last = from;
   for (const { key, value } of rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.all(KIND.event)[1])) {
     const { revision } = placeIn(key);
     if (revision > to) break;
-    if ((events.length >= eventsMax || bytes >= BYTES_MAX) && revision > last) return { events, upTo: last };
+    if ((events.length >= eventsMax || bytes >= BYTES_MAX) && revision > last) return endingAt(last);
     last = revision;
     events.push(readEvent(value));
     bytes += value.length;
   }
-  return { events, upTo: to };
+  return endingAt(to);
 }
 
 interface Found {

@@ -269,3 +269,49 @@ test.each([1, 1_500])('any number of watches stay up to date while other keys ch
   // The control: one that did miss an event hears so.
   expect(touched.heard).toEqual([`compacted at ${revision}`]);
 });
+
+test('a large revision is read once, in however many turns its watches get it, and each gets it whole', () => {
+  const readsFor = (watches: number): number => {
+    const world = new World();
+    for (let i = 0; i < 10_500; i++) world.store.put(`k${String(i)}`, '');
+    const taken: number[] = [];
+    const bounds = boundsOf(utf8('k'), utf8('l'));
+    for (let i = 0; i < watches; i++) world.watch(0, { bounds, take: (events) => taken.push(events.length) });
+    world.store.delete('k', 'l');
+    let reads = 0;
+    const { rows } = world.store;
+    const range = rows.range.bind(rows);
+    rows.range = function* (from, below) {
+      for (const row of range(from, below)) {
+        reads++;
+        yield row;
+      }
+    };
+    world.watches.advance();
+    expect(taken).toHaveLength(1);
+    world.settle();
+    expect(taken).toEqual(Array(watches).fill(10_500));
+    return reads;
+  };
+  expect(readsFor(5)).toBe(10_500);
+  // The control: one watch takes as much.
+  expect(readsFor(1)).toBe(10_500);
+});
+
+test('what was kept of a large revision serves neither a watch that is further behind, nor one whose events are compacted', () => {
+  const world = new World();
+  for (let i = 0; i < 2_500; i++) world.store.put(`k${String(i)}`, '');
+  const bounds = boundsOf(utf8('a'), utf8('l'));
+  const [, second, third] = [0, 1, 2].map(() => world.watch(0, { bounds }).heard);
+  const deleted = world.store.head.revision + 1;
+  const earlier = world.watch(deleted - 1, { bounds, caller: 'other' }).heard;
+  world.store.delete('k', 'l');
+  world.watches.advance();
+  world.settle(2);
+  expect([earlier.length, earlier[0], second?.length]).toEqual([2_501, deleted - 1, 2_500]);
+  world.put('');
+  world.store.run({ $case: 'compaction', value: { revision: BigInt(deleted + 1), physical: false } });
+  world.settle();
+  expect(third).toEqual([`compacted at ${deleted + 1}`]);
+  expect(second?.at(-1)).toBe(deleted + 1);
+});
