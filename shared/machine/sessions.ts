@@ -56,7 +56,7 @@ const VERSION = 1;
 const VERSION_WITH_SUMS = 2;
 /** Sessions that an export writes between two pauses. */
 const PAUSE_SESSIONS = 16;
-/** Bytes that an import reads between two pauses. */
+/** Bytes that are read between two pauses. */
 const PAUSE_BYTES = 128 * 1024;
 const NO_OP: Applied = { kind: 'no-op' };
 const DECREE: Applied = { kind: 'decree' };
@@ -273,20 +273,26 @@ export class Sessions {
     return to.done().slice();
   }
 
-  /** A table from the rows written by `exportSession`, in any order, after all slots below `next` were applied. */
-  static fromRows(
+  /** A table from the rows written by `exportSession`, in any order, after all slots below `next` were applied. It pauses. */
+  static *fromRowsInSteps(
     next: number,
     expired: number,
     rows: Iterable<Uint8Array>,
     limits: SessionLimits = LIMITS_OF_A_LOG,
-  ): Sessions {
-    const sessions = [...rows].map((row) => {
+  ): Generator<void, Sessions> {
+    const sessions: Session[] = [];
+    let bytes = 0;
+    for (const row of rows) {
       const from = new ByteReader(row, 'a session');
       const session = Session.read(from);
       // Rows of older versions end here.
       if (!from.ended) session.readSums(from);
-      return session;
-    });
+      sessions.push(session);
+      bytes += row.length;
+      if (bytes < PAUSE_BYTES) continue;
+      bytes = 0;
+      yield;
+    }
     sessions.sort((a, b) => a.used - b.used);
     return Sessions.#of(next, expired, sessions, limits);
   }

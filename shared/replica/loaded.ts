@@ -1,4 +1,5 @@
 /** The logs whose state is in memory: all that are in use, as far as their session tables fit. */
+import { after } from '../base/bytes.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
 import type { MachineOf } from '../machine/state-machine.ts';
@@ -28,6 +29,16 @@ interface Loaded {
   bytes: number;
 }
 
+interface Loading {
+  readonly entry: LogEntry;
+  readonly steps: Generator<void, LogState>;
+}
+
+/** A log with no more slots has a small table, which does not wait for a large one. */
+const SMALL_SLOTS = 10_000;
+/** Session rows that are read from the store at a time. */
+const PAGE_ROWS = 64;
+
 export class LoadedLogs {
   readonly #options: LoadedLogsOptions;
   /** In the order of their last use. */
@@ -35,6 +46,8 @@ export class LoadedLogs {
   #bytes = 0;
   /** The one with the largest table; undefined until it is looked for again. */
   #largest: Loaded | undefined;
+  /** The log that is being loaded in steps. One at a time, because its memory is not counted yet. */
+  #loading: Loading | undefined;
 
   constructor(options: LoadedLogsOptions) {
     this.#options = options;
@@ -43,11 +56,59 @@ export class LoadedLogs {
   /** The state of a log, from memory or loaded from its rows. It becomes the one used last. Throws `Damage`. */
   of(entry: LogEntry): LogState {
     const known = this.#logs.get(entry);
-    const loaded = known ?? { state: this.#load(entry), bytes: 0 };
+    if (known === undefined) return this.#add(entry, this.#loadAtOnce(entry));
     this.#logs.delete(entry);
-    this.#logs.set(entry, loaded);
-    if (known === undefined) this.fit(entry);
-    return loaded.state;
+    this.#logs.set(entry, known);
+    return known.state;
+  }
+
+  /**
+   * Loads a log with pauses, so that `of` finds it in memory. It throws nothing: `of` meets the same damage. Nobody changes the session rows
+   * or the end of the log meanwhile, because that takes `of` or `drop`, which end this. `isWanted`: the entry is still that of a log.
+   */
+  *prepare(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
+    if (entry.next <= SMALL_SLOTS) return;
+    let own: Loading | undefined;
+    while (isWanted() && !this.#logs.has(entry) && (own === undefined || own === this.#loading)) {
+      // Whoever waits does the steps of the other log: its caller may have left.
+      const loading = (this.#loading ??= { entry, steps: this.#load(entry) });
+      if (loading.entry === entry) own = loading;
+      this.#step(loading);
+      if (own === undefined || own === this.#loading) yield;
+    }
+  }
+
+  #step({ entry, steps }: Loading): void {
+    try {
+      const step = steps.next();
+      if (step.done !== true) return;
+      this.#add(entry, step.value);
+    } catch {
+      // It is reported to whoever needs that log.
+    }
+    this.#loading = undefined;
+  }
+
+  #loadAtOnce(entry: LogEntry): LogState {
+    const steps = this.#endLoading(entry) ?? this.#load(entry);
+    for (;;) {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+    }
+  }
+
+  /** Returns the steps that are left, if this log is being loaded. */
+  #endLoading(entry: LogEntry): Loading['steps'] | undefined {
+    const loading = this.#loading;
+    if (loading?.entry !== entry) return undefined;
+    this.#loading = undefined;
+    return loading.steps;
+  }
+
+  #add(entry: LogEntry, state: LogState): LogState {
+    this.#logs.set(entry, { state, bytes: 0 });
+    this.fit(entry);
+    return state;
   }
 
   /** The state of a log if it is in memory. */
@@ -56,6 +117,7 @@ export class LoadedLogs {
   }
 
   drop(entry: LogEntry): void {
+    this.#endLoading(entry);
     const dropped = this.#logs.get(entry);
     this.#bytes -= dropped?.bytes ?? 0;
     this.#logs.delete(entry);
@@ -83,13 +145,13 @@ export class LoadedLogs {
     }
   }
 
-  #load(entry: LogEntry): LogState {
+  *#load(entry: LogEntry): Generator<void, LogState> {
     const { rows, machineOf, newHash, checkpointSlots: block, sessions: limits } = this.#options;
     const { name, number, next, saved, expired } = entry;
     const machine = machineOf(name);
     const hashed = next - (next % block);
     const state = new LogState({
-      sessions: Sessions.fromRows(saved, expired, sessionRows(rows, number), limits),
+      sessions: yield* Sessions.fromRowsInSteps(saved, expired, sessionRows(rows, number), limits),
       machine: machine === undefined ? undefined : new MachineState(machine, rows, entry),
       newHash,
       block,
@@ -102,8 +164,20 @@ export class LoadedLogs {
   }
 }
 
+/** Page by page, so that no cursor of the store stays open during a pause. */
 function* sessionRows(rows: RowBuffer, log: number): Iterable<Uint8Array> {
-  for (const { value } of rows.range(...keys.sessions(log))) yield value;
+  const [first, below] = keys.sessions(log);
+  for (let from: Uint8Array | undefined = first; from !== undefined;) {
+    const page: Uint8Array[] = [];
+    const rest = rows.range(from, below);
+    from = undefined;
+    for (const { key, value } of rest) {
+      if (page.push(value) < PAGE_ROWS) continue;
+      from = after(key);
+      break;
+    }
+    yield* page;
+  }
 }
 
 /** The digest over all slots below `k` blocks. Throws `Damage` if it is missing. */

@@ -222,11 +222,12 @@ export class LearnerStore {
   }
 
   /**
-   * Applies chosen values at the `next` slot of their log. They can be read when the generator has ended; it yields only while a command of
-   * a state machine takes long. An entry that cannot be applied stops its log: the entries below it are applied, and later ones are ignored
+   * Applies chosen values at the `next` slot of their log. They can be read when the generator has ended; it yields only while the log is
+   * loaded, or a command of a state machine takes long. An entry that cannot be applied stops its log: the entries below it are applied, and later ones are ignored
    * (R11).
    */
   *apply(chosen: ChosenBatch): Generator<void, void> {
+    yield* this.load(chosen.log);
     this.#saver.assertSound();
     // What was learned before the log ended may still have waited.
     if (this.isGone(chosen.log)) return;
@@ -250,6 +251,13 @@ export class LearnerStore {
       entry.isBusy = false;
     }
     this.#loaded.fit(entry);
+  }
+
+  /** Brings the session table of a log into memory, with pauses if it is large. Whoever needs it without this loads it at once. */
+  *load(log: string): Generator<void, void> {
+    const entry = this.#logs.get(log);
+    if (entry === undefined || entry.stopped?.isDamaged === true) return;
+    yield* this.#loaded.prepare(entry, () => this.#logs.get(log) === entry && !this.#saver.hasFailed);
   }
 
   #sinkOf(entry: LogEntry): ApplySink {
@@ -383,6 +391,7 @@ export class LearnerStore {
     slot: number,
     withSums = false,
   ): Generator<void, { readonly next: number; readonly bytes: Uint8Array } | undefined> {
+    yield* this.load(log);
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     const sessions =

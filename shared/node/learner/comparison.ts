@@ -18,6 +18,8 @@ export interface ComparisonPorts {
   readonly store: LearnerStore;
   readonly agreement: Agreement;
   readonly stopped: StoppedLogs;
+  /** Runs the callback once, after what is being handled. */
+  readonly soon: (callback: () => void) => void;
   /** Another learner has all slots of the log below `next`. */
   readonly onKnown: (log: string, next: number) => void;
   /** Learners agree on more of the log. */
@@ -44,6 +46,9 @@ export class Comparison {
   /** The learners that are connected, and the logs that each is to be told of. */
   readonly #changed = new Map<number, Set<string>>();
   #idle: Iterator<{ readonly log: string; readonly held: number }> | undefined = undefined;
+  #isLoading = false;
+  /** Logs that were loaded with pauses. If one does not stay in memory, it is loaded at once the next time, or it might never be compared. */
+  readonly #loaded = new Set<string>();
 
   constructor(ports: ComparisonPorts) {
     this.#ports = ports;
@@ -97,7 +102,7 @@ export class Comparison {
   answer(told: Comparisons): Comparisons {
     const out: Gathered = { digests: [], learned: [] };
     for (const { log, slot } of told.digests) {
-      const here = this.#ports.store.digestAt(log, slot);
+      const here = this.#digestAt(log, slot);
       const digest = here === undefined ? this.#newest(log) : { log, slot, digest: here };
       if (digest !== undefined) out.digests.push(digest);
     }
@@ -119,7 +124,7 @@ export class Comparison {
     for (const { log, slot, digest } of digests) {
       if (digest.length !== DIGEST_BYTES)
         refuse(`a digest has ${String(digest.length)} bytes: ${String(DIGEST_BYTES)} are needed`);
-      const mine = store.digestAt(log, slot);
+      const mine = this.#digestAt(log, slot);
       if (mine === undefined || slot === 0) continue;
       if (agreement.compare(learner, log, slot, mine, digest)) onAgreed(log);
     }
@@ -141,6 +146,25 @@ export class Comparison {
     out.learned.push({ log, watermark: next, held, first });
   }
 
+  /** The digest at the end of a log takes its session table. There is none while a large table is loaded: it is compared in a later tick. */
+  #digestAt(log: string, slot: number): Uint8Array | undefined {
+    const { store } = this.#ports;
+    if (slot === store.progress(log)?.next && slot % store.checkpointSlots !== 0) {
+      if (!this.#isLoading && !this.#loaded.has(log)) this.#loadOn(log, store.load(log));
+      if (this.#isLoading) return undefined;
+    }
+    return store.digestAt(log, slot);
+  }
+
+  #loadOn(log: string, steps: Generator<void, void>): void {
+    this.#isLoading = steps.next().done !== true;
+    if (!this.#isLoading) return;
+    this.#loaded.add(log);
+    this.#ports.soon(() => {
+      this.#loadOn(log, steps);
+    });
+  }
+
   /** The digest at the last checkpoint. */
   #newest(log: string): Digest | undefined {
     const { store } = this.#ports;
@@ -154,7 +178,7 @@ export class Comparison {
   #atRest(log: string): Digest | undefined {
     const { store, agreement } = this.#ports;
     const slot = store.progress(log)?.next ?? 0;
-    const digest = agreement.agreed(log, slot) < slot ? store.digestAt(log, slot) : undefined;
+    const digest = agreement.agreed(log, slot) < slot ? this.#digestAt(log, slot) : undefined;
     return digest === undefined ? this.#newest(log) : { log, slot, digest };
   }
 

@@ -562,6 +562,7 @@ export class LearnerNode {
       agreement: this.agreement,
       stopped: this.stopped,
       send: this.#ports.toLearner,
+      soon: this.#ports.soon,
       onKnown: (log, next) => {
         this.applier.post({ kind: 'known', log, next });
       },

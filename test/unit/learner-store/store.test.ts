@@ -229,7 +229,7 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
   test('a log whose table alone exceeds the cache is loaded once, not for every batch', async () => {
     await store.close();
     store = await home.open({ cacheBytesMax: 1 });
-    const load = jest.spyOn(Sessions, 'fromRows');
+    const load = jest.spyOn(Sessions, 'fromRowsInSteps');
     for (const batch of batchesOf('x', someLog(300), () => 10)) await applyAll(store, [batch]);
     const loads = load.mock.calls.length;
     // A small one beside it does not drop it.
@@ -240,6 +240,63 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     store.digestAt('x', 300);
     expect([loads, load.mock.calls.length]).toEqual([1, 2]);
     load.mockRestore();
+  });
+
+  describe('a large session table', () => {
+    const CLIENTS = 100;
+    const clients = Array.from({ length: CLIENTS }, (_, i) => i);
+    const entries = clients.map(open);
+    for (let sequence = 1; sequence <= 500; sequence++) entries.push(...clients.map((i) => command(i, i, sequence)));
+    const next = (log: string): ChosenBatch =>
+      batchesOf(log, [...entries, command(0, 0, 7)], () => 1, entries.length)[0]!;
+
+    /** Returns the digest that the logs had before the restart. */
+    async function restartedWith(...logs: string[]): Promise<Uint8Array | undefined> {
+      for (const log of logs)
+        await applyAll(
+          store,
+          batchesOf(log, entries, () => 5_010),
+        );
+      await applyAll(
+        store,
+        batchesOf('small', someLog(10), () => 10),
+      );
+      const digest = store.digestAt('x', entries.length);
+      await store.close();
+      store = await home.open();
+      return digest;
+    }
+
+    test('is loaded in steps, one table at a time, and is what it was', async () => {
+      const digest = await restartedWith('x', 'y');
+      const read = jest.spyOn(Session, 'read');
+      const [applying, exporting] = [store.apply(next('y')), store.sessionsAtLeast('x', 0)];
+      expect([applying.next().done, read.mock.calls.length < CLIENTS]).toEqual([false, true]);
+      // The control: a small one has no pause, and does not wait.
+      expect(store.load('small').next().done).toBe(true);
+      exporting.next();
+      expect(store.sessionCount('x')).toBeUndefined();
+      atOnce(exporting);
+      atOnce(applying);
+      expect(read.mock.calls.length).toBe(2 * CLIENTS);
+      read.mockRestore();
+      expect(store.digestAt('x', entries.length)).toEqual(digest);
+      expect(store.read('y', entries.length, EVERYTHING)[0]?.applied).toEqual({ kind: 'duplicate', slot: 700 });
+    });
+
+    test('that is needed at once, or whose log ends, in the middle of that is not loaded from old rows', async () => {
+      await restartedWith('x', 'y');
+      const overtaken = store.load('x');
+      overtaken.next();
+      store.digestAt('x', entries.length);
+      atOnce(store.apply(next('x')));
+      atOnce(overtaken);
+      expect(sessionTable(store, 'x').next).toBe(entries.length + 1);
+      const ended = store.load('y');
+      ended.next();
+      store.end('y');
+      expect(ended.next().done).toBe(true);
+    });
   });
 
   describe('a log that cannot go on stops alone (R11)', () => {

@@ -254,6 +254,7 @@ test('of many idle logs, those on which others do not agree yet are told of firs
       logs: () => logs,
       progress: (log: string) => logs.find((each) => each.log === log),
       digestAt: () => mine,
+      load: () => [].values(),
     },
     stopped: { of: () => undefined },
     agreement,
@@ -267,4 +268,25 @@ test('of many idle logs, those on which others do not agree yet are told of firs
   }
   expect(told).toContain('log-2999');
   expect(told.length).toBeLessThan(50);
+});
+
+test('the digest at the end of a log is told once its session table is loaded, which takes turns with other work', () => {
+  const turns: (() => void)[] = [];
+  const comparison = new Comparison({
+    store: {
+      checkpointSlots: 256,
+      progress: () => ({ next: 300 }),
+      digestAt: () => Buffer.alloc(32, 1),
+      // It never stays in memory.
+      load: () => [1, 2].values(),
+    },
+    soon: (callback: () => void) => turns.push(callback),
+  } as unknown as ComparisonPorts);
+  const toldFor = (slot: number): number | undefined =>
+    comparison.answer({ digests: [{ log: 'x', slot, digest: Buffer.alloc(32, 1) }], learned: [] }).digests[0]?.slot;
+  // The control: that of a checkpoint needs no table.
+  expect([toldFor(256), turns.length]).toEqual([256, 0]);
+  expect([toldFor(300), toldFor(300), turns.length]).toEqual([256, 256, 1]);
+  while (turns.length > 0) turns.shift()?.();
+  expect(toldFor(300)).toBe(300);
 });

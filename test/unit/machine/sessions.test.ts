@@ -8,6 +8,9 @@ import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { Applied } from '../../../shared/machine/sessions.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 
+const fromRows = (...given: Parameters<typeof Sessions.fromRowsInSteps>): Sessions =>
+  atOnce(Sessions.fromRowsInSteps(...given));
+
 fc.configureGlobal({ seed: 20261123 });
 
 const NONE = new Uint8Array(0);
@@ -85,7 +88,7 @@ describe('a session table', () => {
       const row = sessions.exportSession(A) ?? NONE;
       expect(asked(sessions)).toEqual(['known', 'taken']);
       expect(asked(Sessions.import(atOnce(sessions.export(true))))).toEqual(['known', 'taken']);
-      expect(asked(Sessions.fromRows(2, -1, [row]))).toEqual(['known', 'taken']);
+      expect(asked(fromRows(2, -1, [row]))).toEqual(['known', 'taken']);
       applyAll(sessions, command(A, 0, 900, 0, TWO));
       expect(asked(sessions)).toEqual(['known', 'taken']);
       expect(sessions.lookup(A, 0, 1)).toEqual({ kind: 'known', slot: 1 });
@@ -95,10 +98,10 @@ describe('a session table', () => {
       const sessions = withOne();
       // What an older version writes, and reads of what this one wrote: the same bytes without their end.
       const row = sessions.exportSession(A) ?? NONE;
-      const old = Sessions.fromRows(2, -1, [row.subarray(0, row.length - 4)]);
+      const old = fromRows(2, -1, [row.subarray(0, row.length - 4)]);
       expect(asked(old)).toEqual(['known', 'known']);
       expect(asked(Sessions.import(atOnce(sessions.export())))).toEqual(['known', 'known']);
-      expect(() => Sessions.fromRows(2, -1, [row.subarray(0, row.length - 1)])).toThrow(/a session/);
+      expect(() => fromRows(2, -1, [row.subarray(0, row.length - 1)])).toThrow(/a session/);
       // Numbers that are used from now on are told apart.
       applyAll(old, command(A, 0, 2, 0, ONE));
       expect(old.lookup(A, 0, 2, 0, TWO)).toEqual({ kind: 'taken', slot: 2 });
@@ -345,7 +348,7 @@ describe('over any log', () => {
             const copy = Sessions.import(bytes, LIMITS_SMALL);
             expect(atOnce(copy.export())).toEqual(bytes);
             const rows = whole.usedSince(0).map((client) => whole.exportSession(client) ?? NONE);
-            copies.push(copy, Sessions.fromRows(whole.next, whole.expired, rows, LIMITS_SMALL));
+            copies.push(copy, fromRows(whole.next, whole.expired, rows, LIMITS_SMALL));
           }
           const applied = whole.apply(slot, entry);
           for (const copy of copies) expect(copy.apply(slot, entry)).toEqual(applied);
@@ -392,7 +395,7 @@ describe('over any log', () => {
         });
         if (log.length <= since) return;
         for (const c of sessions.usedSince(since)) rows.set(c, sessions.exportSession(c) ?? NONE);
-        const again = Sessions.fromRows(sessions.next, sessions.expired, rows.values(), LIMITS_SMALL);
+        const again = fromRows(sessions.next, sessions.expired, rows.values(), LIMITS_SMALL);
         expect(atOnce(again.export())).toEqual(atOnce(sessions.export()));
       }),
     );
