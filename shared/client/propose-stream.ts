@@ -12,42 +12,22 @@ import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import { readBallot } from '../wire/codec/fields.ts';
-import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
 import type { ProposalsChosen, ProposalsRefused, ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import { bytesOfValue } from './arguments.ts';
 import { ClientError, closedError, worthRetrying } from './errors.ts';
-import { BEHIND_OTHERS, StreamTurns } from './large-values.ts';
-import type { LargeValues } from './large-values.ts';
 import { Misses } from './misses.ts';
 import { readTold } from './progress.ts';
 import { asClientError } from './retry.ts';
 import { CONNECT_MS, notReached } from './routes.ts';
-import type { Routes } from './routes.ts';
 import { Refusals, partlyWritten } from './refusals.ts';
 import { errorOfRefused, onEnd, proposalsOf, range } from './stream-messages.ts';
-import type { ProposalId, Proposed, ProposeStreamOptions, StreamAnswer } from './types.ts';
+import type { StreamSetup } from './stream-setup.ts';
+import type { ProposalId, Proposed, StreamAnswer } from './types.ts';
 import { Unanswered } from './unanswered.ts';
 import { Waiters } from './waiters.ts';
-
-export interface StreamSetup extends ProposeStreamOptions {
-  readonly routes: Routes;
-  readonly header: Header;
-  readonly log: string;
-  readonly attemptMs: number;
-  /** The name of `timeoutMs` in errors. */
-  readonly timeoutName: string;
-  readonly failFast: boolean;
-  /** Where large values wait for their turn; undefined if they do not. */
-  readonly largeValues: LargeValues | undefined;
-  /** For a new session: what requests send as `client`, and the id that entries show. */
-  readonly newClient: () => { readonly sent: Buffer; readonly id: string };
-  /** Hears the client id of the session before each message of proposals. */
-  readonly onProposals: (client: string) => void;
-  readonly onClosed: () => void;
-}
 
 type Wire = ClientDuplexStream<ProposeStreamRequest, ProposeStreamResponse>;
 
@@ -67,7 +47,7 @@ export class ProposeStream {
   readonly #inFlightMax: number;
   readonly #backoff = new Backoff(10, 500, realRandom);
   /** Proposals without an answer. */
-  readonly #open = new Unanswered();
+  readonly #open: Unanswered;
   /** Sequence numbers to send again on the current stream. */
   #again: number[] = [];
   /** Callers that wait for room, and for all answers. */
@@ -93,7 +73,6 @@ export class ProposeStream {
   #flushing = false;
   #full = false;
   readonly #misses: Misses;
-  readonly #turns: StreamTurns;
   /** The stream was opened at another proposer because that one leads the log. */
   #hasMoved = false;
   /** The leader of the log when the last proposal of this stream was chosen. */
@@ -116,7 +95,7 @@ export class ProposeStream {
   constructor(setup: StreamSetup) {
     this.#setup = setup;
     this.#misses = new Misses(setup.routes);
-    this.#turns = new StreamTurns(setup.largeValues, this.#schedule.bind(this));
+    this.#open = new Unanswered(setup.largeValues, this.#schedule.bind(this));
     this.#client = setup.newClient();
     this.#inFlightMax = Math.max(1, Math.min(setup.inFlightMax ?? LIMITS.sessionWindow, LIMITS.sessionWindow));
     this.#state = this.#connect();
@@ -194,7 +173,7 @@ export class ProposeStream {
   }
 
   #late(timeoutMs: number, outcome: Outcome, what = 'not chosen'): ClientError {
-    const trouble = this.#trouble === '' && this.#turns.isWaiting ? BEHIND_OTHERS : this.#trouble;
+    const trouble = this.#trouble === '' ? this.#open.whyWaiting : this.#trouble;
     const last = trouble === '' ? '' : `; last: ${trouble}`;
     const text = `${what} within ${String(timeoutMs)} ms (${this.#setup.timeoutName})${last}`;
     return new ClientError('DEADLINE_EXCEEDED', text, outcome);
@@ -207,7 +186,6 @@ export class ProposeStream {
     }
     // It is not sent any more. That is no answer of a proposer, so the limits for those go on.
     const error = this.#late(timeoutMs, 'none');
-    this.#turns.leave(sequence);
     this.#open.remove(sequence)?.reject(error);
     this.#setup.onAnswer?.({ kind: 'refused', firstSequence: sequence, count: 1, error });
     this.#wake();
@@ -254,13 +232,12 @@ export class ProposeStream {
 
   #flush(): void {
     const watched = this.#setup.onProgress !== undefined;
-    const valueOf = this.#open.valueOf.bind(this.#open);
     while (this.#state.kind === 'up' && !this.#full) {
       const retry = this.#again.length > 0;
       // An expired session accepts nothing new. Proposals that were sent earlier may still be answered there.
       const end = this.#homeless.size > 0 ? 0 : Math.min(this.#open.next, this.#open.floor + this.#window + 1);
-      const numbers = retry ? this.#again : this.#turns.ready(range(this.#sent + 1, end), valueOf);
-      const taken = proposalsOf(numbers, valueOf, this.#open.floor, retry, watched);
+      const numbers = retry ? this.#again : this.#open.ready(this.#sent + 1, end);
+      const taken = proposalsOf(numbers, (sequence) => this.#open.valueOf(sequence), this.#open.floor, retry, watched);
       if (taken.count === 0) return;
       if (retry) this.#again = this.#again.slice(taken.count);
       else this.#sent += taken.count;
@@ -333,19 +310,17 @@ export class ProposeStream {
     if (isMoving) return this.#reopen(stream);
     this.#state = { kind: 'up', connection, stream };
     // Everything that was sent on an earlier stream and has no answer is sent again, marked as a retry (R12).
-    this.#again = this.#unsettled();
-  }
-
-  /** Sequence numbers that were sent in this session and have no answer from it. */
-  #unsettled(): number[] {
-    return range(this.#open.floor + 1, this.#sent + 1).filter(
-      (sequence) => this.#open.valueOf(sequence) !== undefined && !this.#homeless.has(sequence),
-    );
+    this.#again = this.#open.upTo(this.#sent, this.#homeless);
   }
 
   /** Opens another session once nothing is left in the expired one. Sequence numbers continue. */
   #moveOn(): void {
-    if (this.#homeless.size === 0 || this.#state.kind !== 'up' || this.#unsettled().length > 0) return;
+    if (
+      this.#homeless.size === 0 ||
+      this.#state.kind !== 'up' ||
+      this.#open.upTo(this.#sent, this.#homeless).length > 0
+    )
+      return;
     this.#homeless.clear();
     this.#client = this.#setup.newClient();
     this.#session = undefined;
@@ -411,7 +386,6 @@ export class ProposeStream {
     this.#silences = 0;
     const end = answer.firstSequence + answer.count;
     for (let sequence = answer.firstSequence; sequence < end; sequence++) {
-      this.#turns.leave(sequence);
       const waiter = this.#open.remove(sequence);
       if (waiter === undefined) {
         if (answer.kind === 'refused') this.#refused.add(sequence, answer.error);
@@ -454,7 +428,8 @@ export class ProposeStream {
     if (this.#open.length === 0 && this.#session !== undefined) return;
     const now = realClock.now();
     // The proposer owes no answer while all that is left waits here.
-    if (this.#state.kind === 'up' && this.#turns.isWaiting && this.#sent <= this.#open.floor) this.#heardAt = now;
+    if (this.#state.kind === 'up' && this.#open.whyWaiting !== '' && this.#sent <= this.#open.floor)
+      this.#heardAt = now;
     const timeoutMs = this.#setup.timeoutMs ?? 30_000;
     if (now - this.#progressAt > timeoutMs) this.#end(this.#late(timeoutMs, 'none', 'no proposal was answered'));
     else if (this.#state.kind === 'up' || this.#state.kind === 'opening') {

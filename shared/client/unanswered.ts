@@ -1,6 +1,9 @@
 /** The proposals of a stream that have no answer yet, by their sequence numbers. */
 import { LIMITS } from '../base/limits.ts';
 import type { ClientError } from './errors.ts';
+import { BEHIND_OTHERS, StreamTurns } from './large-values.ts';
+import type { LargeValues } from './large-values.ts';
+import { range } from './stream-messages.ts';
 import type { Proposed } from './types.ts';
 
 /** The caller that waits for one proposal. */
@@ -20,6 +23,17 @@ export class Unanswered {
   #next = 1;
   #floor = 0;
   #length = 0;
+  readonly #turns: StreamTurns;
+
+  /** `onTurn`: more may be `ready` now. */
+  constructor(largeValues: LargeValues | undefined, onTurn: () => void) {
+    this.#turns = new StreamTurns(largeValues, onTurn);
+  }
+
+  /** Why the next value is not `ready`, for people; empty if none waits for its turn. */
+  get whyWaiting(): string {
+    return this.#turns.isWaiting ? BEHIND_OTHERS : '';
+  }
 
   get length(): number {
     return this.#length;
@@ -47,6 +61,16 @@ export class Unanswered {
     return sequence > this.#floor ? this.#values[sequence % this.#values.length] : undefined;
   }
 
+  /** The numbers from `from` on, below `end`, up to a large value whose turn has not come. */
+  ready(from: number, end: number): number[] {
+    return this.#turns.ready(range(from, end), (sequence) => this.valueOf(sequence));
+  }
+
+  /** The numbers up to `last` that have no answer, without those in `except`. */
+  upTo(last: number, except: ReadonlySet<number>): number[] {
+    return range(this.#floor + 1, last + 1).filter((each) => this.valueOf(each) !== undefined && !except.has(each));
+  }
+
   wait(sequence: number, waiter: Waiter): void {
     this.#waiters.set(sequence, waiter);
   }
@@ -63,6 +87,7 @@ export class Unanswered {
   remove(sequence: number): Waiter | undefined {
     this.#values[sequence % this.#values.length] = undefined;
     this.#length--;
+    this.#turns.leave(sequence);
     while (this.#floor + 1 < this.#next && this.#values[(this.#floor + 1) % this.#values.length] === undefined)
       this.#floor++;
     return this.leave(sequence);
