@@ -17,7 +17,7 @@ import type { StoresCommand, StoresList } from '../../shared/machine/stores.ts';
 import { readHead } from '../../shared/store/head.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { stoppedError } from '../../shared/replica/damage.ts';
-import { BEHIND_BYTES } from '../../shared/node/learner/applier.ts';
+import { BEHIND_BYTES, BEHIND_SLOTS } from '../../shared/node/learner/applier.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type {
   AskRequest,
@@ -138,7 +138,7 @@ function requireRoom(node: LearnerNode, log: string): void {
   if (!node.applier.isFarBehind(log)) return;
   throw new SynodError(
     'RESOURCE_EXHAUSTED',
-    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_BYTES / 2 ** 20)} MiB, or what apply.queue.max leaves. Try again later`,
+    `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_SLOTS)} commands, ${String(BEHIND_BYTES / 2 ** 20)} MiB, or what apply.queue.max leaves. Try again later`,
   );
 }
 

@@ -51,6 +51,8 @@ const LARGE_LOG_BYTES = 1024 * 1024;
 
 /** A log with so many bytes waiting is far behind. It is the part of the journals that a stopped log gets. */
 export const BEHIND_BYTES = 4 * 1024 * 1024;
+/** So is one with so many slots. The queue gets no more than a window of slots, so the bytes of small commands would never tell. */
+export const BEHIND_SLOTS = 20_000;
 
 /** What waits of one log. */
 interface Work {
@@ -59,6 +61,8 @@ interface Work {
   bytes: number;
   /** The batch that is being applied, while a long command in it pauses. */
   running: { readonly run: Generator<void, void>; readonly bytes: number } | undefined;
+  /** The command that paused last, and when it first did. */
+  paused?: { readonly slot: number; readonly since: number };
 }
 
 export class Applier {
@@ -118,7 +122,25 @@ export class Applier {
   /** Whether so much of this log is chosen and not applied that it should get no more: acceptors must keep all of it. */
   isFarBehind(log: string): boolean {
     const work = this.#work.get(log);
-    return work !== undefined && (work.bytes >= BEHIND_BYTES || this.#isFullFor(log));
+    if (work === undefined) return false;
+    const slots = this.#machine.seen(log) - this.#applied(log);
+    return slots >= BEHIND_SLOTS || work.bytes >= BEHIND_BYTES || this.#isFullFor(log);
+  }
+
+  /** The command of this log that has begun and not ended, and for how many milliseconds. */
+  running(log: string): { readonly slot: number; readonly ms: number } | undefined {
+    const work = this.#work.get(log);
+    if (work?.running === undefined || work.paused === undefined) return undefined;
+    return { slot: work.paused.slot, ms: this.#options.clock.now() - work.paused.since };
+  }
+
+  /** Logs with something to apply. */
+  busy(): string[] {
+    return [...this.#work.keys()];
+  }
+
+  #applied(log: string): number {
+    return this.#store.progress(log)?.next ?? 0;
   }
 
   /** Whether this log waits for space on the disk. */
@@ -173,7 +195,7 @@ export class Applier {
     if (this.#onTurn.size > 0) this.#schedule();
     this.#lookAtSpace();
     if (this.#machine.behind === 0 || this.isFull) return;
-    const queued = [...this.#work.keys()].filter((log) => this.#isFullFor(log));
+    const queued = this.busy().filter((log) => this.#isFullFor(log));
     this.#inbox.post({ kind: 'tick', full: [...queued, ...this.#withoutSpace] });
   }
 
@@ -219,7 +241,7 @@ export class Applier {
 
   #enqueue({ log, first, batch, ballot }: ChosenBatch): void {
     if (this.#replacing.has(log)) return;
-    const work = this.#work.get(log) ?? { waiting: new Fifo<ChosenBatch>(), bytes: 0, running: undefined };
+    const work: Work = this.#work.get(log) ?? { waiting: new Fifo<ChosenBatch>(), bytes: 0, running: undefined };
     this.#work.set(log, work);
     work.waiting.push({ log, first, batch, ballot });
     work.bytes += batch.bytes.length;
@@ -256,7 +278,11 @@ export class Applier {
         work.running = { run: this.#store.apply(next), bytes: next.batch.bytes.length };
       }
       // The command of a log that was ended is dropped: it might never end, and the rows that it would change are gone.
-      if (!this.#store.isGone(log) && work.running.run.next().done !== true) return false;
+      if (!this.#store.isGone(log) && work.running.run.next().done !== true) {
+        const slot = this.#applied(log);
+        if (work.paused?.slot !== slot) work.paused = { slot, since: until - TURN_MS };
+        return false;
+      }
       work.bytes -= work.running.bytes;
       this.#queuedBytes -= work.running.bytes;
       work.running = undefined;
@@ -280,7 +306,7 @@ export class Applier {
   }
 
   #resume(log: string, isReplaced: boolean): void {
-    const next = this.#store.progress(log)?.next ?? 0;
+    const next = this.#applied(log);
     this.#replacing.delete(log);
     try {
       // Must be handled before any other event: from now on, the machine continues at `next`.

@@ -232,6 +232,33 @@ test.each([
   },
 );
 
+test('a log is far behind with 20,000 commands behind a long one, however small they are', async () => {
+  const machine = longWhile(() => true);
+  const { applier, run } = await rigOf(100, 1e9, machine);
+  const isFarBehindWith = (slots: number): boolean => {
+    applier.heard(0, { kind: 'head', log: 'a', highest: slots, watermark: slots + 1, floor: 0 });
+    run(10);
+    return applier.isFarBehind('a');
+  };
+  applier.post(chosen('a', [{}]));
+  expect([isFarBehindWith(19_999), isFarBehindWith(20_000)]).toEqual([false, true]);
+});
+
+test('a command counts as long by its own time, not by that of the commands before it', async () => {
+  let pauses = 0;
+  const machine = longWhile(() => ++pauses % 10 !== 0);
+  const { applier, run } = await rigOf(100, 1e9, machine);
+  applier.post(chosen('a', [{}, {}]));
+  while (pauses < 9) run(1);
+  const first = applier.running('a');
+  while (pauses < 11) run(1);
+  const second = applier.running('a');
+  expect([first?.slot, second?.slot]).toEqual([1, 2]);
+  expect(second?.ms).toBeLessThan(first?.ms ?? 0);
+  run();
+  expect(applier.running('a')).toBeUndefined();
+});
+
 test('the running command of a log that was ended is dropped, and that of another log goes on', async () => {
   const { applier, store, run } = await rigOf(
     100,

@@ -36,21 +36,22 @@ function rowsMachine(bad: number): StateMachine {
 class Learners {
   readonly #clock = new ManualClock();
   readonly #nodes = new Map<number, LearnerNode>();
-  readonly #bad: number;
+  readonly #machine: StateMachine;
   /** What came of each copy. */
   readonly copies: string[] = [];
   readonly warnings: unknown[] = [];
   /** Whether the last report to acceptors called the log stopped. */
   isToldStopped = false;
+  soon: (callback: () => void) => void = queueMicrotask;
   /** Runs before a part of a copy is read. */
   beforePart: (part: number) => Promise<void> | undefined = () => undefined;
 
-  constructor(bad = -1) {
-    this.#bad = bad;
+  constructor(bad = -1, machine = rowsMachine(bad)) {
+    this.#machine = machine;
   }
 
   async start(id: number, disk = new MemoryDisk(), hasModule = true): Promise<LearnerNode> {
-    const machineOf = (log: string) => (log === LOG && hasModule ? rowsMachine(this.#bad) : undefined);
+    const machineOf = (log: string) => (log === LOG && hasModule ? this.#machine : undefined);
     const node = new LearnerNode(
       {
         id,
@@ -65,7 +66,7 @@ class Learners {
         clock: this.#clock,
         random: { next: () => 0.5 },
         log: { ...silentLog, warn: (fields: unknown) => this.warnings.push(fields) },
-        soon: queueMicrotask,
+        soon: this.soon,
         toAcceptor: (_, message) => {
           if (message.kind === 'held') this.isToldStopped = message.isStopped === true;
           return true;
@@ -97,6 +98,11 @@ class Learners {
       return parts.next();
     };
     return { from: `learner ${other}`, parts: { next }, close: () => void parts.return() };
+  }
+
+  /** The time goes on, as it does during a command. */
+  work(ms: number): void {
+    this.#clock.advance(ms);
   }
 
   async pass(ms: number): Promise<void> {
@@ -209,6 +215,32 @@ test('the slots of a log that no learner has can be left out of the lag', async 
   const [, second] = [await learners.start(1), await learners.start(2)];
   await learners.copy(second, 100);
   expect([second.lost([1]), second.lag(), second.lag(second.lost([1]))]).toEqual([[LOG], 100, 0]);
+});
+
+test('slots behind a long command are not missing, and the command is named as what the log waits for', async () => {
+  const learners: Learners = new Learners(-1, {
+    ...rowsMachine(-1),
+    *apply() {
+      for (;;) yield learners.work(100);
+    },
+  });
+  const later: (() => void)[] = [];
+  learners.soon = (callback) => later.push(callback);
+  const run = (turns: number): void => {
+    for (let turn = 0; turn < turns; turn++) later.shift()?.();
+  };
+  const node = await learners.start(1);
+  node.silence();
+  const batch = Batch.of([open(1), command(1, 0, 1, 0)].map(encodeEntry));
+  node.applier.post({ kind: 'chosen', log: LOG, first: 0, batch, ballot: BALLOT });
+  node.applier.post({ kind: 'known', log: LOG, next: 200_001 });
+  node.applier.post({ kind: 'known', log: 'other', next: 7 });
+  run(3);
+  expect(node.lag(node.inLongCommand())).toBe(200_007);
+  run(100);
+  expect([node.lag(), node.lag(node.inLongCommand())]).toEqual([200_007, 7]);
+  expect(node.waitsFor(LOG)).toMatch(/^the command in slot 1 has been running for \d\.\d s/);
+  expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
 
 test('a damaged log is mended by a learner at which a command stopped it', async () => {
