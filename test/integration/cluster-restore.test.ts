@@ -239,6 +239,23 @@ describe('a restore', () => {
     expect(contents()).toEqual(before);
   });
 
+  test('shows how far state machines are, and the logs that it does not list, since learners are compared by it', async () => {
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    const store = await openLearnerStore({ folder: source, identity, machineOf: () => counters() });
+    const batch = Batch.of([open(), command(0, 1, '{"add":"a"}', 0)]);
+    const logs = [machineLog('counters'), ...Array.from({ length: 42 }, (_, i) => `z${i}`)];
+    await applyAll(
+      store,
+      logs.map((log) => ({ log, first: 0, ballot: BALLOT, batch })),
+    );
+    await store.close();
+    const { out } = await restore([source, '--dry-run']);
+    expect(out).toMatch(/^synod\.machine\.counters +2$/m);
+    expect(out).toContain('and 3 logs more, with 6 slots in all');
+    expect(out).toContain("and 1 of Synod's own");
+    expect(out).not.toContain('synod.probe');
+  });
+
   test('makes folders for all acceptors and the learner once its id is typed, and leaves the source as it was', async () => {
     const before = contents();
     const ran = await restore([...whole().slice(0, -1), '--acceptors', '2,5,9', '--learner', '7'], 'new-cluster');

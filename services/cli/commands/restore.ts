@@ -1,7 +1,7 @@
 /** `synodctl cluster restore DIR`: a new cluster from what one learner holds, when the acceptors are lost beyond repair. */
 import { resolve, sep } from 'node:path';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { STORES_LOG } from '../../../shared/machine/machines.ts';
+import { MACHINE_LOG_PREFIX, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DEFAULT_STORE, isStoreLog } from '../../../shared/machine/stores.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -93,19 +93,25 @@ function refuseUnlisted({ ends }: Source): void {
 function holdings(folder: string, identity: StoreIdentity, { ends }: Source): string[] {
   const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
-  const own = ends.size - logs.length;
   const stores = [...ends]
     .filter(([log]) => isStoreLog(log))
     .map(([log, end]) => [`store ${String(storeNumber(log))} for clients of etcd`, String(end)]);
-  const shown = [...stores, ...logs.slice(0, LOGS_SHOWN).map(([log, end]) => [showName(log), String(end)])];
-  const more = logs.length - (shown.length - stores.length);
+  const machines = [...ends].filter(([log]) => log.startsWith(MACHINE_LOG_PREFIX) && !isStoreLog(log));
+  const named = [...machines, ...logs.slice(0, LOGS_SHOWN)];
+  const shown = [...stores, ...named.map(([log, end]) => [showName(log), String(end)])];
+  const more = logs.slice(LOGS_SHOWN);
+  // People compare learners by these lines, so what is not listed must show in them too.
+  const slots = more.reduce((sum, [, end]) => sum + end, 0);
+  const own = ends.size - shown.length - more.length;
   return [
     identity === LOST_IDENTITY
       ? `${folder}: its identity is damaged, so make sure that it is a learner of the right cluster`
       : `${folder}: learner ${learner} of cluster ${cluster}, disk ${disk}`,
     ...(shown.length === 0 ? ['It holds no log.'] : table(['log', 'it holds all slots below'], shown)),
-    ...(more === 0 ? [] : [`and ${String(more)} logs more (--json lists all)`]),
-    ...(own === stores.length ? [] : [`and ${String(own - stores.length)} of Synod's own`]),
+    ...(more.length === 0
+      ? []
+      : [`and ${String(more.length)} logs more, with ${String(slots)} slots in all (--json lists all)`]),
+    ...(own === 0 ? [] : [`and ${String(own)} of Synod's own`]),
   ];
 }
 
