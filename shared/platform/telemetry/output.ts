@@ -155,8 +155,16 @@ export function linesDropped(): number {
 function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   const known = made.get(fd);
   if (known !== undefined) return known;
+  // What a library writes to a reader that is gone must not end the process.
+  stream().on('error', () => undefined);
   neverWait(stream());
-  const output = new Output({ write: (bytes) => writeSync(fd, bytes) });
+  const output = new Output({
+    write: (bytes) => {
+      // The mode belongs to the pipe: another Node process that shares it sets it back when it ends.
+      neverWait(stream());
+      return writeSync(fd, bytes);
+    },
+  });
   made.set(fd, output);
   process.once('exit', () => {
     output.finish();
@@ -166,8 +174,6 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
 
 /** Node leaves a terminal as a descriptor on which a write waits; a pipe or a socket, it does not. A file has no handle. */
 function neverWait(stream: NodeJS.WriteStream): void {
-  // What a library writes to a reader that is gone must not end the process.
-  stream.on('error', () => undefined);
   const { _handle: handle } = stream as { readonly _handle?: { readonly setBlocking?: (on: boolean) => number } };
   handle?.setBlocking?.(false);
 }

@@ -92,44 +92,52 @@ test('a reader that never goes on holds up the end for a bounded time', () => {
   expect([reader.read, now()]).toEqual(['', 100]);
 });
 
-test('a process whose pipe nobody reads goes on, says later what is missing, and says why it ends', async () => {
-  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
-  const script = `
+test.each([
+  ['', ''],
+  // The mode belongs to the pipe, and Node sets it back when a process ends.
+  [', also after another process that shared it has ended', 'process.stdout._handle.setBlocking(true);'],
+])(
+  'a process whose pipe nobody reads goes on, says later what is missing, and says why it ends%s',
+  async (_, meanwhile) => {
+    const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+    const script = `
     const { createLogger } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/logger.ts'))});
     const log = createLogger({ role: 'acceptor', id: 1, level: 'info' });
+    ${meanwhile}
     for (let i = 0; i < 20_000; i++) log.info({ i, audit: true }, 'a line of a role');
     process.once('SIGTERM', () => { log.fatal({}, 'the reason'); process.exit(78); });
     process.stderr.write('went on');
     setInterval(() => undefined, 1000);
   `;
-  const folder = mkdtempSync(join(tmpdir(), 'synod-output-'));
-  writeFileSync(join(folder, 'role.mjs'), script);
-  const child = spawn(
-    process.execPath,
-    ['--import', here('../learner-store/typescript.mjs'), join(folder, 'role.mjs')],
-    {
-      stdio: ['ignore', 'pipe', 'pipe'],
-    },
-  );
-  let said = '';
-  let read = '';
-  child.stderr.on('data', (text: Buffer) => (said += text.toString()));
-  const code = new Promise((resolve) => child.once('close', resolve));
-  try {
-    // Node reads ahead of who asks: nothing is read until there is a listener.
-    await until(() => said === 'went on');
-    child.stdout.on('data', (text: Buffer) => (read += text.toString()));
-    await until(() => read.includes('this log lacks lines'));
-    child.kill('SIGTERM');
-    expect(await code).toBe(78);
-    const lines = read.trimEnd().split('\n');
-    expect(JSON.parse(lines.at(-1) ?? '')).toMatchObject({ level: 'fatal', msg: 'the reason' });
-    expect(lines.length).toBeLessThan(20_000);
-  } finally {
-    child.kill('SIGKILL');
-    rmSync(folder, { recursive: true });
-  }
-});
+    const folder = mkdtempSync(join(tmpdir(), 'synod-output-'));
+    writeFileSync(join(folder, 'role.mjs'), script);
+    const child = spawn(
+      process.execPath,
+      ['--import', here('../learner-store/typescript.mjs'), join(folder, 'role.mjs')],
+      {
+        stdio: ['ignore', 'pipe', 'pipe'],
+      },
+    );
+    let said = '';
+    let read = '';
+    child.stderr.on('data', (text: Buffer) => (said += text.toString()));
+    const code = new Promise((resolve) => child.once('close', resolve));
+    try {
+      // Node reads ahead of who asks: nothing is read until there is a listener.
+      await until(() => said === 'went on');
+      child.stdout.on('data', (text: Buffer) => (read += text.toString()));
+      await until(() => read.includes('this log lacks lines'));
+      child.kill('SIGTERM');
+      expect(await code).toBe(78);
+      const lines = read.trimEnd().split('\n');
+      expect(JSON.parse(lines.at(-1) ?? '')).toMatchObject({ level: 'fatal', msg: 'the reason' });
+      expect(lines.length).toBeLessThan(20_000);
+    } finally {
+      child.kill('SIGKILL');
+      rmSync(folder, { recursive: true });
+    }
+  },
+);
 
 test('the reason for an end is left as one sentence where somebody asks for it, and nowhere else', () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-reason-'));
