@@ -1,8 +1,9 @@
 /**
  * A new store may get the port of a deleted one, which a learner serves a little longer: it may be behind, or busy with ending others. What a
- * client writes there for the new store must not be acknowledged by the old one.
+ * client writes there for the new store must not be acknowledged by the old one, and what it reads there must not come from the old one.
  */
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
+import type { Outcome } from '../../../shared/base/errors.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StoresList } from '../../../shared/machine/stores.ts';
@@ -10,11 +11,11 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import type { StorePorts } from './server.ts';
 
-/** The same way to propose, but a command is refused if its store was deleted before it began. */
+/** The same ways to propose and to read, but a command or a linearizable read is refused if its store was deleted before it began. */
 export function unlessDeleted(
   { barrier, store, stopped }: LearnerNode,
   propose: StorePorts['propose'],
-): StorePorts['propose'] {
+): Pick<Required<StorePorts>, 'propose' | 'barrier'> {
   let known: { readonly slots: number; readonly logs: ReadonlySet<string> } | undefined;
   const isDeleted = (log: string): boolean => {
     const slots = store.progress(STORES_LOG)?.next ?? 0;
@@ -30,19 +31,27 @@ export function unlessDeleted(
       return false;
     }
   };
-  return async (log, command, timeoutMs) => {
-    // A read of a quorum for each command, while the command is being chosen.
+  // A read of a quorum each time, while the work is under way.
+  const guarded = async <T>(log: string, timeoutMs: number, outcome: Outcome, work: () => Promise<T>): Promise<T> => {
     const asked = barrier.linearizable(STORES_LOG, Infinity, timeoutMs).catch((error: unknown) => {
       if (stopped.of(STORES_LOG) !== undefined) return;
       throw new SynodError(
         'UNAVAILABLE',
         `it is not known whether this store still exists: ${messageOf(error)}`,
-        'unknown',
+        outcome,
         error,
       );
     });
-    const [chosen] = await Promise.all([propose(log, command, timeoutMs), asked]);
-    if (isDeleted(log)) throw new SynodError('UNAVAILABLE', 'the store at this port was deleted', 'unknown');
-    return chosen;
+    const [result] = await Promise.all([work(), asked]);
+    if (isDeleted(log)) throw new SynodError('UNAVAILABLE', 'the store at this port was deleted', outcome);
+    return result;
+  };
+  return {
+    propose: (log, command, timeoutMs) => guarded(log, timeoutMs, 'unknown', () => propose(log, command, timeoutMs)),
+    barrier: {
+      linearizable: (log, to, timeoutMs) =>
+        guarded(log, timeoutMs, 'none', () => barrier.linearizable(log, to, timeoutMs)),
+      applied: (log, next, timeoutMs) => barrier.applied(log, next, timeoutMs),
+    },
   };
 }

@@ -8,6 +8,7 @@ import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { Compactor } from '../../../shared/node/store/compactor.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
+import type { StoreNodePorts } from '../../../shared/node/store/node.ts';
 import { urlAbove } from '../../../shared/platform/config/values.ts';
 import type { HostPort } from '../../../shared/platform/config/values.ts';
 import type { RunningServer } from '../../../shared/platform/grpc/server.ts';
@@ -27,6 +28,8 @@ export interface StorePorts {
   readonly node: LearnerNode;
   /** Proposes as this learner. */
   readonly propose: (log: string, command: Uint8Array, timeoutMs: number) => Promise<{ readonly slot: number }>;
+  /** What reads wait at. Default: that of the node. */
+  readonly barrier?: StoreNodePorts['learner']['barrier'];
   /** Bytes of the learner's store on disk. */
   readonly storeBytes: () => number;
   /** The version of commands that a state machine understands at all learners. */
@@ -52,12 +55,13 @@ export class StoreServer {
   #stopCompacting = (): void => undefined;
 
   constructor(config: LearnerConfig, ports: StorePorts, entry: StoreEntry) {
-    const { host, node, propose, others } = ports;
+    const { host, node, propose, others, barrier = node.barrier } = ports;
+    const { store, results, stopped, waiting } = node;
     this.#config = config;
     this.#ports = ports;
     this.#entry = entry;
     const storeNode = new StoreNode(storeLog(entry.number), config.id, {
-      learner: node,
+      learner: { store, barrier, results, stopped, waiting },
       clock: host.clock,
       soon: (callback) => {
         setImmediate(callback);

@@ -40,7 +40,7 @@ export class Stores {
   constructor(config: LearnerConfig, ports: StorePorts) {
     this.#config = config;
     this.#ports = ports;
-    this.#createdPorts = { ...ports, propose: unlessDeleted(ports.node, ports.propose) };
+    this.#createdPorts = { ...ports, ...unlessDeleted(ports.node, ports.propose) };
     this.#default = new StoreServer(config, ports, DEFAULT_STORE);
     this.#servers.set(this.#default.node.log, this.#default);
     ports.node.onCommand = (log) => this.#servers.get(log)?.node.applied();

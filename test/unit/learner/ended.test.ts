@@ -11,7 +11,7 @@ import { storeLog } from '../../../shared/store/log.ts';
 import { EndedLogs } from '../../../shared/node/learner/ended.ts';
 import type { Acceptors } from '../../../shared/node/learner/acceptors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
@@ -96,7 +96,7 @@ test('it is over when no quorum is left without an acceptor that dropped it, and
 
 describe('a deleted store whose log has not ended yet', () => {
   function writerAt(node: object): (store: number) => Promise<unknown> {
-    const propose = unlessDeleted(node as LearnerNode, () => Promise.resolve({ slot: 7 }));
+    const { propose } = unlessDeleted(node as LearnerNode, () => Promise.resolve({ slot: 7 }));
     return (store) => propose(storeLog(store), new Uint8Array(0), 1_000);
   }
 
@@ -113,7 +113,24 @@ describe('a deleted store whose log has not ended yet', () => {
     expect(await write(3)).toEqual({ slot: 7 });
   });
 
-  test('neither does one that cannot find out which stores there are', async () => {
+  test('nor does it answer a linearizable read from that store', async () => {
+    let chosen = { next: 1, stores: [{ number: 2 }] };
+    let applied = chosen;
+    const linearizable = async (log: string): Promise<number> => {
+      await new Promise(setImmediate);
+      if (log === STORES_LOG) applied = chosen;
+      return 7;
+    };
+    const node = { barrier: { linearizable }, store: { progress: () => applied, ask: () => encodeJson(applied) } };
+    const { barrier } = unlessDeleted(node as unknown as LearnerNode, () => Promise.resolve({ slot: 0 }));
+    const read = (store: number): Promise<number> => barrier.linearizable(storeLog(store), Infinity, 1_000);
+    expect(await read(2)).toBe(7);
+    chosen = { next: 3, stores: [{ number: 3 }] };
+    await expect(read(2)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
+    expect(await read(3)).toBe(7);
+  });
+
+  test('a learner that cannot find out which stores there are acknowledges nothing', async () => {
     const write = writerAt({
       barrier: { linearizable: () => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'behind')) },
       store: { progress: () => ({ next: 1 }), ask: () => encodeJson({ stores: [{ number: 2 }] }) },
