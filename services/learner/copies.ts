@@ -1,6 +1,7 @@
 /** Copies of logs between learners, as gRPC streams. */
 import type { ServerWritableStream, ServiceError } from '@grpc/grpc-js';
-import type { Copy, CopyPart, CopySource } from '../../shared/node/learner/copying.ts';
+import type { Copy, CopyPart } from '../../shared/node/learner/copying.ts';
+import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
@@ -39,10 +40,10 @@ function isServiceError(error: unknown): error is ServiceError {
 
 /** Answers another learner, as fast as it reads. */
 export async function serveCopy(
-  source: CopySource,
+  { copies, applier }: Pick<LearnerNode, 'copies' | 'applier'>,
   request: CatchUpRequest,
   stream: ServerWritableStream<unknown, CatchUpResponse>,
 ): Promise<void> {
-  for (const part of source.parts(request)) if (!(await writeTo(stream, { part }))) return;
+  for await (const part of copies.partsInTurn(request, applier)) if (!(await writeTo(stream, { part }))) return;
   stream.end();
 }

@@ -271,7 +271,7 @@ class LearnerProcess implements RunningLearner {
       }),
       subscriptions: this.#subscriptions,
       peers: this.#peers,
-      copies: this.#node.copies,
+      copies: this.#node,
       status: this.#status,
       metrics: this.#counts,
       requireWelcome: () => {

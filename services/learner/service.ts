@@ -12,7 +12,7 @@ import type { Header as WireHeader } from '../../shared/wire/gen/synod/v1/common
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { SessionsRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { served } from '../../shared/wire/raw.ts';
-import type { CopySource } from '../../shared/node/learner/copying.ts';
+import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { serveCopy } from './copies.ts';
 import type { Forgetting } from './forgetting.ts';
 import type { LearnerMetrics, ReadKind } from './metrics.ts';
@@ -30,7 +30,7 @@ export interface ServiceParts {
   readonly subscriptions: Subscriptions;
   readonly sessionTables: SessionTables;
   readonly peers: Peers;
-  readonly copies: CopySource;
+  readonly copies: Pick<LearnerNode, 'copies' | 'applier'>;
   readonly forgetting: Forgetting;
   readonly status: StatusPages;
   readonly metrics: LearnerMetrics;

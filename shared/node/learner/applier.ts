@@ -63,6 +63,8 @@ interface Work {
   running: { readonly run: Generator<void, void>; readonly bytes: number } | undefined;
   /** The command that paused last, and when it first did. */
   paused?: { readonly slot: number; readonly since: number };
+  /** Called when the running batch has ended, before the next one begins. */
+  between?: Set<() => void>;
 }
 
 export class Applier {
@@ -215,6 +217,30 @@ export class Applier {
     }
   }
 
+  /**
+   * Runs `work` while no command of the log is under way, or after `ms` in any case. A log that is kept busy with long commands is in the
+   * middle of one at the end of nearly every turn.
+   */
+  betweenCommands<T>(log: string, ms: number, work: () => T): Promise<T> {
+    // The body of a promise runs at once, and what it throws does not end the turn.
+    const now = (): Promise<T> =>
+      new Promise((resolve) => {
+        resolve(work());
+      });
+    const busy = this.#work.get(log);
+    if (busy?.running === undefined) return now();
+    const between = (busy.between ??= new Set());
+    return new Promise((resolve) => {
+      const run = (): void => {
+        cancel();
+        between.delete(run);
+        resolve(now());
+      };
+      const cancel = this.#options.clock.after(ms, run);
+      between.add(run);
+    });
+  }
+
   /** Stops handling events. Resolves when everything that was learned is applied. */
   async stop(): Promise<void> {
     this.#inbox.stop();
@@ -286,6 +312,7 @@ export class Applier {
       work.bytes -= work.running.bytes;
       this.#queuedBytes -= work.running.bytes;
       work.running = undefined;
+      if (work.between !== undefined) for (const run of work.between) run();
     } while (this.#options.clock.now() <= until);
     return work.waiting.length === 0;
   }

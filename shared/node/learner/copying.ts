@@ -388,6 +388,21 @@ export class CopySource {
     }
   }
 
+  /** The same, but rows wait for the end of a long command: in the middle of one, there is no state to give. */
+  async *partsInTurn(request: CopyRequest, applier: Applier): AsyncGenerator<CopyPart, void, undefined> {
+    const parts = this.parts(request);
+    const begin = (): IteratorResult<CopyPart, void> => parts.next();
+    try {
+      const first = this.#areRowsBetter(request)
+        ? await applier.betweenCommands(request.log, STALL_MS, begin)
+        : begin();
+      if (first.done !== true) yield first.value;
+      yield* parts;
+    } finally {
+      parts.return();
+    }
+  }
+
   /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
   #areRowsBetter({ log, from, layout, whole }: CopyRequest): boolean {
     const { first = 0, next = 0 } = this.#store.progress(log) ?? {};

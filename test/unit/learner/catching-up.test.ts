@@ -243,6 +243,43 @@ test('slots behind a long command are not missing, and the command is named as w
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
 
+test('rows are given between two long commands, and refused after a while in one that does not end', async () => {
+  let pausesMax = 5;
+  const learners: Learners = new Learners(-1, {
+    ...rowsMachine(-1),
+    *apply(payload, rows) {
+      rows.set(payload, payload);
+      for (let pauses = 0; pauses < pausesMax; pauses++) yield learners.work(100);
+      return payload;
+    },
+  });
+  const later: (() => void)[] = [];
+  learners.soon = (callback) => later.push(callback);
+  const run = (turns: number): void => {
+    for (let turn = 0; turn < turns; turn++) later.shift()?.();
+  };
+  const node = await learners.start(1);
+  node.silence();
+  for (let first = 0; first < 100; first++) {
+    const batch = Batch.of([encodeEntry(first === 0 ? open(1) : command(1, 0, first, first - 1))]);
+    node.applier.post({ kind: 'chosen', log: LOG, first, batch, ballot: BALLOT });
+  }
+  run(3);
+  const request = { log: LOG, from: 0, layout: COPY_LAYOUT, whole: false };
+  expect(() => node.copies.parts(request).next()).toThrow('in the middle of a long command');
+  const parts = node.copies.partsInTurn(request, node.applier);
+  const header = parts.next();
+  run(30);
+  expect((await header).value).toMatchObject({ $case: 'header', value: { to: 2 } });
+  await parts.return();
+  expect(node.copies.isServing).toBe(false);
+  pausesMax = Infinity;
+  run(3);
+  const refused = node.copies.partsInTurn(request, node.applier).next();
+  learners.work(30_000);
+  await expect(refused).rejects.toMatchObject({ code: 'ABORTED' });
+});
+
 test('a damaged log is mended by a learner at which a command stopped it', async () => {
   const { learners, first } = await withOne(100);
   const disk = new MemoryDisk();
