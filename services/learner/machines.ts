@@ -95,7 +95,7 @@ export class Machines {
     try {
       await barrier.applied(log, slot + 1, leftMs());
     } catch (error) {
-      throw error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
+      throw error instanceof SynodError ? chosenError(slot, error) : error;
     }
     const result = results.take(log, slot);
     // A command that came too late has ended nothing.
@@ -131,6 +131,13 @@ export class Machines {
       `this learner has no state machine ${JSON.stringify(name)}; it has ${[...this.#machines.keys()].join(', ')}. Others come from modules, with which all learners are started (SYNOD_MACHINES)`,
     );
   }
+}
+
+/** The errors of a wait tell readers to try again. A command that is sent again would take effect twice. */
+function chosenError(slot: number, error: SynodError): SynodError {
+  const cause = error.message.replace(/[.;] try again[^.]*$/i, '');
+  const advice = `The command is chosen in slot ${String(slot)} and takes effect when that slot is applied: do not send it again`;
+  return new SynodError(error.code, `${cause}. ${advice}`, 'unknown', error);
 }
 
 /** Commands that wait behind a long one stay in the journals, which all logs share. */

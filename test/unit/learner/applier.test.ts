@@ -8,6 +8,8 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog, MACHINES, RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../shared/node/learner/applier.ts';
+import { Barrier } from '../../../shared/node/learner/barrier.ts';
+import type { BarrierPorts } from '../../../shared/node/learner/barrier.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { StoppedLogs } from '../../../shared/node/learner/stopped.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
@@ -231,6 +233,31 @@ test.each([
     await expect(execute('retention', { keep: 'a', slots: 1 })).rejects.toThrow('it is proposed');
   },
 );
+
+test.each([
+  ['it is applied late', 10],
+  ['too many reads wait', 0],
+])('the sender of a chosen command is not told to try again when %s, and a reader is', async (_, waitingMax) => {
+  const { applier, store } = await rigOf(100);
+  const after = (_ms: number, callback: () => void): (() => void) => {
+    queueMicrotask(callback);
+    return () => undefined;
+  };
+  const clock = { now: () => 0, after };
+  const waiting = new Waiting(clock, waitingMax);
+  const stopped = new StoppedLogs(silentLog, waiting);
+  const barrier = new Barrier({ store, waiting, stopped, clock, waitsFor: () => 'a cause' } as unknown as BarrierPorts);
+  const node = { applier, store, stopped, barrier } as unknown as LearnerNode;
+  const client = { propose: () => Promise.resolve({ slot: 5 }) } as unknown as SynodClient;
+  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+  const executed = new Machines(MACHINES, node, client, others, silentLog).execute(
+    { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') },
+    { timeoutMs: 1_000, peer: '' } as unknown as CallContext,
+  );
+  await expect(executed).rejects.toThrow(/chosen in slot 5 .* do not send it again$/);
+  await expect(executed).rejects.not.toThrow(/try again/i);
+  await expect(barrier.applied('a', 6, 1_000)).rejects.toThrow(/try again/i);
+});
 
 test('a log is far behind with 20,000 commands behind a long one, however small they are', async () => {
   const machine = longWhile(() => true);
