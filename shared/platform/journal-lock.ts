@@ -88,6 +88,7 @@ async function take(folder: string, fd: number): Promise<Socket> {
   try {
     await listen(server, address(name));
     fs.chmodSync(join(folder, name), 0o600);
+    handOver(join(folder, name), fs.fstatSync(fd));
     await refuseIfHeld(folder, name, address);
     // Somebody who looked between our bind and our listen may have taken us for dead.
     if (!fs.existsSync(join(folder, name))) throw new HeldError(folder);
@@ -99,6 +100,15 @@ async function take(folder: string, fd: number): Promise<Socket> {
   // The lock alone keeps no process alive.
   server.unref();
   return { name, server };
+}
+
+/** What `sudo synodctl` leaves when it is interrupted must not keep the folder's owner out, who cannot connect to a socket of root. */
+function handOver(socket: string, { uid, gid }: fs.Stats): void {
+  try {
+    if (process.getuid?.() === 0 && uid !== 0) fs.lchownSync(socket, uid, gid);
+  } catch {
+    // In a container, root may lack this right. The lock holds all the same.
+  }
 }
 
 /** The address of a socket in the folder. Long paths go through the folder's descriptor, where the system offers that. */
@@ -116,29 +126,36 @@ function socketAddress(folder: string, fd: number, name: string): string {
 async function refuseIfHeld(folder: string, own: string, address: (name: string) => string): Promise<void> {
   for (const name of fs.readdirSync(folder)) {
     if (name === own || !NAME.test(name)) continue;
-    if (await isAlive(address(name))) throw new HeldError(folder);
+    const answer = await knock(address(name));
+    if (answer === 'forbidden')
+      throw new HeldError(
+        folder,
+        `the lock ${join(folder, name)} belongs to another user, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
+      );
+    if (answer === 'alive') throw new HeldError(folder);
     fs.rmSync(join(folder, name), { force: true });
   }
 }
 
 class HeldError extends SynodError {
-  constructor(folder: string) {
-    super('FAILED_PRECONDITION', `another process uses the data folder ${folder}; stop it first`);
+  constructor(folder: string, message = `another process uses the data folder ${folder}; stop it first`) {
+    super('FAILED_PRECONDITION', message);
   }
 }
 
-/** True unless the system says that nobody listens there. */
-function isAlive(address: string): Promise<boolean> {
+/** `dead` only if the system says that nobody listens there. */
+function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
   return new Promise((done) => {
     const socket = net.connect(address);
     socket.once('connect', () => {
       socket.destroy();
-      done(true);
+      done('alive');
     });
     socket.once('error', (error) => {
-      // Anything but these two, a full backlog for one, may be a living owner.
       const code = diskErrorCode(error);
-      done(code !== 'ECONNREFUSED' && code !== 'ENOENT');
+      if (code === 'ECONNREFUSED' || code === 'ENOENT') done('dead');
+      // Anything else, a full backlog for one, may be a living owner.
+      else done(code === 'EACCES' ? 'forbidden' : 'alive');
     });
   });
 }

@@ -128,6 +128,15 @@ describe('the lock of a folder', () => {
     await lock.release();
   });
 
+  test("a socket that root makes belongs to the folder's owner, who must be able to find it dead", async () => {
+    if (process.getuid?.() === 0) fs.chownSync(folder, 65_534, 65_534);
+    const lock = await lockFolder(folder);
+    const [name = ''] = fs.readdirSync(folder);
+    const { uid, mode } = fs.statSync(join(folder, name));
+    await lock.release();
+    expect([uid, mode & 0o777]).toEqual([fs.statSync(folder).uid, 0o600]);
+  });
+
   test('of many that start at once at most one goes on', async () => {
     for (let round = 0; round < 5; round++) {
       const locks = await Promise.allSettled(range(0, 6).map(() => lockFolder(folder)));
