@@ -1,6 +1,7 @@
 /**
- * Node as jest gives it to tests, and three things about each file:
+ * Node as jest gives it to tests, and four things about each file:
  * - Time never decides a test. `testTimeout` of jest.config.mjs ends one that hangs; a file may ask for more time, not for less.
+ * - The shell does not decide one either: its umask and its settings for a real cluster do not count.
  * - It counts the processes that a file starts, of which its kind allows so many (files.mjs).
  * - Where SYNOD_TEST_SECONDS names a file, it writes there what each took: processor time, children included.
  */
@@ -17,6 +18,14 @@ function processorSeconds() {
   const fields = text.slice(text.lastIndexOf(')') + 2).split(' ');
   return fields.slice(11, 15).reduce((sum, ticks) => sum + Number(ticks) / 100, 0);
 }
+
+/** Variables that steer the tests themselves. */
+const OF_TESTS = /^SYNOD_((TEST|SIM|FUZZ|HOSTILE|E2E|CHAOS)_.*|ETCD_STEPS|GRPC_SERVER|INTEROP|PYTHON)$/;
+// SYNOD_ENDPOINTS, for one, would send the commands of the tests to a real cluster.
+for (const name of Object.keys(process.env))
+  if (/^(SYNOD|ETCDCTL)_/.test(name) && !OF_TESTS.test(name)) Reflect.deleteProperty(process.env, name);
+// Roles refuse a data folder that its group can write.
+process.umask(0o022);
 
 const SECONDS_FILE = process.env.SYNOD_TEST_SECONDS;
 const spawn = ChildProcess.prototype.spawn;
