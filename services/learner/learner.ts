@@ -225,7 +225,7 @@ class LearnerProcess implements RunningLearner {
         lag: () => {
           // Nothing more will come of a lost log, a long command may never end, and the other logs must be served.
           const lost = this.#node.lost(this.#peers.links.map(({ id }) => id));
-          const lag = this.#node.lag([...lost, ...this.#node.inLongCommand()]);
+          const lag = this.#node.lag([...lost, ...this.#node.applier.inLongCommand()]);
           return lag <= LAG_SLOTS_MAX || `catching up: ${String(lag)} slots are missing`;
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.

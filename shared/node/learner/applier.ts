@@ -54,6 +54,9 @@ export const BEHIND_BYTES = 4 * 1024 * 1024;
 /** So is one with so many slots. The queue gets no more than a window of slots, so the bytes of small commands would never tell. */
 export const BEHIND_SLOTS = 20_000;
 
+/** From here on a command counts as long: a learner that is catching up passes many that pause for less. Milliseconds. */
+const LONG_COMMAND_MS = 2_000;
+
 /** What waits of one log. */
 interface Work {
   readonly waiting: Fifo<ChosenBatch>;
@@ -136,9 +139,18 @@ export class Applier {
     return { slot: work.paused.slot, ms: this.#options.clock.now() - work.paused.since };
   }
 
-  /** Logs with something to apply. */
-  busy(): string[] {
-    return [...this.#work.keys()];
+  /** Logs that a long command holds up. It does so at every learner, so this one is no worse than the others. */
+  inLongCommand(): string[] {
+    return [...this.#work.keys()].filter((log) => (this.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
+  }
+
+  /** What a log waits for, for people; empty if it waits for nothing. */
+  waitsFor(log: string): string {
+    const running = this.running(log);
+    if (running !== undefined)
+      return `the command in slot ${String(running.slot)} has been running for ${(running.ms / 1_000).toFixed(1)} s, and later ones wait behind it`;
+    const why = this.#machine.waitsFor(log);
+    return why !== '' && this.lacksSpace(log) ? NO_SPACE : why;
   }
 
   #applied(log: string): number {
@@ -197,7 +209,7 @@ export class Applier {
     if (this.#onTurn.size > 0) this.#schedule();
     this.#lookAtSpace();
     if (this.#machine.behind === 0 || this.isFull) return;
-    const queued = this.busy().filter((log) => this.#isFullFor(log));
+    const queued = [...this.#work.keys()].filter((log) => this.#isFullFor(log));
     this.#inbox.post({ kind: 'tick', full: [...queued, ...this.#withoutSpace] });
   }
 

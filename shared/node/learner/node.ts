@@ -21,7 +21,7 @@ import { everyMs } from '../every.ts';
 import type { LearnerTrace } from '../trace/learner-trace.ts';
 import { Acceptors } from './acceptors.ts';
 import { Agreement } from './agreement.ts';
-import { Applier, NO_SPACE } from './applier.ts';
+import { Applier } from './applier.ts';
 import { Barrier } from './barrier.ts';
 import { Comparison } from './comparison.ts';
 import type { Comparisons } from './comparison.ts';
@@ -99,8 +99,6 @@ const TICK_MS = 20;
 const WANTED_MS = 50;
 const HELD_MS = 250;
 const SOURCE_MS = 1_000;
-/** A learner that is catching up passes many commands that pause for less. */
-const LONG_COMMAND_MS = 2_000;
 
 export class LearnerNode {
   /** Called after every command of a state machine, before the next one. One listener. */
@@ -193,16 +191,7 @@ export class LearnerNode {
 
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
-    const running = this.applier.running(log);
-    if (running !== undefined)
-      return `the command in slot ${String(running.slot)} has been running for ${(running.ms / 1_000).toFixed(1)} s, and later ones wait behind it`;
-    const why = this.machine.waitsFor(log);
-    return why !== '' && this.applier.lacksSpace(log) ? NO_SPACE : why;
-  }
-
-  /** Logs that a long command holds up. It does so at every learner, so this one is no worse than the others. */
-  inLongCommand(): string[] {
-    return this.applier.busy().filter((log) => (this.applier.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
+    return this.applier.waitsFor(log);
   }
 
   /** Slots that are known to have votes and are not applied here, over all logs but those in `without`. */

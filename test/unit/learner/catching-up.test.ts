@@ -221,7 +221,10 @@ test('slots behind a long command are not missing, and the command is named as w
   const learners: Learners = new Learners(-1, {
     ...rowsMachine(-1),
     *apply() {
-      for (;;) yield learners.work(100);
+      for (;;) {
+        learners.work(100);
+        yield;
+      }
     },
   });
   const later: (() => void)[] = [];
@@ -236,9 +239,9 @@ test('slots behind a long command are not missing, and the command is named as w
   node.applier.post({ kind: 'known', log: LOG, next: 200_001 });
   node.applier.post({ kind: 'known', log: 'other', next: 7 });
   run(3);
-  expect(node.lag(node.inLongCommand())).toBe(200_007);
+  expect(node.lag(node.applier.inLongCommand())).toBe(200_007);
   run(100);
-  expect([node.lag(), node.lag(node.inLongCommand())]).toEqual([200_007, 7]);
+  expect([node.lag(), node.lag(node.applier.inLongCommand())]).toEqual([200_007, 7]);
   expect(node.waitsFor(LOG)).toMatch(/^the command in slot 1 has been running for \d\.\d s/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
@@ -249,7 +252,10 @@ test('rows are given between two long commands, and refused after a while in one
     ...rowsMachine(-1),
     *apply(payload, rows) {
       rows.set(payload, payload);
-      for (let pauses = 0; pauses < pausesMax; pauses++) yield learners.work(100);
+      for (let pauses = 0; pauses < pausesMax; pauses++) {
+        learners.work(100);
+        yield;
+      }
       return payload;
     },
   });
