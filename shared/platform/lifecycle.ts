@@ -5,6 +5,7 @@
  * nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be trusted, and the protocol is
  * made to live with processes that die.
  */
+import { isatty } from 'node:tty';
 import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../ports/disk.ts';
 import type { Log } from '../ports/telemetry.ts';
@@ -70,16 +71,18 @@ export class Lifecycle {
   }
 
   /** Begins to listen to signals, to errors that nobody caught, and, under a supervisor, to its end. */
-  install(): void {
+  install(hasTerminal = [0, 1, 2].some(isatty)): void {
     for (const signal of ['SIGTERM', 'SIGINT'] as const)
       this.#signals.on(signal, () => {
         if (!this.#stopping) void this.stop(signal, EXIT.ok);
         else if (performance.now() - this.#stoppingSince > SAME_SIGNAL_MS) this.#exit(EXIT.failed);
       });
-    // Without a listener, Node opens its debugger on this signal, and whoever connects to it runs code in this process.
-    this.#signals.on('SIGUSR1', () => {
-      this.#log.info({}, 'SIGUSR1 does nothing here');
-    });
+    // Without a listener, Node opens its debugger on SIGUSR1, and whoever connects to it runs code in this process. The other two would end
+    // it, and programs that rotate logs or renew certificates send them by habit. Only a terminal that closes means its SIGHUP.
+    for (const signal of ['SIGUSR1', 'SIGUSR2', ...(hasTerminal ? [] : ['SIGHUP'])])
+      this.#signals.on(signal, () => {
+        this.#log.info({}, `${signal} does nothing here`);
+      });
     this.#signals.on('uncaughtException', (error: unknown) => {
       if (isRefusedConnection(error)) this.#refusedConnection(error);
       else if (!this.#isOfModule(error, 'a module threw an error outside of its methods'))

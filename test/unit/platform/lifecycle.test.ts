@@ -5,7 +5,7 @@ import { Lifecycle, MODULES } from '../../../shared/platform/lifecycle.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 
-function lifecycle(graceMs = 1_000) {
+function lifecycle(graceMs = 1_000, hasTerminal = false) {
   const signals = new EventEmitter();
   const codes: number[] = [];
   const lines: string[] = [];
@@ -16,7 +16,7 @@ function lifecycle(graceMs = 1_000) {
     exit: (code) => codes.push(code),
     signals,
   });
-  made.install();
+  made.install(hasTerminal);
   return { signals, codes, lines, lifecycle: made };
 }
 
@@ -132,6 +132,14 @@ describe('a process', () => {
     life.refuse('the disk is older than it once was');
     expect(codes).toEqual([78]);
   });
+});
+
+test('SIGHUP and SIGUSR2 end no role, except that a terminal which closes does', () => {
+  const { signals, codes, lines } = lifecycle();
+  signals.emit('SIGHUP');
+  signals.emit('SIGUSR2');
+  expect([codes, lines]).toEqual([[], ['SIGHUP does nothing here', 'SIGUSR2 does nothing here']]);
+  expect(lifecycle(1_000, true).signals.listenerCount('SIGHUP')).toBe(0);
 });
 
 test('SIGUSR1 has a listener, without which Node opens its debugger', () => {
