@@ -39,6 +39,7 @@ import { Reads } from './reads.ts';
 import { learnerService } from './service.ts';
 import { SessionTables } from './session-tables.ts';
 import { StatusPages } from './status.ts';
+import { StuckLogs } from './stuck.ts';
 import { Subscriptions } from './subscriptions.ts';
 
 /** How often the number of known learners is updated. Milliseconds. */
@@ -360,12 +361,14 @@ class LearnerProcess implements RunningLearner {
     const { store } = this;
     const { machine, applier, agreement, waiting, stopped, acceptors } = this.#node;
     const sum = (of: 'next' | 'held'): number => [...store.logs()].reduce((total, progress) => total + progress[of], 0);
+    const stuck = new StuckLogs();
     return new LearnerMetrics(this.#host.metrics, [...this.#config.acceptors.keys()], {
       lag_slots: () => this.#node.lag(),
       applied_slots: () => sum('next'),
       held_slots: () => sum('held'),
       logs: () => [...store.logs()].length,
       behind_logs: () => machine.behind,
+      stuck_logs: () => stuck.count(machine.status(), this.#host.clock.now()),
       subscribers: () => this.#subscriptions.length,
       waiting_reads: () => waiting.length,
       apply_queue_bytes: () => applier.queuedBytes,

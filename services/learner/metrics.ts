@@ -23,6 +23,7 @@ const GAUGES = {
   held_slots: 'Slots on disk, over all logs',
   logs: 'Logs that this learner knows',
   behind_logs: 'Logs with missing slots',
+  stuck_logs: 'Logs with missing slots that have applied none for two minutes',
   subscribers: 'Open subscriptions',
   waiting_reads: 'Reads and session tables waiting for a slot',
   apply_queue_bytes: 'Bytes of values waiting to be applied',

@@ -41,8 +41,11 @@ const KEEPS_UP: Row = {
     }),
     lines({
       title: 'Logs behind',
-      help: 'Logs with missing slots. If this lasts for more than a moment, the learner is asking for them.',
-      queries: [[`synod_learner_behind_logs{${MEMBER}}`, '{{id}}']],
+      help: 'Logs with missing slots. If this lasts for more than a moment, the learner is asking for them. Stuck ones have applied none for two minutes.',
+      queries: [
+        [`synod_learner_behind_logs{${MEMBER}}`, '{{id}}'],
+        [`synod_learner_stuck_logs{${MEMBER}}`, '{{id}} stuck'],
+      ],
       unit: 'none',
     }),
     lines({

@@ -299,16 +299,13 @@ spec:
             description: For minutes, learner {{ $labels.id }} of cluster {{ $labels.cluster }} has been at least {{ $value | humanize }} slots behind the votes. Reads there are delayed, and acceptors retain what it does not hold.
             runbook: docs/runbooks/learner-lagging.md
         - alert: SynodLearnerStuck
-          expr: |-
-            min_over_time(synod_learner_lag_slots[2m]) > 0
-            and
-            delta(synod_learner_applied_slots[2m]) == 0
+          expr: synod_learner_stuck_logs > 0
           for: 1m
           labels:
             severity: warning
           annotations:
             summary: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is stuck
-            description: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is missing at least {{ $value | humanize }} slots and has applied none for two minutes.
+            description: Learner {{ $labels.id }} of cluster {{ $labels.cluster }} is missing slots in {{ $value | humanize }} of its logs, and has applied none of them for two minutes.
             runbook: docs/runbooks/learner-stuck.md
         - alert: SynodLearnerSlow
           expr: cluster_id:synod_learner_apply_seconds:p99_5m > 0.25

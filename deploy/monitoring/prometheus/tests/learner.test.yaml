@@ -27,17 +27,13 @@ tests:
               description: 'For minutes, learner 1 of cluster hurt has been at least 20k slots behind the votes. Reads there are delayed, and acceptors retain what it does not hold.'
               runbook: 'docs/runbooks/learner-lagging.md'
               summary: 'Learner 1 of cluster hurt is lagging'
-  # SynodLearnerStuck: a learner that misses slots and applies none; one that applies is not stuck.
+  # SynodLearnerStuck: a learner with a log that misses slots and applies none; one whose log goes on at once is not stuck.
   - interval: 15s
     input_series:
-      - series: 'synod_learner_lag_slots{cluster="hurt",role="learner",id="2"}'
-        values: '40+0x60'
-      - series: 'synod_learner_lag_slots{cluster="calm",role="learner",id="2"}'
-        values: '40+0x60'
-      - series: 'synod_learner_applied_slots{cluster="hurt",role="learner",id="2"}'
-        values: '5000+10x8 5080+0x60'
-      - series: 'synod_learner_applied_slots{cluster="calm",role="learner",id="2"}'
-        values: '5000+10x60'
+      - series: 'synod_learner_stuck_logs{cluster="hurt",role="learner",id="2"}'
+        values: '0+0x15 1+0x60'
+      - series: 'synod_learner_stuck_logs{cluster="calm",role="learner",id="2"}'
+        values: '0+0x22 1+0x1 0+0x60'
     alert_rule_test:
       - eval_time: 3m
         alertname: SynodLearnerStuck
@@ -51,7 +47,7 @@ tests:
               role: 'learner'
               id: '2'
             exp_annotations:
-              description: 'Learner 2 of cluster hurt is missing at least 40 slots and has applied none for two minutes.'
+              description: 'Learner 2 of cluster hurt is missing slots in 1 of its logs, and has applied none of them for two minutes.'
               runbook: 'docs/runbooks/learner-stuck.md'
               summary: 'Learner 2 of cluster hurt is stuck'
   # SynodLearnerSlow: five transactions in a hundred take more than 250 ms.
