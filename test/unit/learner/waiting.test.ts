@@ -1,5 +1,6 @@
-/** Goal: reads of a log that does not advance keep no other log from being read (R14). Method: a clock by hand. */
+/** Goal: reads of a log that does not advance keep no other log from being read (R14), and that log is noticed. Method: a clock by hand. */
 import { expect, test } from '@jest/globals';
+import { StuckLogs } from '../../../services/learner/stuck.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
@@ -36,4 +37,18 @@ test('it keeps its place against a read of the same log, and while it has hardly
   expect(await read('stuck')).toBe('RESOURCE_EXHAUSTED');
   waiting.applied('stuck', 1);
   expect(await Promise.all(stuck)).toEqual(['applied', 'applied', 'applied']);
+});
+
+test('a log that lacks slots and applies none is stuck while others go on; one that is idle or slow is not', () => {
+  const stuck = new StuckLogs();
+  const countAt = (minute: number, applied = 5): number =>
+    stuck.count(
+      [
+        { log: 'hangs', applied, head: 9 },
+        { log: 'idle', applied: 5, head: 4 },
+        { log: 'slow', applied: minute, head: 100 },
+      ],
+      minute * 60_000,
+    );
+  expect([countAt(0), countAt(1), countAt(2), countAt(3, 6)]).toEqual([0, 0, 1, 0]);
 });
