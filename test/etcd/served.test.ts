@@ -78,6 +78,16 @@ async function isBefore(answer: Promise<unknown>, other: Promise<unknown>): Prom
   return Promise.race([answer.then(() => true), other.then(() => false)]);
 }
 
+test.each([
+  ['was raised', 2 ** 31, 0],
+  ['still holds', 10, 1],
+])('a learner asks for the quota before it raises the alarm: one that %s', async (_, quota, alarms) => {
+  const { settings } = store.served;
+  store.served.settings = { ...settings, quotaBytes: 10, quotaNow: () => Promise.resolve(quota) };
+  const [answer] = await Promise.allSettled([put('k', 'more than ten bytes')]);
+  expect([answer.status, store.node.head.full]).toEqual([alarms === 0 ? 'fulfilled' : 'rejected', alarms]);
+});
+
 describe('a lock', () => {
   test('does not keep a learner that is to stop, whoever waits for it', async () => {
     for (const id of [1n, 2n]) await grant(id);

@@ -24,6 +24,8 @@ import { isNewer, readToken } from './tokens.ts';
 export interface StoreSettings {
   /** Bytes of keys and values; above it, nothing more is taken. */
   readonly quotaBytes: number;
+  /** The quota as a quorum has it, where people can change it: this learner may be behind. */
+  readonly quotaNow?: () => Promise<number>;
   /** The shortest time that a lease lives. Seconds. */
   readonly ttlMin: number;
   /** How often a watch hears that nothing has happened, if it wants that. Milliseconds. */
@@ -206,9 +208,14 @@ export class ServedStore {
    * little more than deletions.
    */
   async #requireSpace(growth: number): Promise<void> {
-    const { bytes, full } = this.node.head;
-    const hasSpace = bytes + growth < this.settings.quotaBytes && !this.node.isNearlyFull;
-    if (growth === 0 || full > 0 || hasSpace) return;
+    const needsAlarm = (quota: number): boolean => {
+      const { bytes, full } = this.node.head;
+      return full === 0 && (bytes + growth >= quota || this.node.isNearlyFull);
+    };
+    const { quotaBytes, quotaNow } = this.settings;
+    if (growth === 0 || !needsAlarm(quotaBytes)) return;
+    // The alarm counts at all learners, so it must not go by an earlier quota.
+    if (quotaNow !== undefined && !needsAlarm(await quotaNow())) return;
     // One command is enough for all who wait.
     this.#alarm ??= this.node.submit({ request: { $case: 'noSpace', value: this.identity.member } }).finally(() => {
       this.#alarm = undefined;

@@ -201,15 +201,30 @@ export class StoreServer {
   /** A compaction counts at all learners, so one that is behind in the list of stores must not go by earlier limits. */
   async #isCurrent({ number, keepMs, keepRevisions }: StoreEntry): Promise<boolean> {
     if (number === DEFAULT_STORE.number) return true;
+    const now = await this.#entryNow();
+    return now !== undefined && now.keepMs === keepMs && now.keepRevisions === keepRevisions;
+  }
+
+  /** This store in the list that a quorum has; undefined if it was deleted. */
+  async #entryNow(): Promise<StoreEntry | undefined> {
     const { barrier, store } = this.#ports.node;
     await barrier.linearizable(STORES_LOG, Infinity, LIMITS_MS);
     const { stores } = decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList;
-    return stores.some((now) => now.number === number && now.keepMs === keepMs && now.keepRevisions === keepRevisions);
+    return stores.find(({ number }) => number === this.#entry.number);
+  }
+
+  async #quotaNow(): Promise<number> {
+    // While the log that says which stores there are is stopped here, the known quota holds.
+    const isKnown =
+      this.#entry.number === DEFAULT_STORE.number || this.#ports.node.stopped.of(STORES_LOG) !== undefined;
+    const now = isKnown ? undefined : await this.#entryNow();
+    return (now ?? this.#entry).quota ?? this.#config['store.quota'];
   }
 
   #settings(): StoreSettings {
     return {
       quotaBytes: this.#entry.quota ?? this.#config['store.quota'],
+      quotaNow: () => this.#quotaNow(),
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
       answerBytesMax: getHeapStatistics().heap_size_limit / MEMORY_PART,
