@@ -84,8 +84,8 @@ test.each([
 ])('a learner asks for the quota before it raises the alarm: one that %s', async (_, quota, alarms) => {
   const { settings } = store.served;
   store.served.settings = { ...settings, quotaBytes: 10, quotaNow: () => Promise.resolve(quota) };
-  const [answer] = await Promise.allSettled([put('k', 'more than ten bytes')]);
-  expect([answer.status, store.node.head.full]).toEqual([alarms === 0 ? 'fulfilled' : 'rejected', alarms]);
+  await put('k', 'more than ten bytes');
+  expect(store.node.head.full).toBe(alarms);
 });
 
 describe('a lock', () => {
