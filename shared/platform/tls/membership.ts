@@ -216,6 +216,14 @@ function callerOf(identity: unknown): string | undefined {
   return 'unknown' in known || known.caller === NO_CERTIFICATE ? undefined : known.caller.name;
 }
 
+/**
+ * Node must not convert what a stranger sent: in Node 20, `getPeerCertificate` ends the process on some certificates, and in 20 and 24
+ * `getPeerX509Certificate` never frees the rest of the chain. So the result of the check answers where it can.
+ */
 function hasCertificate(socket: TLSSocket): boolean {
-  return Object.keys(socket.getPeerCertificate()).length > 0;
+  // A session without a certificate may count as authorized when it is resumed.
+  if (socket.authorized) return Object.keys(socket.getPeerCertificate()).length > 0;
+  // Node says this of no certificate, and of one that is signed by an authority of ours whose root is missing.
+  if (String(socket.authorizationError) !== 'UNABLE_TO_GET_ISSUER_CERT') return true;
+  return socket.getPeerX509Certificate() !== undefined;
 }

@@ -10,8 +10,15 @@ function der(kind: number, ...parts: readonly (Uint8Array | string)[]): Buffer {
 
 const [INTEGER, BITS, BYTES, ID, TEXT, TIME, LIST, SET] = [2, 3, 4, 6, 12, 24, 0x30, 0x31];
 
+/** An extended key usage with an id of 701 bytes. Node 20 ends with SIGSEGV when `getPeerCertificate` meets it. */
+export const ODD_USAGE = der(
+  LIST,
+  der(ID, '\x55\x1d\x25'),
+  der(BYTES, der(LIST, der(ID, Buffer.alloc(700, 0xff), '\x01'))),
+);
+
 /** Key and certificate as PEM. */
-export function makeCertificate(): { readonly key: string; readonly cert: string } {
+export function makeCertificate(...extensions: readonly Buffer[]): { readonly key: string; readonly cert: string } {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
   const ecdsaWithSha256 = der(LIST, der(ID, '\x2a\x86\x48\xce\x3d\x04\x03\x02'));
   const name = der(LIST, der(SET, der(LIST, der(ID, '\x55\x04\x03'), der(TEXT, 'localhost'))));
@@ -25,7 +32,7 @@ export function makeCertificate(): { readonly key: string; readonly cert: string
     der(LIST, der(TIME, '20000101000000Z'), der(TIME, '99991231235959Z')),
     name,
     publicKey.export({ type: 'spki', format: 'der' }),
-    der(0xa3, der(LIST, otherNames)),
+    der(0xa3, der(LIST, otherNames, ...extensions)),
   );
   const signature = sign('sha256', content, privateKey);
   const whole = der(LIST, content, ecdsaWithSha256, der(BITS, '\0', signature));
