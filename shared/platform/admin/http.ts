@@ -12,12 +12,13 @@ import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
-import { TLSSocket } from 'node:tls';
+import { Server as TlsServer, TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { peerOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
+import { boundHandshakes } from '../../grpc-server/handshakes.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
@@ -105,6 +106,7 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     secured === undefined
       ? createServer(limits, onRequest)
       : createTlsServer({ ...limits, handshakeTimeout: 5_000, ...secured.tls() }, onRequest);
+  if (server instanceof TlsServer) boundHandshakes(server);
   makeRoom(server, secured);
   const port = await listen(server, options.address);
   return {

@@ -17,6 +17,9 @@ export const ODD_USAGE = der(
   der(BYTES, der(LIST, der(ID, Buffer.alloc(700, 0xff), '\x01'))),
 );
 
+/** An extension that only takes room. */
+export const padding = (bytes: number): Buffer => der(LIST, der(ID, '\x2a\x03'), der(BYTES, Buffer.alloc(bytes)));
+
 /** Key and certificate as PEM. */
 export function makeCertificate(...extensions: readonly Buffer[]): { readonly key: string; readonly cert: string } {
   const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });

@@ -1,0 +1,133 @@
+/** Goal: the certificates of a stranger cost little, and the handshakes of others are as ever. Method: real handshakes on loopback. */
+import { once } from 'node:events';
+import { get } from 'node:https';
+import { connect as connectPlain } from 'node:net';
+import type { Socket } from 'node:net';
+import { Duplex } from 'node:stream';
+import { connect } from 'node:tls';
+import type { ConnectionOptions } from 'node:tls';
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { FRAME } from '../../../shared/grpc-server/frames.ts';
+import { CERTIFICATES_BYTES_MAX } from '../../../shared/grpc-server/handshakes.ts';
+import { GrpcServer } from '../../../shared/grpc-server/server.ts';
+import { serveAdmin } from '../../../shared/platform/admin/http.ts';
+import type { EventLoop } from '../../../shared/platform/telemetry/event-loop.ts';
+import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
+import { silentLog } from '../../support/silent-log.ts';
+import { until } from '../../support/until.ts';
+import { makeCertificate, padding } from './certificate.ts';
+import { call, RawClient, request } from './raw-client.ts';
+import { ECHO } from './routes.ts';
+
+const [own, friend] = [makeCertificate(), makeCertificate()];
+const tls = { ...own, ca: friend.cert, requestCert: true, rejectUnauthorized: false, minVersion: 'TLSv1.3' } as const;
+const fitting = makeCertificate(padding(CERTIFICATES_BYTES_MAX - 1_000));
+const tooLarge = makeCertificate(padding(CERTIFICATES_BYTES_MAX));
+const towards = { host: '127.0.0.1', servername: 'localhost', ca: own.cert };
+
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  jest.restoreAllMocks();
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function serve() {
+  const refusals: string[] = [];
+  /** The addresses of those whose handshakes have ended. */
+  const greeted: (string | undefined)[] = [];
+  const server = new GrpcServer({
+    routes: new Map([['/t/Echo', ECHO]]),
+    tls,
+    limits: { firstRequestMsMax: 3_600_000 },
+    identify: ({ remoteAddress }) => greeted.push(remoteAddress),
+    onRefused: (peer, why) => refusals.push(`${peer} ${why}`),
+  });
+  const port = await server.listen('127.0.0.1', 0);
+  cleanups.push(() => server.close(0));
+  const open = (options: ConnectionOptions): RawClient => {
+    const socket = connect({ ...towards, port, ALPNProtocols: ['h2'], ...options });
+    cleanups.push(() => socket.destroy());
+    return new RawClient(socket);
+  };
+  return { port, open, refusals, greeted };
+}
+
+async function isHeard(client: RawClient): Promise<boolean> {
+  await until(() => client.isClosed || client.frames.length > 0);
+  return client.frames.length > 0;
+}
+
+test('certificates that are too large end the connection before they are checked, and those that fit do not', async () => {
+  const { open, refusals, greeted } = await serve();
+  expect(await isHeard(open(tooLarge))).toBe(false);
+  expect(greeted).toEqual([]);
+  expect(refusals).toEqual([expect.stringMatching(/^127\.0\.0\.1:\d+ its certificates take more than 10240 bytes/)]);
+  expect(await isHeard(open(fitting))).toBe(true);
+});
+
+test('the same holds at the port for pages', async () => {
+  const admin = await serveAdmin({
+    ...{
+      address: { host: '127.0.0.1', port: 0 },
+      metrics: new Metrics({ role: 'acceptor', id: 1 }),
+      checks: {},
+      status: () => ({}),
+    },
+    ...{ eventLoop: { lagMs: 0 } as EventLoop, log: silentLog },
+    secured: { tls: () => tls, callerOf: () => undefined, whyNot: () => undefined },
+  });
+  cleanups.push(() => admin.close());
+  const codeOf = (shown: typeof own): Promise<number | undefined> =>
+    new Promise((resolve) => {
+      get(`https://${admin.address}/livez`, { ...towards, ...shown, agent: false }, (response) => {
+        resolve(response.resume().statusCode);
+      }).on('error', () => {
+        resolve(undefined);
+      });
+    });
+  expect([await codeOf(tooLarge), await codeOf(fitting)]).toEqual([undefined, 200]);
+});
+
+test('a request that comes with the end of the handshake does not count, and arrives whole', async () => {
+  const client = (await serve()).open(fitting);
+  const message = Buffer.alloc(15_000, 'some text');
+  client.send(call(1, '/t/Echo'), request(1, message));
+  expect((await client.next(FRAME.data)).payload.subarray(5)).toEqual(message);
+});
+
+test('a caller that leaves in the middle of its handshake is let go', async () => {
+  const { port, open } = await serve();
+  const raw = connectPlain(port, '127.0.0.1');
+  // Its hello goes out, and it hears nothing.
+  const deaf = new Duplex({ read: () => undefined, write: (chunk: Buffer, _, done) => raw.write(chunk, done) });
+  open({ socket: deaf });
+  await once(raw, 'data');
+  raw.resume().end();
+  await until(() => raw.closed);
+});
+
+/** The next part of a handshake seems to take an hour. */
+function makeCostly(): void {
+  const cpuUsage = jest.spyOn(process, 'cpuUsage').mockReturnValue({ user: 0, system: 0 });
+  cpuUsage.mockReturnValueOnce({ user: 0, system: 0 }).mockReturnValueOnce({ user: 3_600e6, system: 0 });
+}
+
+// Only Linux has all of 127.0.0.0/8 by default.
+(process.platform === 'linux' ? test : test.skip)(
+  'after a costly handshake without a valid certificate, its address waits, and others do not',
+  async () => {
+    const { port, open, greeted } = await serve();
+    const from = (localAddress: string): Socket => connectPlain({ port, host: '127.0.0.1', localAddress });
+    makeCostly();
+    expect(await isHeard(open({ ...fitting, socket: from('127.0.0.2') }))).toBe(true);
+    await once(open({ ...fitting, socket: from('127.0.0.2') }).socket, 'secureConnect');
+    for (let i = 0; i < 5; i++) expect(await isHeard(open(friend))).toBe(true);
+    expect(greeted.filter((address) => address === '127.0.0.2')).toHaveLength(1);
+  },
+);
+
+test('a valid certificate makes nobody wait (control)', async () => {
+  const { open } = await serve();
+  makeCostly();
+  for (let i = 0; i < 2; i++) expect(await isHeard(open(friend))).toBe(true);
+});
