@@ -81,6 +81,7 @@ export const USUAL = {
   'test/unit/grpc-server/abuse.test.ts': 4,
   'test/unit/grpc-server/cost.test.ts': 20,
   'test/unit/grpc-server/fuzz.test.ts': 4,
+  'test/unit/grpc-server/handshakes.test.ts': 2,
   'test/unit/journal/crash.test.ts': 16,
   'test/unit/journal/restored.test.ts': 7,
   'test/unit/journal/scan.test.ts': 4,
@@ -98,6 +99,7 @@ export const USUAL = {
   'test/unit/store/store.test.ts': 13,
   'test/unit/store/work.test.ts': 16,
   'test/unit/tls/certificates.test.ts': 3,
+  'test/unit/tls/strangers.test.ts': 2,
 };
 
 const OTHERS = 1;

@@ -39,7 +39,7 @@ export interface AdminOptions {
   readonly checks: Checks;
   /** What `/status.json` says; must be plain data. */
   readonly status: () => unknown;
-  readonly eventLoop: EventLoop;
+  readonly eventLoop: Pick<EventLoop, 'lagMs'>;
   readonly log: Log;
   /** Certificates; undefined: no TLS. */
   readonly secured?: SecuredPages | undefined;
@@ -211,7 +211,7 @@ function send(response: ServerResponse, request: IncomingMessage, page: Page): v
   response.end(request.method === 'HEAD' ? undefined : page.body);
 }
 
-function live(eventLoop: EventLoop): Page {
+function live(eventLoop: AdminOptions['eventLoop']): Page {
   const lag = eventLoop.lagMs;
   return lag > LAG_MS_MAX ? text(503, `the event loop is ${lag.toFixed(0)} ms late\n`) : text(200, 'ok\n');
 }

@@ -11,7 +11,6 @@ import { FRAME } from '../../../shared/grpc-server/frames.ts';
 import { CERTIFICATES_BYTES_MAX } from '../../../shared/grpc-server/handshakes.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
-import type { EventLoop } from '../../../shared/platform/telemetry/event-loop.ts';
 import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
@@ -67,13 +66,12 @@ test('certificates that are too large end the connection before they are checked
 
 test('the same holds at the port for pages', async () => {
   const admin = await serveAdmin({
-    ...{
-      address: { host: '127.0.0.1', port: 0 },
-      metrics: new Metrics({ role: 'acceptor', id: 1 }),
-      checks: {},
-      status: () => ({}),
-    },
-    ...{ eventLoop: { lagMs: 0 } as EventLoop, log: silentLog },
+    address: { host: '127.0.0.1', port: 0 },
+    metrics: new Metrics({ role: 'acceptor', id: 1 }),
+    checks: {},
+    status: () => ({}),
+    eventLoop: { lagMs: 0 },
+    log: silentLog,
     secured: { tls: () => tls, callerOf: () => undefined, whyNot: () => undefined },
   });
   cleanups.push(() => admin.close());
