@@ -97,6 +97,10 @@ export class Leader {
     return this.#leadership?.inFlight ?? 0;
   }
 
+  get hasTable(): boolean {
+    return this.#leadership?.hasTable === true;
+  }
+
   /** Memory of its session table. */
   get tableBytes(): number {
     return this.#leadership?.tableBytes ?? 0;

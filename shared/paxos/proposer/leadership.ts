@@ -172,6 +172,10 @@ export class Leadership {
     return true;
   }
 
+  get hasTable(): boolean {
+    return this.#admission !== undefined;
+  }
+
   /** Memory of the session table. */
   get tableBytes(): number {
     return this.#admission?.bytes ?? 0;

@@ -182,17 +182,21 @@ export class Routing {
 
   /** Why a proposal has no answer yet. */
   whyLate(proposal: Proposal): string {
-    switch (this.#leaders.find(proposal.log)?.state) {
+    const leader = this.#leaders.find(proposal.log);
+    switch (leader?.state) {
       case 'leading':
+        // Without the table nothing is sent from here, also not what went to an earlier leader.
+        if (!leader.hasTable)
+          return "this proposer leads, but no learner has sent the log's sessions: none is reachable, or none has applied the log far enough";
         return proposal.sent
           ? 'no quorum of acceptors voted for it'
-          : 'this proposer leads, but had no room or no learner to load sessions from';
+          : 'this proposer leads, but had no room to send it';
       case 'asking':
       case 'preparing':
         return 'no quorum of acceptors answered';
       default:
         return proposal.sent
-          ? 'the leader did not answer, or reaches no quorum of acceptors'
+          ? 'the leader did not answer, reaches no quorum of acceptors, or waits for a learner'
           : 'no leader could be found or elected';
     }
   }

@@ -272,6 +272,24 @@ describe('forwarding', () => {
     expect(rig.answerTo(token)).toEqual(expect.objectContaining({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' }));
   });
 
+  test('a proposal that came back from a dead leader and waits for the session table does not blame the acceptors', () => {
+    const whyLate = (hasTable: boolean): string => {
+      const rig = two();
+      const token = rig.propose('x', { log: HERS, timeoutMs: 300 });
+      rig.step({ kind: 'peer-down', peer: 2, refused: true });
+      const acceptors = new Acceptors();
+      for (const effect of rig.out) {
+        if (effect.kind !== 'to-acceptor' || effect.message.kind !== 'prepare') continue;
+        for (const acceptor of [0, 1, 2]) rig.from(acceptor, acceptors.give(acceptor, owner(1), effect.message)!);
+      }
+      if (hasTable) rig.step({ kind: 'sessions', log: HERS, next: 0, admission: table() });
+      rig.tick(300);
+      return (rig.answerTo(token) as Refused).message;
+    };
+    expect(whyLate(false)).toMatch(/no learner has sent the log's sessions/);
+    expect(whyLate(true)).toMatch(/no quorum of acceptors voted/);
+  });
+
   test('R15: a leader’s refusal with outcome none is passed on as it is', () => {
     const rig = two();
     const token = rig.propose('x', { log: HERS });
