@@ -13,6 +13,7 @@ import { storeIsReadable, tryStore } from '../../shared/platform/lmdb/trial.ts';
 import type { MachineOf } from '../../shared/machine/state-machine.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import type { LearnerConfig } from './config.ts';
+import { KeptVersions } from './versions.ts';
 
 export interface DataPorts extends Pick<RolePorts, 'log' | 'onFatal'> {
   /** Used instead of the store in the folder. For tests. */
@@ -26,12 +27,20 @@ interface Full {
 
 export class Data {
   readonly store: LearnerStore;
+  readonly versions: KeptVersions;
   readonly #lock: FolderLock;
   readonly #file: string | undefined;
   readonly #full: Full;
 
-  private constructor(store: LearnerStore, lock: FolderLock, file: string | undefined, full: Full) {
+  private constructor(
+    store: LearnerStore,
+    lock: FolderLock,
+    file: string | undefined,
+    full: Full,
+    versions: KeptVersions,
+  ) {
     this.store = store;
+    this.versions = versions;
     this.#lock = lock;
     this.#file = file;
     this.#full = full;
@@ -71,7 +80,13 @@ export class Data {
           : watchFile(file, (reason) => {
               onFatal(reason, undefined);
             });
-      return new Data(store, { release: () => lock.release().finally(unwatch) }, file, full);
+      return new Data(
+        store,
+        { release: () => lock.release().finally(unwatch) },
+        file,
+        full,
+        new KeptVersions(data, log),
+      );
     } catch (error) {
       takeBack();
       await lock.release();
@@ -103,6 +118,7 @@ export class Data {
     // Values that wait for space are learned again by the next start.
     if (this.full === undefined) await this.store.close();
     this.checked();
+    await this.versions.close();
     await this.#lock.release();
   }
 }

@@ -140,7 +140,13 @@ class LearnerProcess implements RunningLearner {
     this.#acceptors = this.#makeAcceptors();
     this.#node = this.#makeNode();
     const versioned = new Map(machines).set(STORE_MACHINE, storeMachine);
-    this.#peers = new Peers(directoryOf(learners, 'learner', config, host.log), host, this.#node, versioned);
+    this.#peers = new Peers(
+      directoryOf(learners, 'learner', config, host.log),
+      host,
+      this.#node,
+      versioned,
+      data.versions,
+    );
     this.#machines = new Machines(machines, this.#node, this.#client, this.#peers, host.log);
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({
@@ -190,6 +196,7 @@ class LearnerProcess implements RunningLearner {
     if (etcd !== undefined) await this.#stores.start(etcd);
     host.every(COUNT_MS, () => {
       this.#peers.count();
+      this.#peers.keepVersions();
     });
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();
@@ -208,6 +215,7 @@ class LearnerProcess implements RunningLearner {
         this.#stores.stop();
         this.#node.silence();
         this.#acceptors.close();
+        this.#peers.keepVersions();
         this.#peers.close();
         this.#finishing.close();
         this.#client.close();

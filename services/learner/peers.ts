@@ -19,6 +19,7 @@ import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../shared/wi
 import { checkHeader, readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { KeptVersions } from './versions.ts';
 
 export interface PeerLink {
   readonly id: number;
@@ -44,14 +45,22 @@ export class Peers {
   readonly #host: MemberPorts;
   readonly #node: LearnerNode;
   readonly #machines: ReadonlyMap<string, StateMachine>;
+  readonly #kept: KeptVersions;
   #isComparing = false;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
-  constructor(directory: Directory, host: MemberPorts, node: LearnerNode, machines: ReadonlyMap<string, StateMachine>) {
+  constructor(
+    directory: Directory,
+    host: MemberPorts,
+    node: LearnerNode,
+    machines: ReadonlyMap<string, StateMachine>,
+    kept: KeptVersions,
+  ) {
     this.#directory = directory;
     this.#host = host;
     this.#node = node;
     this.#machines = machines;
+    this.#kept = kept;
     for (const [id, address] of directory.members) if (id !== host.header.id) this.links.push(this.#link(id, address));
     this.count();
   }
@@ -135,12 +144,26 @@ export class Peers {
     return link.member.connection;
   }
 
-  /** The version of commands that a state machine understands at all learners. Of one that was not heard yet, only version 1 is certain. */
+  /** The version of commands that a state machine understands at all learners. One that was not heard yet has what it had before this start. */
   versionOf(machine: string): number {
     // Others may run that were not found yet.
     if (this.links.length === 0 && !this.#directory.isSettled) return 1;
     const own = this.#machines.get(machine)?.version ?? 1;
-    return this.links.reduce((least, { machines }) => Math.min(least, machines.get(machine) ?? 1), own);
+    const at = ({ id, machines }: PeerLink): number =>
+      machines.size === 0 ? this.#kept.of(id, machine) : (machines.get(machine) ?? 1);
+    return Math.min(own, ...this.links.map(at));
+  }
+
+  /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
+  keepVersions(): void {
+    const heard = this.links.filter(({ machines }) => machines.size > 0);
+    for (const machine of this.#machines.keys()) {
+      const ofAll = this.#directory.isSettled ? this.versionOf(machine) : 1;
+      for (const { id, machines } of heard) {
+        const reached = Math.max(this.#kept.of(id, machine), ofAll);
+        this.#kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 1));
+      }
+    }
   }
 
   /**

@@ -80,7 +80,7 @@ export const retention: StateMachine = {
     if ('end' in command && version < versionToEnd(command.end))
       throw new SynodError(
         'UNAVAILABLE',
-        'logs cannot be ended yet: a learner runs an earlier version of Synod, or was not heard since this learner started. Update and start all learners first',
+        'logs cannot be ended yet: a learner runs an earlier version of Synod, or its version is not known here yet. Update and start all learners first',
       );
     return encodeJson(forLog(command, version >= 4));
   },

@@ -96,7 +96,7 @@ export const stores: StateMachine = {
     if (version < 2)
       throw new SynodError(
         'UNAVAILABLE',
-        'stores cannot be changed yet: a learner runs an earlier version of Synod, or was not heard since this learner started. Update and start all learners first',
+        'stores cannot be changed yet: a learner runs an earlier version of Synod, or its version is not known here yet. Update and start all learners first',
       );
     return encodeJson(forLog(command, version >= 3));
   },

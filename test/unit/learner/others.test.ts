@@ -2,10 +2,14 @@
  * Goal: what a learner says of all learners, and of its own logs, stays true while learners move and logs come and go.
  * Method: the lists of members and of logs by hand; no other learner runs.
  */
-import { afterEach, expect, test } from '@jest/globals';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { Peers } from '../../../services/learner/peers.ts';
 import { StatusPages } from '../../../services/learner/status.ts';
 import type { StatusOptions } from '../../../services/learner/status.ts';
+import { KeptVersions } from '../../../services/learner/versions.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { Directory } from '../../../shared/platform/discovery/directory.ts';
@@ -17,8 +21,13 @@ const MACHINES = new Map([['seats', { version: 2 } as StateMachine]]);
 const NOTHING = (): undefined => undefined;
 
 const opened: Peers[] = [];
+let folder: string;
+beforeEach(() => {
+  folder = mkdtempSync(join(tmpdir(), 'synod-others-'));
+});
 afterEach(() => {
   for (const peers of opened.splice(0)) peers.close();
+  rmSync(folder, { recursive: true });
 });
 
 /** Learner 1. `place`: what the list of members says of another one from now on. */
@@ -44,10 +53,12 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
     store: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
     withoutModule: () => withoutModule,
   } as unknown as LearnerNode;
-  const peers = new Peers(directory, host, node, MACHINES);
+  const kept = new KeptVersions(folder, silentLog);
+  const peers = new Peers(directory, host, node, MACHINES, kept);
   opened.push(peers);
   return {
     peers,
+    kept,
     move: (id: number) => {
       peers.start();
       place(id, '127.0.0.1:2');
@@ -62,6 +73,37 @@ test('a learner that moved, and does not run yet, is no older than it was', () =
   expect(peers.versionOf('seats')).toBe(2);
   move(3);
   expect(peers.versionOf('seats')).toBe(2);
+});
+
+/** One run of learner 1, in which each other learner says its version, or is down (0). Returns the version of all. */
+async function run(said: Record<number, number>): Promise<number> {
+  const { peers, kept } = learner(Object.keys(said).map(Number));
+  for (const link of peers.links) if (said[link.id] !== 0) link.machines = new Map([['seats', said[link.id]!]]);
+  peers.keepVersions();
+  await kept.close();
+  return peers.versionOf('seats');
+}
+
+test('a version that all learners had holds after a restart, also while one of them is down', async () => {
+  expect(await run({ 2: 2, 3: 0 })).toBe(1);
+  await run({ 2: 2, 3: 2 });
+  expect(await run({ 2: 2, 3: 0 })).toBe(2);
+  // Nothing is known of a new learner, and that takes nothing from the others.
+  expect(await run({ 2: 2, 3: 0, 4: 0 })).toBe(1);
+  expect(await run({ 2: 0, 3: 0 })).toBe(2);
+});
+
+test('a version is not kept for a learner that may still go back, or that went back', async () => {
+  await run({ 2: 2, 3: 1 });
+  expect(await run({ 2: 0, 3: 2 })).toBe(1);
+  await run({ 2: 2, 3: 2 });
+  expect(await run({ 2: 2, 3: 1 })).toBe(1);
+  expect(await run({ 2: 2, 3: 0 })).toBe(1);
+});
+
+test.each(['', '{}', '[[2,"seats","2"],null]'])('a file of versions that holds %j says nothing', async (text) => {
+  writeFileSync(join(folder, 'versions.json'), text);
+  expect(await run({ 2: 0 })).toBe(1);
 });
 
 test('the disk of a learner that moved is remembered, so that another one ends the dispute with it (R11)', () => {

@@ -1,0 +1,67 @@
+/**
+ * The versions of state machines that other learners had before this start. Without them, one learner that is down would set the others
+ * back to version 1 when they restart. Only a version that all learners had is kept, because from that one none may go back.
+ */
+import { lstatSync, readFileSync } from 'node:fs';
+import { rename, writeFile } from 'node:fs/promises';
+import { join } from 'node:path';
+import { messageOf } from '../../shared/base/errors.ts';
+import type { Log } from '../../shared/ports/telemetry.ts';
+
+const FILE = 'versions.json';
+
+type Row = readonly [learner: number, machine: string, version: number];
+
+export class KeptVersions {
+  readonly #file: string;
+  readonly #log: Log;
+  #rows: readonly Row[] = [];
+  #writing = Promise.resolve();
+  #isClosed = false;
+
+  /** The caller holds the folder's lock. A file that is missing or damaged says nothing, which is always safe. */
+  constructor(folder: string, log: Log) {
+    this.#file = join(folder, FILE);
+    this.#log = log;
+    try {
+      // A pipe would be waited for.
+      if (lstatSync(this.#file, { throwIfNoEntry: false })?.isFile() !== true) return;
+      this.#rows = (JSON.parse(readFileSync(this.#file, 'utf8')) as unknown[]).filter(isRow);
+    } catch (error) {
+      log.warn({ file: this.#file, error: messageOf(error) }, 'the versions of other learners cannot be read');
+    }
+  }
+
+  of(learner: number, machine: string): number {
+    return this.#rows.find((row) => row[0] === learner && row[1] === machine)?.[2] ?? 1;
+  }
+
+  keep(learner: number, machine: string, version: number): void {
+    if (this.#isClosed || this.of(learner, machine) === version) return;
+    const others = this.#rows.filter((row) => row[0] !== learner || row[1] !== machine);
+    const rows: readonly Row[] = [...others, [learner, machine, version]];
+    this.#rows = rows;
+    // Of several changes in a row, only the last one is written.
+    this.#writing = this.#writing.then(() => (rows === this.#rows ? this.#write(rows) : undefined));
+  }
+
+  /** Nothing is written to the folder once this has resolved. */
+  close(): Promise<void> {
+    this.#isClosed = true;
+    return this.#writing;
+  }
+
+  async #write(rows: readonly Row[]): Promise<void> {
+    const draft = `${this.#file}.new`;
+    try {
+      await writeFile(draft, JSON.stringify(rows), { mode: 0o600, flush: true });
+      await rename(draft, this.#file);
+    } catch (error) {
+      this.#log.warn({ file: this.#file, error: messageOf(error) }, 'the versions of other learners cannot be saved');
+    }
+  }
+}
+
+function isRow(row: unknown): row is Row {
+  return Array.isArray(row) && Number.isSafeInteger(row[2]) && (row[2] as number) >= 1;
+}
