@@ -7,7 +7,7 @@ import { Slices } from '../../shared/platform/shared-work.ts';
 import { requireOperator } from '../../shared/platform/tls/membership.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 import { machineLog, RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
-import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
+import { decodeJson, encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { endsEmpty, retention } from '../../shared/machine/retention.ts';
 import type { RetentionCommand, RetentionList } from '../../shared/machine/retention.ts';
 import { bytesOfMachine } from '../../shared/machine/state-machine.ts';
@@ -70,13 +70,15 @@ export class Machines {
     if (halted !== undefined) throw new SynodError('UNAVAILABLE', stoppedError(halted).message);
     this.#others.requireEverywhere(request.machine);
     // Operators must always be able to make room.
-    if (machine !== retention && machine !== stores) requireRoom(this.#node, log);
+    const isOfOperators = machine === retention || machine === stores;
+    if (!isOfOperators) requireRoom(this.#node, log);
     const checked = ofMachine(request.machine, () =>
       bytesOfMachine(
         machine.check(request.command, this.#others.versionOf(request.machine)),
         'the command that `check` returned',
       ),
     );
+    if (!isOfOperators) requireSpace(this.#node, request.machine, checked);
     const began = performance.now();
     const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
     const command = machine === stores ? await settle(this.#node, checked, leftMs()) : checked;
@@ -146,6 +148,15 @@ function requireRoom(node: LearnerNode, log: string): void {
   throw new SynodError(
     'RESOURCE_EXHAUSTED',
     `too many commands of log "${log}" are chosen and wait to be applied at this learner, perhaps behind a long one; the limit is ${String(BEHIND_SLOTS)} commands, ${String(BEHIND_BYTES / 2 ** 20)} MiB, or what apply.queue.max leaves. Try again later`,
+  );
+}
+
+/** On a disk that is full every save waits, also that of a command that would free it. Nobody knows what a module's command adds. */
+function requireSpace(node: LearnerNode, machine: string, command: Uint8Array): void {
+  if (!node.applier.isNearlyFull || (machine === 'counters' && 'clear' in parseObject(command))) return;
+  throw new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `this learner's disk is nearly full, so the state machine "${machine}" takes no commands: give it more space, or drop values (synodctl log trim, keep or end; counter clear)`,
   );
 }
 

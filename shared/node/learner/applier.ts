@@ -85,6 +85,7 @@ export class Applier {
   readonly #replacing = new Set<string>();
   /** Logs that take no more values while the disk is nearly full. */
   #withoutSpace = new Set<string>();
+  #isNearlyFull = false;
   #spaceAt = -Infinity;
   /** Called after every turn. */
   readonly #onTurn = new Set<() => void>();
@@ -157,6 +158,11 @@ export class Applier {
     return this.#store.progress(log)?.next ?? 0;
   }
 
+  /** Whether the disk was nearly full when it was last looked at. */
+  get isNearlyFull(): boolean {
+    return this.#isNearlyFull;
+  }
+
   /** Whether this log waits for space on the disk. */
   lacksSpace(log: string): boolean {
     return this.#withoutSpace.has(log);
@@ -170,7 +176,8 @@ export class Applier {
     const now = this.#options.clock.now();
     if (now - this.#spaceAt < SPACE_MS) return;
     this.#spaceAt = now;
-    const logs = this.#store.isNearlyFull ? [...this.#store.logs()] : [];
+    this.#isNearlyFull = this.#store.isNearlyFull;
+    const logs = this.#isNearlyFull ? [...this.#store.logs()] : [];
     const large = logs.filter(({ log, bytes }) => bytes >= LARGE_LOG_BYTES && !log.startsWith(RESERVED_LOG_PREFIX));
     this.#withoutSpace = new Set(large.map(({ log }) => log));
   }

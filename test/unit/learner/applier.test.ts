@@ -234,6 +234,25 @@ test.each([
   },
 );
 
+test('on a disk that is nearly full, only commands that make room are proposed', async () => {
+  const { applier, store } = await rigOf(100);
+  const node = { applier, store, retained: 0, stopped: { of: () => undefined } } as unknown as LearnerNode;
+  const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
+  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+  const machines = new Machines(new Map(MACHINES).set('own', counters()), node, client, others, silentLog);
+  const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+  const execute = (machine: string, command: object): Promise<unknown> =>
+    machines.execute({ header: undefined, machine, command: Buffer.from(JSON.stringify(command)) }, call);
+  await expect(execute('own', { add: 'x' })).rejects.toThrow('it is proposed');
+  Object.defineProperty(store, 'isNearlyFull', { value: true });
+  applier.tick();
+  const refusal = { code: 'RESOURCE_EXHAUSTED', outcome: 'none' };
+  await expect(execute('own', { clear: 'x' })).rejects.toMatchObject(refusal);
+  await expect(execute('counters', { add: 'x' })).rejects.toMatchObject(refusal);
+  await expect(execute('counters', { clear: 'x' })).rejects.toThrow('it is proposed');
+  await expect(execute('retention', { keep: 'a', slots: 1 })).rejects.toThrow('it is proposed');
+});
+
 test.each([
   ['it is applied late', 10],
   ['too many reads wait', 0],
