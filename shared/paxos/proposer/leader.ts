@@ -98,7 +98,7 @@ export class Leader {
   }
 
   get hasTable(): boolean {
-    return this.#leadership?.hasTable === true;
+    return this.#leadership?.tableBytes !== undefined;
   }
 
   /** Memory of its session table. */

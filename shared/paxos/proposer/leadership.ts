@@ -172,13 +172,9 @@ export class Leadership {
     return true;
   }
 
-  get hasTable(): boolean {
-    return this.#admission !== undefined;
-  }
-
-  /** Memory of the session table. */
-  get tableBytes(): number {
-    return this.#admission?.bytes ?? 0;
+  /** Memory of the session table; undefined without one. */
+  get tableBytes(): number | undefined {
+    return this.#admission?.bytes;
   }
 
   /** Forgets the session table if nothing is under way. Every slot below `next` is chosen then, so a learner can send it again. */
