@@ -123,6 +123,8 @@ function missing({ cluster }: Plan): string[] {
     '  tell from here whether there were any. They are gone, and other values will take their slots.',
     '- The outcome of every proposal that was under way when the old cluster ended is unknown. A retry under its old id is answered',
     '  from these slots if it is there, and otherwise takes effect anew.',
+    '- Stores give the revisions and fencing tokens of lost values a second time. Restart every program that remembers revisions,',
+    '  watches keys or holds a lock, and reset whatever checks fencing tokens.',
     'Another learner may hold more: compare with synodctl cluster restore DIR --dry-run, and restore from the one that is furthest.',
     'The old cluster must never run again: its members and this one would go on to different values.',
   ];
