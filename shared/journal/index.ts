@@ -8,7 +8,7 @@ export { writeRestored } from './restored.ts';
 export { readRoster, writeRoster } from './roster-file.ts';
 export type { JournalIdentity } from './segment.ts';
 export type { Stamp, StampOwner } from './stamp.ts';
-export { markBegun, openStamp, readStamp } from './stamp.ts';
+export { lostStampError, markBegun, openStamp, readStamp } from './stamp.ts';
 export type { Damage, Refusal, Verdict } from './verdict.ts';
 export { refusalError } from './verdict.ts';
 export type { DumpItem, JournalReport, SegmentReport } from './verify.ts';

@@ -75,7 +75,7 @@ async function replaceBytes(disk: Disk, bytes: Uint8Array): Promise<void> {
 function damaged(why: string): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the file ${NAME} in the data folder is damaged (${why}); restore the disk, or leave this acceptor stopped: ` +
-      'the others go on while they hold a quorum',
+    `the file ${NAME} in the data folder is damaged (${why}). Leave this acceptor stopped: the others go on while they hold a quorum. ` +
+      'Never start it with an older copy of the folder, or with an empty one',
   );
 }

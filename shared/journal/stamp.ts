@@ -31,6 +31,7 @@ const NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
 /** Names that may be in a folder before its stamp: the lock, and the remains of an interrupted first start. */
 const BEFORE_STAMP = /^(lock\.|identity\.new$)/;
+const SEGMENT = /^\d{10}\.seg$/;
 
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns. Rejects with
@@ -90,6 +91,14 @@ export async function requireUnused(disk: Disk, role: string): Promise<void> {
   refuseUsed(await disk.list(), role);
 }
 
+/** The folder has a journal, and no stamp that can be read. The stamp never changes after the first start, so an old copy will do. */
+export function lostStampError(): SynodError {
+  return new SynodError(
+    'DATA_LOSS',
+    `the data folder is not empty: it holds a journal, but no whole ${NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${NAMES[0]} back from a copy of this folder; until then the others go on while they hold a quorum`,
+  );
+}
+
 function refuseUsed(names: readonly string[], role: string): void {
   const other = names.find((name) => !isNoMatter(name) && !BEFORE_STAMP.test(name));
   if (other !== undefined)
@@ -100,6 +109,7 @@ function refuseUsed(names: readonly string[], role: string): void {
 }
 
 async function firstStamp(disk: Disk, owner: StampOwner, draw: () => string, names: string[]): Promise<Stamp> {
+  if (names.some((name) => SEGMENT.test(name))) throw lostStampError();
   refuseUsed(names, owner.role);
   const { cluster, configuration, role, id } = owner;
   const stamp: Stamp = { format: FORMAT, cluster, configuration, role, id, disk: draw(), begun: false };

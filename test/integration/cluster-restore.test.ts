@@ -8,6 +8,8 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { open as openLmdb } from 'lmdb';
+import { verify } from '../../services/cli/commands/journal.ts';
+import type { Io } from '../../services/cli/io.ts';
 import { sealed } from '../../shared/platform/lmdb/checksums.ts';
 import { run } from '../../services/cli/program.ts';
 import { Batch } from '../../shared/base/batch.ts';
@@ -183,6 +185,7 @@ describe('what is wrong is said, and nothing is written', () => {
     const ran = await restore(whole().slice(0, -1), 'yes');
     expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('not the id of the new cluster')]);
     expect(ran.out).toContain('What may be missing in it:');
+    expect(ran.out).toContain('revisions and fencing tokens');
     expect(existsSync(into)).toBe(false);
   });
 
@@ -456,4 +459,21 @@ describe('a restore', () => {
       quorum: 'majority',
     });
   });
+});
+
+test('journal verify finds what a start refuses beside a sound journal', async () => {
+  await restore(whole());
+  const verified = async (acceptor: number): Promise<[number, string]> => {
+    const lines: string[] = [];
+    const say = (line: string): number => lines.push(line);
+    const code = await verify(join(into, `acceptor-${acceptor}`), {}, { out: say, err: say } as unknown as Io);
+    return [code, lines.join('\n')];
+  };
+  writeFileSync(join(into, 'acceptor-1', 'roster'), 'damaged');
+  rmSync(join(into, 'acceptor-2', 'identity.json'));
+  expect(await verified(1)).toEqual([5, expect.stringMatching(/verdict: refused.*roster .* is damaged/s)]);
+  // One copy is enough.
+  expect(await verified(2)).toEqual([0, expect.stringContaining('verdict: clean')]);
+  rmSync(join(into, 'acceptor-2', 'identity.copy.json'));
+  expect(await verified(2)).toEqual([5, expect.stringMatching(/verdict: refused.*identity\.json/s)]);
 });

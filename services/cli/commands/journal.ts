@@ -2,7 +2,14 @@
 import { existsSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { dumpJournal, readStamp, refusalError, verifyJournal } from '../../../shared/journal/index.ts';
+import {
+  dumpJournal,
+  lostStampError,
+  readRoster,
+  readStamp,
+  refusalError,
+  verifyJournal,
+} from '../../../shared/journal/index.ts';
 import type { DumpItem, JournalReport, Verdict } from '../../../shared/journal/index.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
@@ -24,9 +31,24 @@ export async function verify(folder: string, options: JournalOptions, io: Io): P
   // A journal that cannot be read says nothing of its owner; the stamp beside it may.
   const report = read.identity === undefined ? { ...read, identity: await stampedIdentity(disk) } : read;
   if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
-  if (options.json === true) io.out(JSON.stringify({ folder, ...report }));
-  else for (const line of reportLines(folder, report)) io.out(line);
-  return exitOf(report.verdict, folder, io);
+  const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk);
+  if (options.json === true) io.out(JSON.stringify({ folder, ...report, damage }));
+  else for (const line of reportLines(folder, report, damage !== undefined)) io.out(line);
+  if (damage === undefined) return exitOf(report.verdict, folder, io);
+  io.err(`synodctl: ${folder}: ${damage}`);
+  return EXIT.damaged;
+}
+
+/** Why a start would refuse the files beside the journal. */
+async function damageBeside(disk: Disk): Promise<string | undefined> {
+  if ((await readStamp(disk)) === undefined) return lostStampError().message;
+  try {
+    await readRoster(disk);
+    return undefined;
+  } catch (error) {
+    if (error instanceof SynodError && error.code === 'DATA_LOSS') return error.message;
+    throw error;
+  }
 }
 
 export async function dump(folder: string, options: JournalOptions, io: Io): Promise<number> {
@@ -66,7 +88,7 @@ function exitOf(verdict: Verdict, folder: string, io: Io): number {
   return EXIT.damaged;
 }
 
-function reportLines(folder: string, report: JournalReport): string[] {
+function reportLines(folder: string, report: JournalReport, isDamagedBeside: boolean): string[] {
   const { identity, verdict, segments, records, entries, first, newest } = report;
   const owner =
     identity === undefined
@@ -83,7 +105,7 @@ function reportLines(folder: string, report: JournalReport): string[] {
     `${folder}: ${owner}`,
     `${String(records)} records with ${String(entries)} entries, positions ${String(first)} to ${String(newest)}`,
     ...(rows.length === 0 ? [] : table(['segment', 'first', 'used', 'size', 'head'], rows)),
-    `verdict: ${verdictText(verdict)}`,
+    `verdict: ${isDamagedBeside ? 'refused (a file beside the journal)' : verdictText(verdict)}`,
   ];
 }
 

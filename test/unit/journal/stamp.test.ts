@@ -66,6 +66,16 @@ describe('the stamp of a data folder', () => {
     }
   });
 
+  test('a journal without a stamp is not called foreign, and its acceptor is not sent to an empty folder', async () => {
+    const refusal = (name: string): Promise<unknown> => {
+      const disk = new MemoryDisk();
+      disk.put(name, new Uint8Array(1));
+      return openStamp(disk, owner, never);
+    };
+    await expect(refusal('0000000000.seg')).rejects.toThrow(/holds a journal.*keep the folder/);
+    await expect(refusal('letter.txt')).rejects.toThrow(/not Synod's/);
+  });
+
   test('two copies that name different disks are refused', async () => {
     const disk = new MemoryDisk();
     await openStamp(disk, owner, draw);
