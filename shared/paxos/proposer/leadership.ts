@@ -21,6 +21,7 @@ import {
   type LeaderFlight,
   transferMs,
 } from './flights.ts';
+import { FullAcceptors } from './full-acceptors.ts';
 import { LeaderFinishing } from './leader-finishing.ts';
 import type { Watched } from './progress.ts';
 import { answer, judged } from './proposals.ts';
@@ -57,11 +58,7 @@ export class Leadership {
   #recovered: Flight[] = [];
   /** Acceptors that refused this ballot for a higher one. */
   #rejected = 0;
-  /** Acceptors that have no place for new slots, and the last reason that one gave. */
-  #full = 0;
-  #fullFor: 'space' | 'logs' = 'space';
-  /** When each of them last said so, by position. */
-  readonly #fullAt: number[] = [];
+  readonly #full = new FullAcceptors();
   #isResigning = false;
   #finishing: LeaderFinishing | undefined;
   /** The end of the slots that a learner last asked to be finished. */
@@ -205,7 +202,7 @@ export class Leadership {
    */
   get fullFor(): 'space' | 'logs' | undefined {
     if (this.#admission === undefined || this.#isResigning || !this.hasFlights) return undefined;
-    return isReachable(this.#ctx.quorum, 2, this.#full | this.#rejected) ? undefined : this.#fullFor;
+    return isReachable(this.#ctx.quorum, 2, this.#full.positions | this.#rejected) ? undefined : this.#full.reason;
   }
 
   #sendBatch(queue: Fifo<Proposal>, admission: Admission): void {
@@ -314,7 +311,7 @@ export class Leadership {
   }
 
   onAccepted(acceptor: number, message: Accepted): void {
-    this.#full &= ~(1 << acceptor);
+    this.#full.remove(acceptor);
     this.#watched.accepted(this.ballot, acceptor, message.first, message.first + message.count);
     countVote(this.#ctx, this.#flights.all, acceptor, message);
     if (this.#finishing?.onAccepted(acceptor, message) === true) this.#finishing = undefined;
@@ -380,11 +377,8 @@ export class Leadership {
       () =>
         `an acceptor has a vote for another value at ballot ${formatBallot(this.ballot)}, which is this proposer's, from slot ${String(message.first)} on`,
     );
-    if (message.reason === 'space' || message.reason === 'logs') {
-      this.#full |= 1 << acceptor;
-      this.#fullFor = message.reason;
-      this.#fullAt[acceptor] = this.#ctx.now;
-    }
+    if (message.reason === 'space' || message.reason === 'logs')
+      this.#full.add(acceptor, message.reason, this.#ctx.now);
     if (message.reason === 'floor' && message.floor > this.watermark) {
       this.#lostBecause = 'slots that were in flight are below a trim floor';
       return;
@@ -407,9 +401,9 @@ export class Leadership {
     const slackMs = transferMs(this.#flights.all);
     const patienceMs = 2 * options.timeoutMs + slackMs;
     const resendMs = options.resendMs + slackMs;
-    this.#forgetFull(now - resendMs - patienceMs);
+    this.#full.forgetUpTo(now - resendMs - patienceMs);
     // Where journals are full, no vote is expected until learners let them be trimmed: that is no reason to give the log up.
-    if (this.#flights.stuckMs >= patienceMs && isReachable(this.#ctx.quorum, 2, this.#full)) {
+    if (this.#flights.stuckMs >= patienceMs && isReachable(this.#ctx.quorum, 2, this.#full.positions)) {
       this.#lostBecause = this.#rejected !== 0 ? 'acceptors refused its ballot' : 'no phase-2 quorum answered';
       return;
     }
@@ -421,16 +415,6 @@ export class Leadership {
     // Acceptors drop chosen values from memory once they hear of the watermark. No Accept is about to carry it.
     if (!this.hasFlights && this.#told < this.watermark) this.tellWatermark();
     if (this.#finishing !== undefined && now - this.#finishing.since >= 2 * options.timeoutMs) this.#endFinishing();
-  }
-
-  /**
-   * A full acceptor says so each time that a batch is sent again. One that has not since `time` is cut off or has promised a higher
-   * ballot, and a leader that waited for its room would keep the log for ever.
-   */
-  #forgetFull(time: number): void {
-    this.#fullAt.forEach((saidAt, acceptor) => {
-      if (saidAt <= time) this.#full &= ~(1 << acceptor);
-    });
   }
 
   tellWatermark(): void {
