@@ -1,6 +1,8 @@
 /** The streams to all acceptors. Their messages go to the node, which decides what counts. */
 import { SynodError } from '../../shared/base/errors.ts';
+import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { Acceptors } from '../../shared/node/learner/acceptors.ts';
+import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
@@ -32,6 +34,8 @@ export class AcceptorStreams {
   /** By position in the configuration. */
   readonly links: readonly AcceptorStream[];
   #isWelcomed = false;
+  /** The acceptors that have named their logs since this start, as a set of positions. */
+  #named = 0;
 
   constructor(addresses: ReadonlyMap<number, string>, host: MemberPorts, ports: AcceptorStreamsPorts) {
     this.#host = host;
@@ -72,6 +76,22 @@ export class AcceptorStreams {
     );
   }
 
+  /**
+   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. Some quorum systems let a
+   * learner work with fewer acceptors than a phase-1 quorum: then all that it hears must have named theirs.
+   */
+  knowsAllLogs(quorum: QuorumSystem): boolean {
+    return quorum.isPhase1(this.#named) || (this.#ports.acceptors().connected & ~this.#named) === 0;
+  }
+
+  /** An acceptor sends its welcome at once, and names its logs after its next sync. The answer to a probe comes behind those. */
+  #noteNaming(position: number, { welcome, messages }: FollowFrame): void {
+    if ((this.#named & (1 << position)) !== 0) return;
+    if (welcome !== undefined) this.send(position, PROBE);
+    // The node handles what it has heard at the end of this turn.
+    if (messages.some(({ kind }) => kind === 'tip')) setImmediate(() => (this.#named |= 1 << position));
+  }
+
   #link(id: number, address: string, position: number): AcceptorStream {
     const { learnerDisk, acceptors, onVotes, onWelcomed } = this.#ports;
     const { header } = this.#host;
@@ -91,6 +111,7 @@ export class AcceptorStreams {
         acceptors().heard(position, frame);
         // R5: votes of an acceptor that contradicts itself do not count.
         if (acceptors().all[position]?.state !== 'heard') return;
+        this.#noteNaming(position, frame);
         if (!this.#isWelcomed) {
           this.#isWelcomed = true;
           onWelcomed();

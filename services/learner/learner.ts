@@ -239,6 +239,7 @@ class LearnerProcess implements RunningLearner {
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
         copies: () => {
+          if (!this.#acceptors.knowsAllLogs(this.#quorum)) return 'the acceptors have not named their logs yet';
           const others = this.#peers.links.map(({ id }) => id);
           const withoutModule = this.#node.withoutModule(others);
           if (withoutModule !== undefined) return `other learners have more of a log: ${withoutModule}`;

@@ -1,5 +1,6 @@
 /**
- * Goal: a learner whose streams to the acceptors stand, while nothing gets through, is not ready and says so in its status.
+ * Goal: a learner whose streams to the acceptors stand, while nothing gets through, is not ready and says so in its status. Nor is one
+ * that has not heard yet which logs exist.
  * Method: real gRPC in one process; acceptors that drop questions; a clock that is moved by hand.
  */
 import { afterEach, expect, test } from '@jest/globals';
@@ -39,4 +40,20 @@ test('a learner is not ready while a quorum of acceptors leaves its probes unans
   ]);
   second!.losesQuestions = false;
   expect(await reasonsWith('1,2')).toEqual([]);
+});
+
+test('a learner is not ready before a quorum of acceptors has named its logs, however early they welcome it', async () => {
+  cluster = await TestCluster.start();
+  const clock = new ManualClock();
+  cluster.clock = clock;
+  // An answer comes behind the names, so this is how an acceptor looks whose sync takes long.
+  for (const acceptor of cluster.acceptors.slice(1)) acceptor.losesQuestions = true;
+  const client = cluster.client(await cluster.startLearner());
+  const status = () => client.unary(LearnerServiceService.status, { header: undefined }, { timeoutMs: 300_000 });
+  const waits = async (): Promise<boolean> =>
+    (await status()).process?.notReady.includes('copies: the acceptors have not named their logs yet') === true;
+  while ((await status()).links.filter(({ connected }) => connected).length < 3);
+  expect(await waits()).toBe(true);
+  cluster.acceptors[1]!.losesQuestions = false;
+  while (await waits()) clock.advance(1_000);
 });

@@ -57,7 +57,7 @@ export const PROBE_MS = 1_000;
 /** After so many probes without any frame, an acceptor is silent. They are counted, not timed, so a pause of this process proves nothing. */
 const UNANSWERED_MAX = 5;
 /** The questions of reads have ids from 1 on, so none of them takes the answer. */
-const PROBE = { kind: 'tip?', log: 'synod.probe', id: 0 } as const;
+export const PROBE = { kind: 'tip?', log: 'synod.probe', id: 0 } as const;
 
 export class Acceptors {
   readonly #ports: AcceptorsPorts;
