@@ -3,13 +3,16 @@
  * that was answered earlier is at or below the greatest of their replies.
  *
  * A read may only use a question that is sent after the read arrived. There is one question per log in flight; reads that arrive in the
- * meantime wait for the next one. Replies to a question that was repeated because a stream broke count as well.
+ * meantime wait for the next one. A question is repeated until a quorum has replied, and replies to a repetition count as well.
  */
 import { SynodError } from '../../base/errors.ts';
 import { bitCount } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Tip, TipQuestion } from '../../paxos/messages.ts';
 import type { Clock } from '../../ports/clock.ts';
+
+/** An acceptor drops a reply that does not fit into its queue, and readers may wait for days. Milliseconds. */
+const REPEAT_MS = 1_000;
 
 interface Reader {
   readonly resolve: (tip: number) => void;
@@ -27,6 +30,7 @@ interface LogQuestions {
   readonly log: string;
   asked: Question | undefined;
   gathering: Set<Reader>;
+  stopRepeating?: () => void;
 }
 
 export interface TipsOptions {
@@ -91,12 +95,23 @@ export class Tips {
 
   /** There is a new stream to an acceptor: questions without a reply are sent again. */
   onUp(acceptor: number): void {
-    for (const { log, asked } of this.#logs.values())
-      if (asked !== undefined && (asked.answered & (1 << acceptor)) === 0)
-        this.#options.send(acceptor, { kind: 'tip?', log, id: asked.id });
+    for (const state of this.#logs.values()) this.#send(acceptor, state);
+  }
+
+  #send(acceptor: number, { log, asked }: LogQuestions): void {
+    if (asked !== undefined && (asked.answered & (1 << acceptor)) === 0)
+      this.#options.send(acceptor, { kind: 'tip?', log, id: asked.id });
+  }
+
+  #sendUntilAnswered(state: LogQuestions): void {
+    state.stopRepeating = this.#options.clock.after(REPEAT_MS, () => {
+      this.#sendUntilAnswered(state);
+    });
+    for (let acceptor = 0; acceptor < this.#options.quorum.size; acceptor++) this.#send(acceptor, state);
   }
 
   #next(state: LogQuestions): void {
+    state.stopRepeating?.();
     if (state.gathering.size === 0) {
       this.#logs.delete(state.log);
       return;
@@ -104,8 +119,7 @@ export class Tips {
     const id = ++this.#lastId;
     state.asked = { id, answered: 0, tip: -1, readers: state.gathering };
     state.gathering = new Set();
-    for (let acceptor = 0; acceptor < this.#options.quorum.size; acceptor++)
-      this.#options.send(acceptor, { kind: 'tip?', log: state.log, id });
+    this.#sendUntilAnswered(state);
   }
 
   /** A reader gave up. A question without readers makes room for the next one. */

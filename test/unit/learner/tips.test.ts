@@ -90,6 +90,25 @@ describe('the question for the end of a log', () => {
     expect(await now(read)).toBe(2);
   });
 
+  test('is sent again until a quorum has replied, so that a lost reply does not hold up later reads', async () => {
+    const { tips, clock, sent } = setUp();
+    const [patient, later] = [tips.ask('x', 1e9), tips.ask('x', 5_000)];
+    tips.onTip(0, tip(1, 1));
+    clock.advance(999);
+    expect(sent.splice(0)).toHaveLength(3);
+    for (const ms of [1, 1_000]) {
+      clock.advance(ms);
+      expect(sent.splice(0)).toEqual([1, 2].map((acceptor) => ({ acceptor, id: 1 })));
+    }
+    tips.onTip(1, tip(1, 2));
+    for (const acceptor of [0, 1]) tips.onTip(acceptor, tip(2, 3));
+    expect([await now(patient), await now(later)]).toEqual([2, 3]);
+    // The control: questions that have their quorum are not repeated.
+    sent.length = 0;
+    clock.advance(1_000);
+    expect(sent).toEqual([]);
+  });
+
   test('that nobody waits for any more makes room for the next', async () => {
     const { tips, clock, sent } = setUp();
     const first = expect(tips.ask('x', 100)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
