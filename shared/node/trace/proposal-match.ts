@@ -12,6 +12,24 @@ export interface TracedBatch {
   readonly values: readonly Uint8Array[];
 }
 
+/** The proposals in the slots that an event is about. */
+export type TracedProposals = () => readonly { readonly slot: number; readonly id: ProposalId }[];
+
+/** Decodes the values when they are first needed, and once for all followers. */
+export function proposalsIn(batches: TracedBatches): TracedProposals {
+  let found: { slot: number; id: ProposalId }[] | undefined;
+  return () => {
+    if (found !== undefined) return found;
+    found = [];
+    for (const { first, values } of batches())
+      for (const [at, bytes] of values.entries()) {
+        const id = proposalOf(bytes);
+        if (id !== undefined) found.push({ slot: first + at, id });
+      }
+    return found;
+  };
+}
+
 /** Events about a whole log. */
 const WHOLE_LOG: ReadonlySet<string> = new Set<AnyTraceEvent['kind']>([
   'campaign',
@@ -36,28 +54,23 @@ export class ProposalMatch {
     this.#log = log;
   }
 
-  wants(event: AnyTraceEvent, batches: TracedBatches | undefined): boolean {
+  wants(event: AnyTraceEvent, proposals: TracedProposals | undefined): boolean {
     if (event.proposal !== undefined && sameProposal(event.proposal, this.#id)) {
       this.#log ??= event.log;
       return true;
     }
-    if (batches !== undefined) this.#search(event.log, batches);
+    if (proposals !== undefined) this.#search(event.log, proposals);
     if (event.log === '' || event.log !== this.#log) return false;
     const { first, count } = event;
     if (isWholeLog(event)) return true;
     return first !== undefined && this.#slots.some((slot) => first <= slot && slot < first + count);
   }
 
-  #search(log: string, batches: TracedBatches): void {
-    for (const batch of batches()) {
-      let slot = batch.first - 1;
-      for (const bytes of batch.values) {
-        slot++;
-        const found = proposalOf(bytes);
-        if (found === undefined || !sameProposal(found, this.#id)) continue;
-        this.#log ??= log;
-        if (this.#slots.length < SLOTS_MAX && !this.#slots.includes(slot)) this.#slots.push(slot);
-      }
+  #search(log: string, proposals: TracedProposals): void {
+    for (const { slot, id } of proposals()) {
+      if (!sameProposal(id, this.#id)) continue;
+      this.#log ??= log;
+      if (this.#slots.length < SLOTS_MAX && !this.#slots.includes(slot)) this.#slots.push(slot);
     }
   }
 }

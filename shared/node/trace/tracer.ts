@@ -3,15 +3,15 @@
  * and counted, and the role never waits. Without followers, `isOn` is false and no events are created.
  *
  * A follower also has a budget: after an initial burst, it receives a limited number of events per second. When no follower has any
- * budget left, no events are created either. The cost to the role is therefore limited, however busy it is. On a busy cluster, use
- * filters, or see a sample.
+ * budget left, no events are created either. On a busy cluster, use filters, or see a sample. A filter that matches little keeps
+ * its budget, so every event is created then, once for all followers.
  */
 import { Fifo } from '../../base/fifo.ts';
 import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { STORE_LOG_PREFIX } from '../../machine/stores.ts';
 import type { AnyTraceEvent, TraceFilter } from '../../wire/codec/trace.ts';
-import { ProposalMatch } from './proposal-match.ts';
-import type { TracedBatches } from './proposal-match.ts';
+import { ProposalMatch, proposalsIn } from './proposal-match.ts';
+import type { TracedBatches, TracedProposals } from './proposal-match.ts';
 
 /** What a role knows about an event. The tracer adds the rest. */
 export type TraceDraft = Pick<AnyTraceEvent, 'kind'> & Partial<AnyTraceEvent> & { readonly batches?: TracedBatches };
@@ -134,7 +134,8 @@ export class Tracer {
       votes: draft.votes ?? NO_VOTES,
     };
     this.#newest = event;
-    for (const queue of this.#queues) queue.offer(event, draft.batches);
+    const proposals = draft.batches === undefined ? undefined : proposalsIn(draft.batches);
+    for (const queue of this.#queues) queue.offer(event, proposals);
     return event.sequence;
   }
 
@@ -196,8 +197,8 @@ export class TraceQueue {
     this.#dropped++;
   }
 
-  offer(event: AnyTraceEvent, batches: TracedBatches | undefined): void {
-    if (!this.#wants(event, batches)) return;
+  offer(event: AnyTraceEvent, proposals: TracedProposals | undefined): void {
+    if (!this.#wants(event, proposals)) return;
     if (this.#events.length >= this.filter.queueEvents || !(this.hasBudget || this.refill(event.atMs))) {
       this.#dropped++;
       return;
@@ -220,7 +221,7 @@ export class TraceQueue {
     return out;
   }
 
-  #wants(event: AnyTraceEvent, batches: TracedBatches | undefined): boolean {
+  #wants(event: AnyTraceEvent, proposals: TracedProposals | undefined): boolean {
     const { log, idle } = this.filter;
     if (event.kind === 'synced') {
       // A sync covers all logs: it is recorded if an event that was recorded waited for it.
@@ -230,7 +231,7 @@ export class TraceQueue {
     }
     if (!idle && (event.log.startsWith(RESERVED_LOG_PREFIX) || IDLE.has(event.message ?? ''))) return false;
     if (log !== undefined && event.log !== '' && event.log !== log) return false;
-    if (this.#match !== undefined && !this.#match.wants(event, batches)) return false;
+    if (this.#match !== undefined && !this.#match.wants(event, proposals)) return false;
     if (event.kind === 'promised' || event.kind === 'voted') this.#awaitsSync = true;
     return true;
   }

@@ -1,5 +1,5 @@
 // Goal: a follower sees what it asked for, and a slow one makes nobody wait. Method: a tracer alone, with events made by hand.
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
@@ -146,6 +146,19 @@ describe('a tracer', () => {
     expect(queue.take(10).map(({ kind, first }) => `${kind} ${String(first)}`)).toEqual([
       ...['promised undefined', 'sent 6', 'voted 7', 'learned 5'],
     ]);
+  });
+
+  test.each([
+    ['values are decoded once, however many followers look for a proposal', 8, 1],
+    ['control: they are not decoded if none does', 0, 0],
+  ])('%s', (_, followers, expected) => {
+    const each = tracer();
+    each.follow(EVERYTHING);
+    for (let sequence = 0; sequence < followers; sequence++)
+      each.follow({ ...EVERYTHING, proposal: { client: 'nobody', session: 0, sequence } });
+    const batches = jest.fn(() => []);
+    each.record({ kind: 'sent', message: 'accept', log: 'a', batches });
+    expect(batches).toHaveBeenCalledTimes(expected);
   });
 
   test('an event is the same after the wire; a kind of a later version is passed over', () => {
