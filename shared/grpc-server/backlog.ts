@@ -2,6 +2,8 @@
  * Messages of streams that their callers have not taken. A handler that waits for its caller still holds one message, of any size, and there
  * are thousands of streams: so all of them together have a limit.
  */
+import { whoGivesWay } from './giving-way.ts';
+import type { Holder } from './giving-way.ts';
 
 /** How long a caller may leave a message waiting when there is no room for those of others. Milliseconds. */
 const PATIENCE_MS = 10_000;
@@ -9,6 +11,7 @@ const PATIENCE_MS = 10_000;
 const MESSAGE_BYTES = 1_024;
 
 export interface WaitingStream {
+  readonly holder: Holder;
   /** Ends the stream, and drops its messages. */
   shed(why: string): void;
 }
@@ -50,7 +53,7 @@ export class Backlog {
    */
   relieve(writer: WaitingStream, bytesMax: number, now: number): void {
     while (this.#bytes > bytesMax) {
-      const stream = this.#worst(now);
+      const stream = this.#worst(bytesMax, now);
       if (stream === undefined || (this.#streams.size === 1 && stream !== writer)) return;
       const why = `${this.#bytes} bytes of messages wait here to be taken, and requests.size.max is ${bytesMax}: open the stream again, and read faster`;
       this.delete(stream);
@@ -58,14 +61,19 @@ export class Backlog {
     }
   }
 
-  /** One that is stuck, or else the one that holds most. Of equal ones it is the latest, so that the others get through. */
-  #worst(now: number): WaitingStream | undefined {
-    let worst: WaitingStream | undefined;
-    let most = 0;
+  /**
+   * One that is stuck, or else the one that holds most, of the caller that gives way. Of equal ones it is the latest, so that the others get
+   * through.
+   */
+  #worst(bytesMax: number, now: number): WaitingStream | undefined {
+    const all: (Holder & { readonly stream: WaitingStream; readonly bytes: number })[] = [];
     for (const [stream, { bytes, since }] of this.#streams) {
       if (now - since > PATIENCE_MS) return stream;
-      if (bytes >= most) [worst, most] = [stream, bytes];
+      all.push({ name: stream.holder.name, address: stream.holder.address, stream, bytes });
     }
-    return worst;
+    const losers = whoGivesWay(all.reverse(), ({ bytes }) => bytes, bytesMax);
+    let [worst] = losers;
+    for (const each of losers) if (each.bytes > (worst?.bytes ?? 0)) worst = each;
+    return worst?.stream;
   }
 }

@@ -105,9 +105,10 @@ export function gateway(
     }
     const source = admitted(method.path);
     if (source === undefined) return;
-    const body = await bodyOf(request, source === peer ? undefined : source);
+    const name = source === peer ? undefined : source;
+    const body = await bodyOf(request, name);
     const messages = await readInTurn(method, body, source);
-    startCall(route, method, messages, [request, response, identity, unread]);
+    startCall(route, method, messages, name, [request, response, identity, unread]);
   }
 }
 
@@ -132,6 +133,7 @@ function startCall(
   route: Route,
   method: JsonMethod,
   messages: readonly Buffer[] | undefined,
+  name: string | undefined,
   [request, response, identity, unread]: Parameters<Http1Listener>,
 ): void {
   if (messages === undefined) {
@@ -141,7 +143,7 @@ function startCall(
   // The caller has left meanwhile, and the call would never hear of it.
   if (response.destroyed) return;
   const isStream = route.kind !== 'single';
-  const call = new HttpCall(request, response, { method, identity, isStream, unread });
+  const call = new HttpCall(request, response, { method, identity, name, isStream, unread });
   if (route.kind === 'single') {
     route.handle(messages[0] ?? Buffer.alloc(0), call);
     return;

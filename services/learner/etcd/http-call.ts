@@ -24,6 +24,8 @@ const { headersMax, headerBytesMax } = SERVER_LIMITS;
 export interface HttpCallOptions {
   readonly method: JsonMethod;
   readonly identity: unknown;
+  /** What the caller's certificate says, if it has one. */
+  readonly name?: string | undefined;
   readonly isStream: boolean;
   readonly unread: Unread;
 }
@@ -32,6 +34,7 @@ export class HttpCall implements ServedCall {
   readonly headers = new RequestHeaders({ fieldsMax: headersMax, bytesMax: headerBytesMax });
   readonly peer: string;
   readonly identity: unknown;
+  readonly holder: ServedCall['holder'];
   readonly deadline = Infinity;
   onCancelled: (() => void) | undefined;
   onEnded: (() => void) | undefined;
@@ -48,10 +51,11 @@ export class HttpCall implements ServedCall {
   constructor(
     request: IncomingMessage,
     response: ServerResponse,
-    { method, identity, isStream, unread }: HttpCallOptions,
+    { method, identity, name, isStream, unread }: HttpCallOptions,
   ) {
     this.peer = peerOf(request.socket);
     this.identity = identity;
+    this.holder = { name, address: request.socket.remoteAddress ?? '' };
     this.#response = response;
     this.#method = method;
     this.#isStream = isStream;

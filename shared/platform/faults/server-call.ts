@@ -80,6 +80,10 @@ class ServerCall implements ServedCall, CallListener {
     return this.#call.peer;
   }
 
+  get holder(): ServedCall['holder'] {
+    return this.#call.holder;
+  }
+
   get deadline(): number {
     return this.#call.deadline;
   }

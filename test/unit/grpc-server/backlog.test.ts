@@ -8,6 +8,7 @@ import { Guard } from '../../../shared/platform/grpc/guard.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { FakeCaller, makeHub, turn } from './fake-caller.ts';
+import type { FakeHub } from './fake-caller.ts';
 import { call, frame, uint32 } from './raw-client.ts';
 
 type Stream = ServerDuplexStream<Buffer, Buffer>;
@@ -27,8 +28,8 @@ const METHOD = {
 /** So many streams, whose caller takes nothing until it says so. */
 function open(
   count: number,
-  { bytesMax = 30_000, isMember = false } = {},
-): { backlog: Backlog; caller: FakeCaller; streams: Stream[] } {
+  { bytesMax = 30_000, isMember = false, name = 'reader' } = {},
+): { backlog: Backlog; caller: FakeCaller; streams: Stream[]; hub: FakeHub } {
   const backlog = new Backlog();
   const services = new Services({ backlog, bytesMax });
   const streams: Stream[] = [];
@@ -44,9 +45,10 @@ function open(
     isMember: () => isMember,
   });
   services.addService({ talk: METHOD }, { talk: guard.bidi((stream: Stream) => void streams.push(stream)) });
-  const caller = FakeCaller.greeted(makeHub(services.routes));
+  const hub = makeHub(services.routes);
+  const caller = FakeCaller.greeted(hub, name);
   caller.send(TAKES_NOTHING, ...Array.from({ length: count }, (_, at) => call(2 * at + 1, METHOD.path)));
-  return { backlog, caller, streams };
+  return { backlog, caller, streams, hub };
 }
 
 test.each([
@@ -60,6 +62,18 @@ test.each([
   expect(streams.some(({ destroyed }) => destroyed)).toBe(false);
   await turn();
   expect(streams.flatMap(({ destroyed }, at) => (destroyed ? [] : [at]))).toEqual(left);
+});
+
+test.each([
+  ['a caller that spreads its unread messages over many streams loses one of them', 'greedy', 4],
+  ['control: among the streams of one caller, the one that holds most ends', 'reader', 5],
+])('%s', async (_, name, ended) => {
+  const { streams, hub } = open(5, { name });
+  FakeCaller.greeted(hub, 'reader').send(TAKES_NOTHING, call(1, METHOD.path));
+  streams.forEach((stream, at) => stream.write(Buffer.alloc(at < 5 ? 4_000 : 8_000)));
+  streams[5]!.write(Buffer.alloc(1));
+  await turn();
+  expect(streams.flatMap(({ destroyed }, at) => (destroyed ? [at] : []))).toEqual([ended]);
 });
 
 test('empty messages take room, too', async () => {
@@ -92,8 +106,9 @@ test.each([
 ])('%s', (_, now, expected) => {
   const backlog = new Backlog();
   const ended: string[] = [];
-  const large = { shed: () => ended.push('large') };
-  backlog.add({ shed: () => ended.push('small') }, 10_000, 0);
+  const holder = { name: undefined, address: '192.0.2.1' };
+  const large = { holder, shed: () => ended.push('large') };
+  backlog.add({ holder, shed: () => ended.push('small') }, 10_000, 0);
   backlog.add(large, 20_000, now);
   backlog.relieve(large, 30_000, now);
   expect(ended).toEqual([expected]);
