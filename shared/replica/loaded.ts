@@ -11,6 +11,7 @@ import { storedBatches } from './entries.ts';
 import type { LogEntry } from './head.ts';
 import { LogState } from './log-state.ts';
 import { MachineState } from './machine-state.ts';
+import type { StoredBatch } from './record.ts';
 import { keys } from './rows.ts';
 
 export interface LoadedLogsOptions {
@@ -29,13 +30,12 @@ interface Loaded {
   bytes: number;
 }
 
-interface Loading {
-  readonly entry: LogEntry;
-  readonly steps: Generator<void, LogState>;
-}
+type Loading = Generator<void, LogState>;
 
-/** A log with no more slots has a small table, which does not wait for a large one. */
-const SMALL_SLOTS = 10_000;
+/** A small table does not wait for a large one. It is that of a log with no more slots, or one that had no more bytes when it was dropped. */
+const SMALL = { slots: 10_000, bytes: 1024 * 1024 };
+/** Bytes of stored entries that are read again between two pauses. */
+const STEP_BYTES = 2 * 1024 * 1024;
 /** Session rows that are read from the store at a time. */
 const PAGE_ROWS = 64;
 
@@ -46,8 +46,13 @@ export class LoadedLogs {
   #bytes = 0;
   /** The one with the largest table; undefined until it is looked for again. */
   #largest: Loaded | undefined;
-  /** The log that is being loaded in steps. One at a time, because its memory is not counted yet. */
-  #loading: Loading | undefined;
+  /** The logs that are being loaded in steps. */
+  readonly #loading = new Map<LogEntry, Loading>();
+  /** The one of them whose table may be large. One at a time, because its memory is not counted yet. */
+  #large: LogEntry | undefined;
+  /** The last large one, until it is used: its caller may still pause, because another one did the last step. */
+  #fresh: LogEntry | undefined;
+  readonly #wereSmall = new WeakSet<LogEntry>();
 
   constructor(options: LoadedLogsOptions) {
     this.#options = options;
@@ -55,6 +60,7 @@ export class LoadedLogs {
 
   /** The state of a log, from memory or loaded from its rows. It becomes the one used last. Throws `Damage`. */
   of(entry: LogEntry): LogState {
+    if (entry === this.#fresh) this.#fresh = undefined;
     const known = this.#logs.get(entry);
     if (known === undefined) return this.#add(entry, this.#loadAtOnce(entry));
     this.#logs.delete(entry);
@@ -67,26 +73,31 @@ export class LoadedLogs {
    * or the end of the log meanwhile, because that takes `of` or `drop`, which end this. `isWanted`: the entry is still that of a log.
    */
   *prepare(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
-    if (entry.next <= SMALL_SLOTS) return;
+    const isSmall = entry.next <= SMALL.slots || this.#wereSmall.has(entry);
+    if (isSmall && entry.bytes <= STEP_BYTES) return;
     let own: Loading | undefined;
-    while (isWanted() && !this.#logs.has(entry) && (own === undefined || own === this.#loading)) {
+    const isOver = (): boolean => own !== undefined && own !== this.#loading.get(entry);
+    while (isWanted() && !this.#logs.has(entry) && !isOver()) {
       // Whoever waits does the steps of the other log: its caller may have left.
-      const loading = (this.#loading ??= { entry, steps: this.#load(entry) });
-      if (loading.entry === entry) own = loading;
-      this.#step(loading);
-      if (own === undefined || own === this.#loading) yield;
+      const next = isSmall ? entry : (this.#large ??= entry);
+      const steps = this.#loading.get(next) ?? this.#load(next);
+      this.#loading.set(next, steps);
+      if (next === entry) own = steps;
+      this.#step(next, steps);
+      if (!isOver()) yield;
     }
   }
 
-  #step({ entry, steps }: Loading): void {
+  #step(entry: LogEntry, steps: Loading): void {
     try {
       const step = steps.next();
       if (step.done !== true) return;
+      if (entry === this.#large) this.#fresh = entry;
       this.#add(entry, step.value);
     } catch {
       // It is reported to whoever needs that log.
     }
-    this.#loading = undefined;
+    this.#endLoading(entry);
   }
 
   #loadAtOnce(entry: LogEntry): LogState {
@@ -98,15 +109,16 @@ export class LoadedLogs {
   }
 
   /** Returns the steps that are left, if this log is being loaded. */
-  #endLoading(entry: LogEntry): Loading['steps'] | undefined {
-    const loading = this.#loading;
-    if (loading?.entry !== entry) return undefined;
-    this.#loading = undefined;
-    return loading.steps;
+  #endLoading(entry: LogEntry): Loading | undefined {
+    const steps = this.#loading.get(entry);
+    this.#loading.delete(entry);
+    if (entry === this.#large) this.#large = undefined;
+    return steps;
   }
 
   #add(entry: LogEntry, state: LogState): LogState {
     this.#logs.set(entry, { state, bytes: 0 });
+    this.#wereSmall.delete(entry);
     this.fit(entry);
     return state;
   }
@@ -119,6 +131,7 @@ export class LoadedLogs {
   drop(entry: LogEntry): void {
     this.#endLoading(entry);
     const dropped = this.#logs.get(entry);
+    if (dropped !== undefined && dropped.bytes <= SMALL.bytes) this.#wereSmall.add(entry);
     this.#bytes -= dropped?.bytes ?? 0;
     this.#logs.delete(entry);
     if (dropped === this.#largest) this.#largest = undefined;
@@ -141,7 +154,7 @@ export class LoadedLogs {
     let others = this.#logs.size - 1;
     for (const [each, loaded] of this.#logs) {
       if (this.#bytes - largest.bytes <= this.#options.bytesMax || others-- === 0) return;
-      if (!each.isBusy && loaded !== largest) this.drop(each);
+      if (!each.isBusy && loaded !== largest && each !== this.#fresh) this.drop(each);
     }
   }
 
@@ -158,9 +171,32 @@ export class LoadedLogs {
       hashed,
       digest: readDigest(rows, entry, hashed / block, block),
     });
-    for (const stored of storedBatches(rows, entry, saved, next)) state.replay(name, stored);
-    for (const stored of storedBatches(rows, entry, hashed, next)) state.rehash(stored);
+    yield* readInSteps(rows, entry, saved, (stored) => {
+      state.replay(name, stored);
+    });
+    yield* readInSteps(rows, entry, hashed, (stored) => {
+      state.rehash(stored);
+    });
     return state;
+  }
+}
+
+/** Hands on the batches from slot `first` to the end of the log. No cursor of the store stays open during a pause. */
+function* readInSteps(
+  rows: RowBuffer,
+  entry: LogEntry,
+  first: number,
+  take: (stored: StoredBatch) => void,
+): Generator<void, void> {
+  for (let from = first; from < entry.next;) {
+    if (from > first) yield;
+    let bytes = 0;
+    for (const stored of storedBatches(rows, entry, from, entry.next)) {
+      take(stored);
+      from = stored.first + stored.batch.count;
+      bytes += stored.batch.bytes.length;
+      if (bytes >= STEP_BYTES) break;
+    }
   }
 }
 

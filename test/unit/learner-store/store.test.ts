@@ -242,6 +242,24 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     load.mockRestore();
   });
 
+  test.each([
+    ['large values since the last digest are read again in steps', 1_000_000, false],
+    ['control: small ones are read at once', 10, true],
+  ])('%s', async (_, bytes, isAtOnce) => {
+    const values = [1, 2, 3, 4].map((i) => ({ ...command(0, 0, i), payload: new Uint8Array(bytes).fill(i) }));
+    await applyAll(
+      store,
+      batchesOf('x', [open(0), ...values], () => 1),
+    );
+    const digest = store.digestAt('x', 5);
+    await store.close();
+    store = await home.open();
+    const loading = store.load('x');
+    expect(loading.next().done).toBe(isAtOnce);
+    atOnce(loading);
+    expect([store.digestAt('x', 5), store.sessionCount('x')]).toEqual([digest, 1]);
+  });
+
   describe('a large session table', () => {
     const CLIENTS = 100;
     const clients = Array.from({ length: CLIENTS }, (_, i) => i);
@@ -282,6 +300,32 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
       read.mockRestore();
       expect(store.digestAt('x', entries.length)).toEqual(digest);
       expect(store.read('y', entries.length, EVERYTHING)[0]?.applied).toEqual({ kind: 'duplicate', slot: 700 });
+    });
+
+    test('holds up no table that was small when it was dropped, and stays until its caller has used it', async () => {
+      const long = [open(0), ...Array.from({ length: 10_001 }, (_, i) => command(0, 0, i + 1, i))];
+      await applyAll(
+        store,
+        batchesOf('long', long, () => 5_010),
+      );
+      await restartedWith('x', 'y');
+      await store.close();
+      store = await home.open({ cacheBytesMax: 1 });
+      for (const log of ['long', 'y']) atOnce(store.load(log));
+      store.digestAt('small', 10);
+      expect(store.sessionCount('long')).toBeUndefined();
+      const own = store.apply(next('x'));
+      own.next();
+      atOnce(store.load('long'));
+      expect(store.sessionCount('x')).toBeUndefined();
+      // Another caller does the last step, and then another log needs room.
+      atOnce(store.load('x'));
+      store.digestAt('long', long.length);
+      expect(store.sessionCount('x')).toBe(CLIENTS);
+      // The control: once used, it gives way.
+      atOnce(own);
+      store.digestAt('small', 10);
+      expect(store.sessionCount('x')).toBeUndefined();
     });
 
     test('that is needed at once, or whose log ends, in the middle of that is not loaded from old rows', async () => {
