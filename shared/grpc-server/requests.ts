@@ -346,7 +346,8 @@ export class Requests {
   }
 
   whyNoRoom(): string | undefined {
-    const why = this.#hub.room.answers.refusal(this.#ports.carrier.caller, this.#hub.limits.unfinishedBytesMax);
+    const { room, limits } = this.#hub;
+    const why = room.answers.refusal(this.#ports.carrier.caller, limits.unfinishedBytesMax, this.isTrusted);
     if (why !== undefined) this.#hub.refused('requests.size.max');
     return why;
   }

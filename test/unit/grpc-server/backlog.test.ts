@@ -2,7 +2,8 @@
 import { expect, test } from '@jest/globals';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { Backlog } from '../../../shared/grpc-server/backlog.ts';
-import { FRAME } from '../../../shared/grpc-server/frames.ts';
+import type { Route } from '../../../shared/grpc-server/call.ts';
+import { FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
 import { Services } from '../../../shared/grpc-server/grpc-js.ts';
 import { Guard } from '../../../shared/platform/grpc/guard.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
@@ -112,4 +113,19 @@ test.each([
   backlog.add(large, 20_000, now);
   backlog.relieve(large, 30_000, now);
   expect(ended).toEqual([expected]);
+});
+
+test.each([
+  ['the answer to a member may wait although those to others fill the room', true, []],
+  ['control: that to a client may not', false, ['requests.size.max']],
+])('%s', (_, isMember, refusals) => {
+  const route: Route = { kind: 'single', handle: (_request, served) => served.respond(Buffer.alloc(10_000)) };
+  const hub = makeHub(new Map([[METHOD.path, route]]), { unfinishedBytesMax: 20_000 });
+  for (const isTrusted of [false, false, isMember])
+    FakeCaller.greeted({ ...hub, admit: () => isTrusted }).send(
+      TAKES_NOTHING,
+      call(1, METHOD.path),
+      frame(FRAME.data, FLAG.endStream, 1, Buffer.alloc(5)),
+    );
+  expect(hub.refusals).toEqual(refusals);
 });
