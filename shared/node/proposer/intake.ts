@@ -113,6 +113,7 @@ export class Intake {
       pacing.add({
         token,
         log,
+        caller: demand.origin?.source ?? '',
         bytes: entry.length,
         timeoutMs,
         start: (leftMs) => {

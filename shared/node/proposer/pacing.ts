@@ -3,7 +3,7 @@
  *
  * The machine limits what is in flight for each log, but all logs share one stream to each acceptor. If many logs send large values at
  * once, no vote comes in time: every leader sends again and campaigns again, and the streams never empty. So the values wait here, where
- * no round is timed. The proposals of a log keep their order, and logs take turns.
+ * no round is timed. The proposals of a log keep their order. Callers take turns, and so do the logs of each.
  */
 import { Fifo } from '../../base/fifo.ts';
 import { isStoreLog } from '../../machine/stores.ts';
@@ -19,6 +19,7 @@ const OVERDUE_MS = 4_000;
 export interface Paced {
   readonly token: number;
   readonly log: string;
+  readonly caller: string;
   readonly bytes: number;
   readonly timeoutMs: number;
   /** Its turn has come, and so many milliseconds of its time are left. */
@@ -33,8 +34,30 @@ export interface Paced {
 class Lane {
   bytes = 0;
   overdueBytes = 0;
-  /** The logs whose next proposal waits for this lane, in the order of their turns. */
-  readonly turns = new Set<PacedLog>();
+  /** The logs whose next proposal waits for this lane, by the caller of that proposal. Both are in the order of their turns. */
+  readonly turns = new Map<string, Set<PacedLog>>();
+
+  join(caller: string, log: PacedLog): void {
+    this.turns.set(caller, (this.turns.get(caller) ?? new Set<PacedLog>()).add(log));
+  }
+
+  leave(caller: string, log: PacedLog): void {
+    const logs = this.turns.get(caller);
+    logs?.delete(log);
+    if (logs?.size === 0) this.turns.delete(caller);
+  }
+
+  /** Takes the log whose turn it is. Its caller becomes the last. */
+  take(): PacedLog | undefined {
+    for (const [caller, logs] of this.turns)
+      for (const log of logs) {
+        logs.delete(log);
+        this.turns.delete(caller);
+        if (logs.size > 0) this.turns.set(caller, logs);
+        return log;
+      }
+    return undefined;
+  }
 }
 
 interface PacedLog {
@@ -130,7 +153,7 @@ export class Pacing {
       else log.waiting.push(each);
     }
     if (first === undefined || first === log.waiting.peek()) return expired;
-    this.#laneOf(first.proposal).turns.delete(log);
+    this.#laneOf(first.proposal).leave(first.proposal.caller, log);
     this.#lineUp(log);
     return expired;
   }
@@ -148,17 +171,16 @@ export class Pacing {
     let next = log.waiting.peek();
     for (; next !== undefined && next.proposal.bytes <= SMALL_BYTES; next = log.waiting.peek()) this.#startNext(log);
     if (next === undefined && log.bytes === 0) this.#logs.delete(log.name);
-    if (next !== undefined && log.bytes < this.#logBytes) this.#laneOf(next.proposal).turns.add(log);
+    if (next !== undefined && log.bytes < this.#logBytes) this.#laneOf(next.proposal).join(next.proposal.caller, log);
   }
 
   #pump(): void {
     for (let lane = this.#readyLane(); lane !== undefined; lane = this.#readyLane()) {
-      const [log] = lane.turns;
+      const log = lane.take();
       const next = log?.waiting.peek();
       if (log === undefined || next === undefined) return;
       const { token, bytes, timeoutMs } = next.proposal;
       const at = this.#clock.now();
-      lane.turns.delete(log);
       lane.bytes += bytes;
       log.bytes += bytes;
       this.#started.set(token, { log, lane, bytes, at, hadTime: next.deadline - at >= timeoutMs / 2, state: 'open' });

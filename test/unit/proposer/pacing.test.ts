@@ -70,6 +70,28 @@ describe('pacing', () => {
     expect(posted.slice(4)).toMatchObject([{ caller: 'bob' }]);
   });
 
+  test.each([
+    ['a value does not wait for all logs of another caller', 'bob', 5],
+    ['control: it waits for those of its own caller', 'ann', 20],
+  ])('%s', (_, last, place) => {
+    const { intake, posted } = rig();
+    const tokens = [...Array<string>(20).fill('ann'), last].map((source, i) =>
+      intake.submit(
+        {
+          log: `log-${String(i)}`,
+          entry: LARGE,
+          protocol: 'multi',
+          retry: false,
+          timeoutMs: DAY_MS,
+          origin: { source, isCancelled: false },
+        },
+        { onAnswer: () => undefined },
+      ),
+    );
+    for (const { token } of posted) intake.settle(token, CHOSEN);
+    expect([posted.length, posted.findIndex(({ token }) => token === tokens.at(-1))]).toEqual([21, place]);
+  });
+
   test('smaller values and writes to a store do not wait behind a burst', () => {
     const { posted, propose, burst } = rig();
     burst(40);
