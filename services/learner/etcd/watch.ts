@@ -111,6 +111,8 @@ class WatchStream {
   #nextId = 0n;
   /** Somebody waits to hear that all watches are up to date. */
   #isAsked = false;
+  /** The watch that last held back that answer. It is looked at first, because the look is repeated after every command. */
+  #late: bigint | undefined;
   /** A look at all watches waits for its turn, and serves all requests for progress until then. */
   #willLook = false;
   /** Kept from a look that could not wait for its turn, until that turn comes or watches have had more. */
@@ -306,10 +308,14 @@ class WatchStream {
   #answerProgress(): void {
     if (!this.#isAsked || this.#open.size === 0) return;
     const { watches } = this.#store.node;
+    const late = this.#late === undefined ? undefined : this.#open.get(this.#late);
+    if (late?.isOver === false && watches.syncedAt(late.watcher) === undefined) return;
     let revision = Infinity;
-    for (const { watcher, isOver } of this.#open.values()) {
+    for (const [id, { watcher, isOver }] of this.#open) {
       if (!isOver) revision = Math.min(revision, watches.syncedAt(watcher) ?? -1);
-      if (revision < 0) return;
+      if (revision >= 0) continue;
+      this.#late = id;
+      return;
     }
     if (revision === Infinity) return;
     this.#isAsked = false;

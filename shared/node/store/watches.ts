@@ -11,6 +11,7 @@ import { isWithin } from '../../store/reading.ts';
 import type { Bounds } from '../../store/reading.ts';
 import { KIND, placeIn, readEvent, rowKeys } from '../../store/rows.ts';
 import type { Event } from '../../store/rows.ts';
+import { ByBounds } from './by-bounds.ts';
 
 export interface WatchPorts {
   /** Runs the callback once, after what is being handled. */
@@ -40,7 +41,7 @@ interface Watch {
   readonly watcher: Watcher;
   /** The revision for which its caller asked; 0: none. */
   readonly from: number;
-  /** It has had everything below this revision. */
+  /** It has had everything below this revision. While it is up to date, this moves only with changes that concern it. */
   next: number;
   /** It had no room. */
   isFull: boolean;
@@ -51,6 +52,7 @@ interface Read {
   readonly from: number;
   readonly upTo: number;
   readonly count: number;
+  readonly keys: () => Uint8Array[];
   readonly eventsIn: (bounds: Bounds) => Found;
 }
 
@@ -77,7 +79,7 @@ export class Watches {
   readonly #ports: WatchPorts;
   readonly #watches = new Map<Watcher, Watch>();
   /** Those that have had everything up to `#revision`. */
-  readonly #synced = new Set<Watch>();
+  readonly #synced = new ByBounds<Watch>(({ watcher }) => watcher.bounds);
   /** Those that are behind and have room, by caller. Callers and their watches stand in the order of their turns, so a turn need not look at all. */
   readonly #reading = new Map<string, Set<Watch>>();
   #revision: number | undefined;
@@ -155,7 +157,10 @@ export class Watches {
       this.#revision = revision;
       // A copy took the place of the log, and what happened meanwhile is compacted.
       if (before + 1 < compacted) {
-        for (const watch of this.#synced) this.#queue(watch);
+        for (const watch of this.#synced.all()) {
+          watch.next = Math.max(watch.next, before + 1);
+          this.#queue(watch);
+        }
         return;
       }
       this.#giveNew(rows, before + 1, revision);
@@ -185,7 +190,9 @@ export class Watches {
     const isAll = step.upTo === revision || step.count >= SEARCHED_MAX;
     const all = isAll ? step : eventsFrom(rows, from, revision, SEARCHED_MAX, size);
     let given = 0;
-    for (const watch of [...this.#synced]) {
+    // This runs for every command, so it must not look at watches of other keys.
+    for (const watch of all.upTo === revision ? this.#synced.containing(all.keys()) : this.#synced.all()) {
+      watch.next = Math.max(watch.next, from);
       if (watch.next > revision) continue;
       if (all.eventsIn(watch.watcher.bounds).count === 0) watch.next = Math.max(watch.next, all.upTo + 1);
       else if (given < GIVEN_MAX) given += this.#give(watch, step, rows);
@@ -339,7 +346,13 @@ function stepFor(watches: number): number {
 /** The events of these revisions, or of the first of them if there are many, to be searched for so many watches. */
 function eventsFrom(rows: ReadableRows, from: number, to: number, eventsMax: number, watches: number): Read {
   const events: Event[] = [];
-  const endingAt = (upTo: number): Read => ({ from, upTo, count: events.length, eventsIn: finder(events, watches) });
+  const endingAt = (upTo: number): Read => ({
+    from,
+    upTo,
+    count: events.length,
+    keys: () => events.map(({ key }) => key),
+    eventsIn: finder(events, watches),
+  });
   let bytes = 0;
   let last = from;
   for (const { key, value } of rows.range(rowKeys.event({ revision: from, sub: 0 }), rowKeys.all(KIND.event)[1])) {

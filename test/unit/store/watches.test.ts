@@ -1,8 +1,11 @@
 /** Goal: a watch has every event once, in order, or hears that it cannot. Method: watches over a store in memory, whose turns the test gives. */
 import { expect, test } from '@jest/globals';
+import { ByBounds } from '../../../shared/node/store/by-bounds.ts';
 import { Watches } from '../../../shared/node/store/watches.ts';
 import type { Watcher } from '../../../shared/node/store/watches.ts';
-import { boundsOf, eventAt } from '../../../shared/store/reading.ts';
+import { boundsOf, eventAt, isWithin } from '../../../shared/store/reading.ts';
+import type { Bounds } from '../../../shared/store/reading.ts';
+import { Prng } from '../../support/prng.ts';
 import { TestStore, text, utf8 } from '../../support/store.ts';
 
 class World {
@@ -314,4 +317,51 @@ test('what was kept of a large revision serves neither a watch that is further b
   world.settle();
   expect(third).toEqual([`compacted at ${deleted + 1}`]);
   expect(second?.at(-1)).toBe(deleted + 1);
+});
+
+test('a change does not look at watches of other keys, and they go on from it when they fall behind', () => {
+  const world = new World();
+  let looked = 0;
+  let hasRoom = false;
+  const { heard, watcher } = world.watch(0, { bounds: boundsOf(utf8('b'), new Uint8Array(0)), hasRoom: () => hasRoom });
+  for (let i = 0; i < 500; i++) {
+    const bounds = boundsOf(utf8(`k${String(i)}`), utf8('l'));
+    const idle = { ...watcher, wants: () => false };
+    world.watches.add(Object.defineProperty(idle, 'bounds', { get: () => (looked++, bounds) }), 0);
+  }
+  looked = 0;
+  for (let i = 0; i < 3; i++) world.put('');
+  expect(looked).toBe(0);
+  world.store.run({ $case: 'compaction', value: { revision: 4n, physical: false } });
+  world.store.put('b', '');
+  world.watches.advance();
+  hasRoom = true;
+  world.watches.resume(watcher);
+  world.settle();
+  expect(heard).toEqual([5]);
+  // The control: a change of their keys does.
+  world.store.put('kz', '');
+  world.watches.advance();
+  expect(looked).toBeGreaterThanOrEqual(500);
+});
+
+test('the search by bounds finds what a look at each would find, in the same order', () => {
+  const prng = new Prng(1);
+  const index = new ByBounds<Bounds>((bounds) => bounds);
+  const all: Bounds[] = [];
+  for (let step = 0; step < 2_000; step++) {
+    if (prng.below(10) < (step < 1_000 ? 7 : 3)) {
+      const from = prng.below(60);
+      const bounds = {
+        from: Uint8Array.of(from),
+        below: prng.below(30) === 0 ? undefined : Uint8Array.of(from + prng.below(6)),
+      };
+      all.push(bounds);
+      index.add(bounds);
+    } else for (const gone of all.splice(prng.below(all.length + 1), 1)) index.delete(gone);
+    const keys = Array.from({ length: prng.below(4) }, () => Uint8Array.of(prng.below(70)));
+    const expected = all.filter((bounds) => keys.some((key) => isWithin(bounds, key)));
+    const found = index.containing(keys);
+    expect(found.length === expected.length && found.every((each, at) => each === expected[at])).toBe(true);
+  }
 });
