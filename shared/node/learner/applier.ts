@@ -140,9 +140,10 @@ export class Applier {
     return { slot: work.paused.slot, ms: this.#options.clock.now() - work.paused.since };
   }
 
-  /** Logs that a long command holds up. It does so at every learner, so this one is no worse than the others. */
-  inLongCommand(): string[] {
-    return [...this.#work.keys()].filter((log) => (this.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
+  /** Logs that wait for a long command, or for space. The other learners have the same commands, and mostly the same disks. */
+  heldUp(): string[] {
+    const inLongCommand = [...this.#work.keys()].filter((log) => (this.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
+    return [...inLongCommand, ...this.#withoutSpace];
   }
 
   /** What a log waits for, for people; empty if it waits for nothing. */

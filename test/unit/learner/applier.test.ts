@@ -147,9 +147,9 @@ test('on a disk that is nearly full, a large plain log waits for space, and all 
   for (const [log, bytes] of Object.entries(logs)) vote(log, 0, bytes);
   Object.defineProperty(store, 'isNearlyFull', { value: true, configurable: true });
   expect(Object.keys(logs).map((log) => vote(log, 1, 10))).toEqual([1, 2, 2]);
-  expect([...fetched]).toEqual([]);
+  expect([[...fetched], applier.heldUp()]).toEqual([[], ['large']]);
   Object.defineProperty(store, 'isNearlyFull', { value: false });
-  expect(vote('large', 1, 10)).toBe(2);
+  expect([vote('large', 1, 10), applier.heldUp()]).toEqual([2, []]);
 });
 
 test('whoever waits for room goes on after a save', async () => {
