@@ -4,7 +4,7 @@ import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Accepted } from '../messages.ts';
-import { note, type Context, type Proposal } from './types.ts';
+import { note, type Admission, type Context, type Proposal } from './types.ts';
 
 export interface Flight {
   readonly ballot: Ballot;
@@ -42,6 +42,17 @@ export function countVote(ctx: Context, flights: readonly Flight[], acceptor: nu
     if ((flight.voters & (1 << acceptor)) === 0)
       note(ctx, { kind: 'accept-rtt', acceptor, ms: ctx.now - flight.sentAt });
     flight.voters |= 1 << acceptor;
+  }
+}
+
+/** Feeds a session table with the values from slot `from` on, in the order of their slots (R12). */
+export function feed(admission: Admission, flights: readonly Flight[], from: number): void {
+  for (const { first, batch } of flights) {
+    let slot = first;
+    for (const value of batch.values()) {
+      if (slot >= from) admission.feed(slot, value);
+      slot++;
+    }
   }
 }
 

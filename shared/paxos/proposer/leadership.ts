@@ -14,6 +14,7 @@ import type { Found, Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
 import {
   countVote,
+  feed,
   flightEnd,
   LeaderFlights,
   portions,
@@ -54,7 +55,7 @@ export class Leadership {
   #tableFrom: number;
   /** Nothing waits for the table: it is asked for when a proposal comes. */
   #isResting = false;
-  /** What phase 1 found, kept until the session table is there to be fed with it. */
+  /** What was sent without the session table, kept until that is there to be fed with it. */
   #recovered: Flight[] = [];
   /** Acceptors that refused this ballot for a higher one. */
   #rejected = 0;
@@ -157,13 +158,7 @@ export class Leadership {
       this.#lostBecause = 'slots beyond this ballot are chosen';
       return false;
     }
-    for (const { first, batch } of this.#recovered) {
-      let slot = first;
-      for (const value of batch.values()) {
-        if (slot >= next) admission.feed(slot, value);
-        slot++;
-      }
-    }
+    feed(admission, this.#recovered, next);
     this.#recovered = [];
     this.#admission = admission;
     return true;
@@ -307,7 +302,7 @@ export class Leadership {
     note(this.#ctx, { kind: 'no-op', log: this.#log, first: this.next, count });
     const flight = this.#send(Batch.of(new Array<Uint8Array>(count).fill(noOp)), undefined);
     if (this.#admission === undefined) this.#recovered.push(flight);
-    else for (let slot = flight.first; slot < this.next; slot++) this.#admission.feed(slot, noOp);
+    else feed(this.#admission, [flight], 0);
   }
 
   onAccepted(acceptor: number, message: Accepted): void {
