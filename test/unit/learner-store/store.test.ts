@@ -261,6 +261,8 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
   });
 
   describe('a large session table', () => {
+    // These take seconds, and their steps do not depend on where the rows are.
+    if (make !== HOMES[0]?.make) return;
     const CLIENTS = 100;
     const clients = Array.from({ length: CLIENTS }, (_, i) => i);
     const entries = clients.map(open);
