@@ -51,7 +51,10 @@ export const LONG = {
   'test/model/model.test.ts': 100,
   'test/monitoring/live.test.ts': 60,
   'test/tidy/gen.test.ts': 8,
+  'test/unit/grpc-server/cost.test.ts': 20,
   'test/unit/journal/damage.test.ts': 18,
+  'test/unit/runtime/held-back.test.ts': 16,
+  'test/unit/store/work.test.ts': 16,
 };
 
 /** Files of `npm test` that take more than a few seconds. */
@@ -79,7 +82,6 @@ export const USUAL = {
   'test/unit/cli/reader-gone.test.ts': 6,
   'test/unit/client/client.test.ts': 3,
   'test/unit/grpc-server/abuse.test.ts': 4,
-  'test/unit/grpc-server/cost.test.ts': 20,
   'test/unit/grpc-server/fuzz.test.ts': 4,
   'test/unit/grpc-server/handshakes.test.ts': 2,
   'test/unit/journal/crash.test.ts': 16,
@@ -87,17 +89,15 @@ export const USUAL = {
   'test/unit/journal/scan.test.ts': 4,
   'test/unit/learner-store/faults.test.ts': 6,
   'test/unit/learner-store/machine.test.ts': 4,
-  'test/unit/learner-store/store.test.ts': 16,
+  'test/unit/learner-store/store.test.ts': 25,
   'test/unit/machine/counters.test.ts': 2,
   'test/unit/machine/sessions.test.ts': 5,
   'test/unit/paxos/histories-acceptor.test.ts': 12,
   'test/unit/paxos/phase1.test.ts': 5,
   'test/unit/runtime/full-journal.test.ts': 4,
-  'test/unit/runtime/held-back.test.ts': 9,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,
-  'test/unit/store/work.test.ts': 16,
   'test/unit/tls/certificates.test.ts': 3,
   'test/unit/tls/strangers.test.ts': 2,
 };
