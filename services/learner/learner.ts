@@ -233,8 +233,9 @@ class LearnerProcess implements RunningLearner {
         acceptors: () => acceptors.hears(this.#quorum, (acceptor) => this.#acceptors.trouble(acceptor)),
         lag: () => {
           // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
-          const lost = this.#node.lost(this.#peers.links.map(({ id }) => id));
-          const lag = this.#node.lag([...lost, ...this.#node.applier.heldUp()]);
+          const others = this.#peers.links.map(({ id }) => id);
+          const heldUp = this.#node.heldUpEverywhere(others.filter((id) => this.#peers.isUp(id)));
+          const lag = this.#node.lag([...this.#node.lost(others), ...heldUp]);
           return lag <= LAG_SLOTS_MAX || `catching up: ${String(lag)} slots are missing`;
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.

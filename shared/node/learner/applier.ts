@@ -140,7 +140,7 @@ export class Applier {
     return { slot: work.paused.slot, ms: this.#options.clock.now() - work.paused.since };
   }
 
-  /** Logs that wait for a long command, or for space. The other learners have the same commands, and mostly the same disks. */
+  /** Logs that wait for a long command, for their session table to be loaded, or for space. */
   heldUp(): string[] {
     const inLongCommand = [...this.#work.keys()].filter((log) => (this.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
     return [...inLongCommand, ...this.#withoutSpace];

@@ -194,6 +194,13 @@ export class LearnerNode {
     return this.applier.waitsFor(log);
   }
 
+  /** Logs that are held up here, and of which none of these learners holds more: clients would be no better off there. */
+  heldUpEverywhere(others: readonly number[]): string[] {
+    const hasMore = (learner: number, log: string): boolean =>
+      this.agreement.heldBy(learner, log) > (this.store.progress(log)?.next ?? 0);
+    return this.applier.heldUp().filter((log) => !others.some((learner) => hasMore(learner, log)));
+  }
+
   /** Slots that are known to have votes and are not applied here, over all logs but those in `without`. */
   lag(without: readonly string[] = []): number {
     const left = new Set(without);

@@ -239,9 +239,12 @@ test('slots behind a long command are not missing, and the command is named as w
   node.applier.post({ kind: 'known', log: LOG, next: 200_001 });
   node.applier.post({ kind: 'known', log: 'other', next: 7 });
   run(3);
-  expect(node.lag(node.applier.heldUp())).toBe(200_007);
+  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
   run(100);
-  expect([node.lag(), node.lag(node.applier.heldUp())]).toEqual([200_007, 7]);
+  expect([node.lag(), node.lag(node.heldUpEverywhere([2]))]).toEqual([200_007, 7]);
+  // The control: another learner has come further, so this one is behind.
+  node.agreement.holds(2, LOG, 2);
+  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
   expect(node.waitsFor(LOG)).toMatch(/^the command in slot 1 has been running for \d\.\d s/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
