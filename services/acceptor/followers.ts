@@ -9,6 +9,7 @@ import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { assertNever } from '../../shared/base/assert.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
+import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
@@ -217,8 +218,9 @@ export class Followers {
       case 'ended':
         return this.#write(follower, message.log, message, position);
       case 'tip':
-        // If it does not fit, the learner asks again.
-        follower.writer.write(encodeToLearner([message], position));
+        // The answer to a probe tells the learner that it has heard of all logs. If it is not sent, or does not fit, the learner asks again.
+        if (message.id !== PROBE.id || follower.dirty.size === 0)
+          follower.writer.write(encodeToLearner([message], position));
         return;
       default:
         assertNever(message);

@@ -89,7 +89,8 @@ export class AcceptorStreams {
     if ((this.#named & (1 << position)) !== 0) return;
     if (welcome !== undefined) this.send(position, PROBE);
     // The node handles what it has heard at the end of this turn.
-    if (messages.some(({ kind }) => kind === 'tip')) setImmediate(() => (this.#named |= 1 << position));
+    if (messages.some((each) => each.kind === 'tip' && each.id === PROBE.id))
+      setImmediate(() => (this.#named |= 1 << position));
   }
 
   #link(id: number, address: string, position: number): AcceptorStream {
