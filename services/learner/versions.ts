@@ -17,6 +17,8 @@ export class KeptVersions {
   readonly #log: Log;
   #rows: readonly Row[] = [];
   #writing = Promise.resolve();
+  /** The last write failed, so the next `keep` writes even if it changes nothing. */
+  #hasFailed = false;
   #isClosed = false;
 
   /** The caller holds the folder's lock. A file that is missing or damaged says nothing, which is always safe. */
@@ -37,7 +39,8 @@ export class KeptVersions {
   }
 
   keep(learner: number, machine: string, version: number): void {
-    if (this.#isClosed || this.of(learner, machine) === version) return;
+    if (this.#isClosed || (this.of(learner, machine) === version && !this.#hasFailed)) return;
+    this.#hasFailed = false;
     const others = this.#rows.filter((row) => row[0] !== learner || row[1] !== machine);
     const rows: readonly Row[] = [...others, [learner, machine, version]];
     this.#rows = rows;
@@ -57,6 +60,7 @@ export class KeptVersions {
       await writeFile(draft, JSON.stringify(rows), { mode: 0o600, flush: true });
       await rename(draft, this.#file);
     } catch (error) {
+      this.#hasFailed = true;
       this.#log.warn({ file: this.#file, error: messageOf(error) }, 'the versions of other learners cannot be saved');
     }
   }

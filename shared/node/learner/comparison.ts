@@ -152,6 +152,7 @@ export class Comparison {
     if (slot === store.progress(log)?.next && slot % store.checkpointSlots !== 0) {
       if (!this.#isLoading && !this.#loaded.has(log)) this.#loadOn(log, store.load(log));
       if (this.#isLoading) return undefined;
+      this.#loaded.delete(log);
     }
     return store.digestAt(log, slot);
   }
