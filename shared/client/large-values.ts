@@ -61,7 +61,7 @@ export class LargeValues {
   }
 }
 
-/** The large values of one stream. It lines up one at a time, so streams take turns, and has half of the room at most: its log may be stuck. */
+/** The large values of one stream. It lines up one at a time, so streams take turns, and only while it has less than half of the room: its log may be stuck. */
 export class StreamTurns {
   readonly #all: LargeValues | undefined;
   readonly #onTurn: () => void;

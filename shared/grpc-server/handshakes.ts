@@ -117,7 +117,7 @@ class Handshake {
   }
 }
 
-/** Not the clock: on a busy machine, that would make callers wait for what they did not cause. */
+/** Not the clock, which on a busy machine would mostly count other processes. It does count the other threads of this one. */
 function processorMs(): number {
   const { user, system } = process.cpuUsage();
   return (user + system) / 1_000;
