@@ -122,7 +122,11 @@ test('the commands of the README work in the order in which they stand', async (
       await start(here(command.replace(/^npm start( --)?/, '')));
       continue;
     }
-    const { code, out } = await run(here(command));
+    // The README kills a proposer, and a person types more slowly than that one is started again.
+    const { code, out } = await eventually('the proposer listens again', async () => {
+      const ended = await run(here(command));
+      return !ended.out.includes('connect: connection refused') && ended;
+    });
     expect({ command, out, isRefused: code !== 0 }).toEqual({ command, out, isRefused });
   }
 });

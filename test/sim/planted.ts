@@ -153,9 +153,10 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   },
   {
     name: 'a new leader’s session table lacks what it proposed again',
-    file: 'shared/paxos/proposer/leadership.ts',
-    find: 'if (slot >= next) admission.feed(slot, value);',
-    replace: 'if (slot >= next) admission.feed(slot, this.#ctx.noOp);',
+    file: 'shared/paxos/proposer/flights.ts',
+    find: 'if (slot >= from) admission.feed(slot, value);',
+    // The bytes of a no-op.
+    replace: 'if (slot >= from) admission.feed(slot, Uint8Array.of(8, 1));',
   },
   {
     name: 'a proposer takes an answer to its earlier start for its own',
@@ -333,8 +334,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a digest at the end of a log is compared with the one at the last checkpoint',
     file: 'shared/node/learner/comparison.ts',
-    find: 'const mine = store.digestAt(log, slot);',
-    replace: 'const mine = store.digestAt(log, slot - (slot % store.checkpointSlots));',
+    find: 'const mine = this.#digestAt(log, slot);',
+    replace: 'const mine = this.#digestAt(log, slot - (slot % this.#ports.store.checkpointSlots));',
   },
   {
     name: 'a no-op is proposed below a watermark',
