@@ -75,7 +75,10 @@ function syncError(ground: Ground, member: Member, nth: number): Fault {
         isGone() ?? (existsSync(out) && readFileSync(out, 'utf8').includes('INJECTED') ? true : undefined);
       await within(SYNC_MS_MAX, signal, isHit);
       strace.kill('SIGTERM');
+      // It can wait for ever to detach from a process that is ending, and keeps that process from being reaped meanwhile.
+      const late = setTimeout(() => strace.kill('SIGKILL'), SYNC_MS_MAX);
       await gone;
+      clearTimeout(late);
       // Only now: the sync may have come after the wait, while strace still ran.
       const hit = isHit();
       const ended = hit === true && (await within(PATIENCE_MS, signal, isGone)) === true;
