@@ -7,6 +7,7 @@ import { SynodError } from '../base/errors.ts';
 import { isNoMatter } from '../base/no-matter.ts';
 import { decodeText } from '../base/text.ts';
 import type { Disk } from '../ports/disk.ts';
+import { segmentNumber } from './segment.ts';
 
 /** The identity that the process claims. */
 export interface StampOwner {
@@ -31,7 +32,6 @@ const NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
 /** Names that may be in a folder before its stamp: the lock, and the remains of an interrupted first start. */
 const BEFORE_STAMP = /^(lock\.|identity\.new$)/;
-const SEGMENT = /^\d{10}\.seg$/;
 
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns. Rejects with
@@ -109,7 +109,7 @@ function refuseUsed(names: readonly string[], role: string): void {
 }
 
 async function firstStamp(disk: Disk, owner: StampOwner, draw: () => string, names: string[]): Promise<Stamp> {
-  if (names.some((name) => SEGMENT.test(name))) throw lostStampError();
+  if (names.some((name) => segmentNumber(name) !== undefined)) throw lostStampError();
   refuseUsed(names, owner.role);
   const { cluster, configuration, role, id } = owner;
   const stamp: Stamp = { format: FORMAT, cluster, configuration, role, id, disk: draw(), begun: false };
