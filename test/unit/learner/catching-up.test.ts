@@ -217,6 +217,15 @@ test('the slots of a log that no learner has can be left out of the lag', async 
   expect([second.lost([1]), second.lag(), second.lag(second.lost([1]))]).toEqual([[LOG], 100, 0]);
 });
 
+/** From now on, what the learners put off runs only when the returned function is called, so many turns at a time. */
+function turnByTurn(learners: Learners): (turns: number) => void {
+  const later: (() => void)[] = [];
+  learners.soon = (callback) => later.push(callback);
+  return (turns) => {
+    for (let turn = 0; turn < turns; turn++) later.shift()?.();
+  };
+}
+
 test('slots behind a long command are not missing, and the command is named as what the log waits for', async () => {
   const learners: Learners = new Learners(-1, {
     ...rowsMachine(-1),
@@ -227,11 +236,7 @@ test('slots behind a long command are not missing, and the command is named as w
       }
     },
   });
-  const later: (() => void)[] = [];
-  learners.soon = (callback) => later.push(callback);
-  const run = (turns: number): void => {
-    for (let turn = 0; turn < turns; turn++) later.shift()?.();
-  };
+  const run = turnByTurn(learners);
   const node = await learners.start(1);
   node.silence();
   const batch = Batch.of([open(1), command(1, 0, 1, 0)].map(encodeEntry));
@@ -262,11 +267,7 @@ test('rows are given between two long commands, and refused after a while in one
       return payload;
     },
   });
-  const later: (() => void)[] = [];
-  learners.soon = (callback) => later.push(callback);
-  const run = (turns: number): void => {
-    for (let turn = 0; turn < turns; turn++) later.shift()?.();
-  };
+  const run = turnByTurn(learners);
   const node = await learners.start(1);
   node.silence();
   for (let first = 0; first < 100; first++) {

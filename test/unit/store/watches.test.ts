@@ -146,18 +146,22 @@ test('a copy that takes the place of the log, and lacks what was compacted, ends
   expect(world.watches.length).toBe(1);
 });
 
+/** Calls back for every row that a range of the store yields from now on. */
+function onRowRead({ store: { rows } }: World, listener: () => void): void {
+  const range = rows.range.bind(rows);
+  rows.range = function* (from, below) {
+    for (const row of range(from, below)) {
+      listener();
+      yield row;
+    }
+  };
+}
+
 test('what one reads to catch up serves all, wherever they begin', () => {
   const world = new World();
   for (let i = 0; i < 3_000; i++) world.store.put('a', '');
   let reads = 0;
-  const { rows } = world.store;
-  const range = rows.range.bind(rows);
-  rows.range = function* (from, below) {
-    for (const row of range(from, below)) {
-      reads++;
-      yield row;
-    }
-  };
+  onRowRead(world, () => reads++);
   const starts = Array.from({ length: 100 }, (_, i) => 2 + ((i * 7) % 50));
   const others = { bounds: boundsOf(utf8('b'), new Uint8Array(0)) };
   const all = starts.map((from, i) => ({ from, heard: world.watch(from, i % 20 > 0 ? others : {}).heard }));
@@ -282,14 +286,7 @@ test('a large revision is read once, in however many turns its watches get it, a
     for (let i = 0; i < watches; i++) world.watch(0, { bounds, take: (events) => taken.push(events.length) });
     world.store.delete('k', 'l');
     let reads = 0;
-    const { rows } = world.store;
-    const range = rows.range.bind(rows);
-    rows.range = function* (from, below) {
-      for (const row of range(from, below)) {
-        reads++;
-        yield row;
-      }
-    };
+    onRowRead(world, () => reads++);
     world.watches.advance();
     expect(taken).toHaveLength(1);
     world.settle();
