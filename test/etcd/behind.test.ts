@@ -2,7 +2,7 @@
  * Goal: a learner that is behind takes new tokens, and lets ended ones do no harm. Method: two learners on a log in memory, called over real
  * sockets. The second applies nothing until it waits for a slot.
  */
-import { Client, credentials, Metadata } from '@grpc/grpc-js';
+import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import {
@@ -17,6 +17,7 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
@@ -74,7 +75,7 @@ async function login(name: string): Promise<string> {
 /** Asks for so many watches on one stream. Returns why each was refused; empty if it was not. */
 async function watch(count = 1): Promise<string[]> {
   const { path, requestSerialize, responseDeserialize } = WatchService.watch;
-  const client = new Client(stores[1].address, credentials.createInsecure());
+  const client = grpcClient(stores[1].address);
   const metadata = new Metadata();
   metadata.set('token', behind.token ?? '');
   const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);

@@ -1,6 +1,6 @@
 /** One side of a comparison, etcd or Synod: what it answers, with what must differ left out. */
-import { Client, credentials, Metadata } from '@grpc/grpc-js';
-import type { ClientDuplexStream, ServiceError } from '@grpc/grpc-js';
+import { Metadata } from '@grpc/grpc-js';
+import type { Client, ClientDuplexStream, ServiceError } from '@grpc/grpc-js';
 import { LeaseService, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
   LeaseKeepAliveRequest,
@@ -8,6 +8,7 @@ import type {
   WatchRequest,
   WatchResponse,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { grpcClient } from '../support/grpc-client.ts';
 import { until } from '../support/until.ts';
 import type { AnyMethod, Step } from './workload.ts';
 
@@ -39,7 +40,7 @@ export class Peer {
   readonly #open = new Set<bigint>();
 
   constructor(address: string) {
-    this.#client = new Client(address, credentials.createInsecure());
+    this.#client = grpcClient(address);
     this.#watch = this.#stream(WatchService.watch);
     this.#watch.on('data', (response: WatchResponse) => this.#heard.push(response));
     this.#renewals = this.#stream(LeaseService.leaseKeepAlive);

@@ -4,7 +4,7 @@
  */
 import { IncomingMessage, request as httpRequest, ServerResponse } from 'node:http';
 import { connect, Socket } from 'node:net';
-import { Client, credentials, Metadata } from '@grpc/grpc-js';
+import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
@@ -40,6 +40,7 @@ import type { UnaryHandler } from '../../shared/platform/grpc/methods.ts';
 import { Refusal } from '../../shared/store/errors.ts';
 import { Room } from '../../shared/grpc-server/relief.ts';
 import { Unread } from '../../shared/platform/grpc/http1.ts';
+import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
@@ -244,7 +245,7 @@ test('who observes an election hears of each leader in turn, and values of other
       };
       return work({ get, range: rows.range.bind(rows) }, head);
     });
-  const caller = new Client(store.address, credentials.createInsecure());
+  const caller = grpcClient(store.address);
   const { path, requestSerialize, responseDeserialize } = ElectionService.observe;
   const heard: string[] = [];
   caller
@@ -286,7 +287,7 @@ describe('a watch', () => {
   test('whose caller wants a leader ends where the cluster does not decide any more', async () => {
     const metadata = new Metadata();
     metadata.set('hasleader', 'true');
-    const caller = new Client(store.address, credentials.createInsecure());
+    const caller = grpcClient(store.address);
     const { path, requestSerialize, responseDeserialize } = WatchService.watch;
     const open = (...more: Metadata[]): Promise<unknown> =>
       new Promise((resolve) => {
@@ -335,7 +336,7 @@ describe('a watch', () => {
 /** The keys from a to z, in the parts in which they came. */
 async function streamed(): Promise<string[][]> {
   const { path, requestSerialize, responseDeserialize } = KVService.rangeStream;
-  const caller = new Client(store.address, credentials.createInsecure());
+  const caller = grpcClient(store.address);
   const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z'), sortTarget: Target.CREATE });
   const parts: string[][] = [];
   for await (const { rangeResponse } of caller.makeServerStreamRequest(
@@ -577,7 +578,7 @@ test('an answer that needs too much memory is refused, and the learner goes on',
     count: '1',
   });
   const { path, requestSerialize, responseDeserialize } = WatchService.watch;
-  const watcher = new Client(store.address, credentials.createInsecure());
+  const watcher = grpcClient(store.address);
   const stream = watcher.makeBidiStreamRequest(path, requestSerialize, responseDeserialize);
   const ended = new Promise((resolve) => stream.once('error', resolve));
   const all = WatchCreateRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z'), prevKv: true });
@@ -881,7 +882,7 @@ describe('HTTP/1 at the same port', () => {
 test('a snapshot needs one of a few places, and gives it back', async () => {
   const { snapshots } = store.served;
   const { path, requestSerialize, responseDeserialize } = MaintenanceService.snapshot;
-  const caller = new Client(store.address, credentials.createInsecure());
+  const caller = grpcClient(store.address);
   const save = (): Promise<unknown[]> =>
     caller.makeServerStreamRequest(path, requestSerialize, responseDeserialize, {}).toArray();
   for (const other of ['a', 'b']) snapshots.take(other, snapshots.max / 2);
@@ -898,7 +899,7 @@ test('a renewal at a learner that has just started names no revision from before
     await put('shown before');
   });
   const { path, requestSerialize, responseDeserialize } = LeaseService.leaseKeepAlive;
-  const caller = new Client(store.address, credentials.createInsecure());
+  const caller = grpcClient(store.address);
   const answers = await caller
     .makeBidiStreamRequest(path, requestSerialize, responseDeserialize)
     .end({ ID: 1n })

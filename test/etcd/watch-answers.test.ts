@@ -2,10 +2,11 @@
  * Goal: a client with gRPC's default limit of 4 MiB can take the answers of a watch, however many revisions a learner hands out at once.
  * Method: the services of a learner on a log in memory, called over real sockets.
  */
-import { Client, credentials } from '@grpc/grpc-js';
+import type { Client } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { PutRequest, TxnRequest, WatchCreateRequest, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { WatchResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { grpcClient } from '../support/grpc-client.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
@@ -14,7 +15,7 @@ let store: LocalStore;
 let client: Client;
 beforeEach(async () => {
   store = await LocalStore.start();
-  client = new Client(store.address, credentials.createInsecure());
+  client = grpcClient(store.address);
 });
 afterEach(async () => {
   client.close();

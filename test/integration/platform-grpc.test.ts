@@ -6,8 +6,8 @@ import { afterEach, describe, expect, test } from '@jest/globals';
 import { connect as connectHttp } from 'node:http2';
 import { connect as connectSocket, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
-import { Client, compressionAlgorithms, credentials, status } from '@grpc/grpc-js';
-import type { ServiceError } from '@grpc/grpc-js';
+import { compressionAlgorithms, status } from '@grpc/grpc-js';
+import type { Client, ServiceError } from '@grpc/grpc-js';
 import { InvariantError } from '../../shared/base/assert.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
@@ -23,6 +23,7 @@ import { errorOf } from '../../shared/wire/status.ts';
 import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.ts';
 import type { ReceivedStatus } from '../../shared/wire/status.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
+import { grpcClient } from '../support/grpc-client.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 import { TRANSPORT } from '../support/transport.ts';
 import { until } from '../support/until.ts';
@@ -167,7 +168,7 @@ describe('unary calls', () => {
 
   test('a caller without a deadline gets that of the server', async () => {
     const server = await start({ say: () => new Promise<Say>(noop) }, { deadlineMs: 30 });
-    const client = new Client(server.address, credentials.createInsecure());
+    const client = grpcClient(server.address);
     cleanups.push(() => {
       client.close();
     });
@@ -249,7 +250,7 @@ describe('unary calls', () => {
 
   test('a compressed request is refused, and an uncompressed one is not', async () => {
     const server = await start();
-    const gzip = new Client(server.address, credentials.createInsecure(), {
+    const gzip = grpcClient(server.address, {
       'grpc.default_compression_algorithm': compressionAlgorithms.gzip,
     });
     cleanups.push(() => {
@@ -295,7 +296,7 @@ describe('a server', () => {
 
   test('keeps nothing of who asks for the health of a service that there is not', async () => {
     const server = await start();
-    const client = new Client(server.address, credentials.createInsecure());
+    const client = grpcClient(server.address);
     const name = Buffer.concat([Buffer.from([10, 200, 1]), Buffer.alloc(200, 'x')]);
     const same = (bytes: Buffer): Buffer => bytes;
     const watch = (request: Buffer): ReturnType<Client['makeServerStreamRequest']> =>
@@ -579,7 +580,7 @@ test('the requests of calls in progress share a limited memory, and small ones a
   const server = await start({ count: noop }, { requestBytesMax: 200_000 });
   const connection = to(server);
   const large = { say: 'x'.repeat(99_980) };
-  const client = new Client(server.address, credentials.createInsecure());
+  const client = grpcClient(server.address);
   const hold = (): ReturnType<Client['makeServerStreamRequest']> =>
     client
       .makeServerStreamRequest(Echo.count.path, json.requestSerialize, json.responseDeserialize, large)
@@ -656,7 +657,7 @@ test('the message of a stream does not wait for all calls of its own caller', as
 });
 
 test('only so many watch the health of a server', async () => {
-  const client = new Client((await start()).address, credentials.createInsecure());
+  const client = grpcClient((await start()).address);
   cleanups.push(() => {
     client.close();
   });

@@ -2,12 +2,14 @@
 import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
-import { Client, credentials } from '@grpc/grpc-js';
+import { credentials } from '@grpc/grpc-js';
+import type { Client } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
 import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
 import type { ServerLimits } from '../../../shared/grpc-server/limits.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import type { GrpcServerOptions } from '../../../shared/grpc-server/server.ts';
+import { grpcClient } from '../../support/grpc-client.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate } from './certificate.ts';
 import { call, RawClient, request } from './raw-client.ts';
@@ -44,9 +46,11 @@ const same = (bytes: Buffer): Buffer => bytes;
 
 async function client(): Promise<Client> {
   const { port } = await serve();
-  const made = new Client(`127.0.0.1:${port}`, credentials.createSsl(Buffer.from(certificate.cert)), {
-    'grpc.ssl_target_name_override': 'localhost',
-  });
+  const made = grpcClient(
+    `127.0.0.1:${port}`,
+    { 'grpc.ssl_target_name_override': 'localhost' },
+    credentials.createSsl(Buffer.from(certificate.cert)),
+  );
   cleanups.push(() => {
     made.close();
   });
