@@ -150,7 +150,7 @@ export class Applier {
   waitsFor(log: string): string {
     const running = this.running(log);
     if (running !== undefined)
-      return `the command in slot ${String(running.slot)} has been running for ${(running.ms / 1_000).toFixed(1)} s, and later ones wait behind it`;
+      return `applying slot ${String(running.slot)} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
     const why = this.#machine.waitsFor(log);
     return why !== '' && this.lacksSpace(log) ? NO_SPACE : why;
   }

@@ -250,7 +250,7 @@ test('slots behind a long command are not missing, and the command is named as w
   // The control: another learner has come further, so this one is behind.
   node.agreement.holds(2, LOG, 2);
   expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
-  expect(node.waitsFor(LOG)).toMatch(/^the command in slot 1 has been running for \d\.\d s/);
+  expect(node.waitsFor(LOG)).toMatch(/^applying slot 1 has taken \d\.\d s so far/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
 
