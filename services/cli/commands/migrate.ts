@@ -187,7 +187,7 @@ function report(done: Written, { io, json, place }: StoreContext): number {
     `${countText(keys, 'key')} and ${countText(leases, 'lease')} are in the store; ${countText(written, 'key')} written (${bytesText(bytes)}), ${String(deleted)} deleted`,
   );
   const left = [
-    'revisions and history: the keys have new revisions here',
+    'revisions and history: a key gets a new revision when it is written here',
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease ended meanwhile`]),
     ...(users.length === 0
       ? []
