@@ -492,8 +492,8 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions): stri
 
 /** Where etcdctl does not look by itself. */
 function etcdFlag({ members }: Cluster): string {
-  const address = members.find(({ etcd }) => etcd !== undefined)?.etcd ?? '';
-  return address.endsWith(':2379') ? '' : `--endpoints ${address} `;
+  const addresses = members.flatMap(({ etcd }) => etcd ?? []);
+  return addresses[0]?.endsWith(':2379') === true ? '' : `--endpoints ${addresses.join(',')} `;
 }
 
 /** What a shell needs for `synodctl` and `etcdctl`. */
