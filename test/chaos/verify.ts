@@ -6,7 +6,7 @@ import { faultsOf } from '../e2e/history.ts';
 import type { Learned, Operation } from '../e2e/history.ts';
 import { check } from '../linear/check.ts';
 import type { Recorded, Verdict } from '../linear/check.ts';
-import { COUNTER, DECREE, logModel, placed } from '../linear/models.ts';
+import { counterModel, DECREE, logModel, placed } from '../linear/models.ts';
 import type { CounterOp, DecreeOp, LogOp } from '../linear/models.ts';
 import type { DecreeHistory, History, LogHistory } from './history.ts';
 
@@ -64,7 +64,8 @@ export function verify(history: History, copies: readonly Copy[]): Judgement {
       const op = { kind: 'get', value: counters.get(name) ?? 0 } as const;
       return { op, calledMs: LAST_MS, returnedMs: LAST_MS };
     });
-    judge(`counter ${name}`, operations, check(COUNTER, [...operations, ...last]));
+    const all = [...operations, ...last];
+    judge(`counter ${name}`, operations, check(counterModel(all), all));
   }
   return { violations, ...count };
 }

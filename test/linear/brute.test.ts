@@ -6,11 +6,11 @@
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { Prng } from '../support/prng.ts';
-import { isLinearizable, playsDecree, playsLog } from './brute.ts';
+import { isLinearizable, playsCounter, playsDecree, playsLog } from './brute.ts';
 import { check } from './check.ts';
 import type { Recorded } from './check.ts';
-import { DECREE, logModel, placed } from './models.ts';
-import type { DecreeOp, LogOp } from './models.ts';
+import { counterModel, DECREE, logModel, placed } from './models.ts';
+import type { CounterOp, DecreeOp, LogOp } from './models.ts';
 
 const RUNS = 2_000;
 const SLOTS_MAX = 6;
@@ -86,6 +86,27 @@ function hurtDecree(history: readonly Recorded<DecreeOp>[], random: Prng): Recor
   });
 }
 
+function counterHistory(random: Prng): Recorded<CounterOp>[] {
+  let value = 0;
+  return Array.from({ length: 2 + random.below(OPERATIONS_MAX - 1) }, (_, at): Recorded<CounterOp> => {
+    const times = timesOf(random, at, false);
+    if (random.chance(0.3)) return { ...times, op: { kind: 'get', value } };
+    const [by, isOpen] = [1 + random.below(2), random.chance(0.5)];
+    if (!isOpen || random.chance(0.7)) value += by;
+    if (isOpen) return { ...times, returnedMs: undefined, op: { kind: 'add', by, value: undefined } };
+    return { ...times, op: { kind: 'add', by, value } };
+  });
+}
+
+function hurtCounter(history: readonly Recorded<CounterOp>[], random: Prng): Recorded<CounterOp>[] {
+  const at = random.below(history.length);
+  return history.map((each, place) => {
+    if (place !== at || each.returnedMs === undefined) return each;
+    if (random.chance(0.5)) return { ...each, ...timesOf(random, random.below(history.length), false) };
+    return { ...each, op: { ...each.op, value: random.below(6) } };
+  });
+}
+
 /** Compares on many histories; returns how many were linearizable. */
 function compare<Op>(
   make: (random: Prng) => readonly Recorded<Op>[],
@@ -121,6 +142,15 @@ describe('the checker says what the definition says', () => {
     const right = compare(decreeHistory, hurtDecree, (history) => ({
       checker: check(DECREE, history).kind === 'linearizable',
       definition: isLinearizable(history, playsDecree),
+    }));
+    expect(right).toBeGreaterThan(RUNS / 4);
+    expect(right).toBeLessThan((3 * RUNS) / 4);
+  });
+
+  test('of counters', () => {
+    const right = compare(counterHistory, hurtCounter, (history) => ({
+      checker: check(counterModel(history), history).kind === 'linearizable',
+      definition: isLinearizable(history, playsCounter),
     }));
     expect(right).toBeGreaterThan(RUNS / 4);
     expect(right).toBeLessThan((3 * RUNS) / 4);

@@ -3,7 +3,7 @@
  * all that returned, each told to a plain object. For histories of a few operations; it is what the checker is compared with.
  */
 import type { Recorded } from './check.ts';
-import type { DecreeOp, LogOp } from './models.ts';
+import type { CounterOp, DecreeOp, LogOp } from './models.ts';
 
 /** A plain object: tells whether the operations, in this order, get the answers that they carry. */
 export type Plays<Op> = (order: readonly Op[]) => boolean;
@@ -74,6 +74,16 @@ export const playsDecree: Plays<DecreeOp> = (order) => {
   for (const op of order) {
     if (op.kind === 'decide') value ??= op.value;
     if ((op.kind === 'look' || op.chosen !== undefined) && op.chosen !== value) return false;
+  }
+  return true;
+};
+
+/** A counter as a number. */
+export const playsCounter: Plays<CounterOp> = (order) => {
+  let value = 0;
+  for (const op of order) {
+    if (op.kind === 'add') value += op.by;
+    if (op.value !== undefined && op.value !== value) return false;
   }
   return true;
 };

@@ -3,8 +3,8 @@ import { describe, expect, test } from '@jest/globals';
 import { Prng } from '../support/prng.ts';
 import { check } from './check.ts';
 import type { Recorded } from './check.ts';
-import { DECREE, logModel, placed } from './models.ts';
-import type { DecreeOp, LogOp } from './models.ts';
+import { counterModel, DECREE, logModel, placed } from './models.ts';
+import type { CounterOp, DecreeOp, LogOp } from './models.ts';
 
 const at = <Op>(calledMs: number, returnedMs: number | undefined, op: Op): Recorded<Op> => ({
   calledMs,
@@ -178,6 +178,20 @@ describe('a long history', () => {
     if (verdict.kind !== 'broken') throw new Error(`the verdict is ${verdict.kind}`);
     expect(verdict.stuck).toContain(lost[hurt]?.op);
     expect(Math.abs(verdict.done - hurt)).toBeLessThan(50);
+  });
+
+  test.each([
+    ['linearizable', 25],
+    ['broken', 19],
+  ])('of a counter with 70 additions of unknown outcome is judged: %s', (kind, last) => {
+    const history = [
+      ...Array.from({ length: 70 }, (_, i) =>
+        at<CounterOp>(i, undefined, { kind: 'add', by: 1 + (i % 5), value: undefined }),
+      ),
+      at<CounterOp>(100, 101, { kind: 'get', value: 20 }),
+      at<CounterOp>(102, 103, { kind: 'get', value: last }),
+    ];
+    expect(check(counterModel(history), history, 10_000).kind).toBe(kind);
   });
 
   test('that would take too many states is given up, which is another verdict', () => {

@@ -24,6 +24,8 @@ export interface Model<State, Op> {
   key(state: State): string;
   /** Of several operations that may be next, the one with the least rank is tried first. It changes the time of a check, never its verdict. */
   rank(op: Op): number;
+  /** Equal for operations without a return that can stand in for one another, of which only one is tried. Undefined for all others. */
+  likeness?(op: Op): number | undefined;
 }
 
 export type Verdict<Op> =
@@ -54,9 +56,8 @@ export function check<State, Op>(
   const left = new Left(history);
   const seen = new Seen();
   const choices = (state: State): (readonly [number, State])[] =>
-    left
-      .candidates()
-      .map((at) => ({ at, op: (history[at] as Recorded<Op>).op }))
+    unlike(left.candidates(), (at) => model.likeness?.(opAt(history, at)))
+      .map((at) => ({ at, op: opAt(history, at) }))
       .sort((a, b) => model.rank(a.op) - model.rank(b.op))
       .flatMap(({ at, op }) => model.step(state, op).map((after) => [at, after] as const));
   const frames: Frame<State>[] = [{ taken: -1, next: choices(model.initial), tried: 0 }];
@@ -83,6 +84,18 @@ export function check<State, Op>(
     frames.push({ taken: at, next: choices(state), tried: 0 });
   }
   return { kind: 'linearizable', states };
+}
+
+/** Without those that are like an earlier one. */
+function unlike(candidates: readonly number[], likenessOf: (at: number) => number | undefined): number[] {
+  const met = new Set<number>();
+  return candidates.filter((at) => {
+    const likeness = likenessOf(at);
+    if (likeness === undefined) return true;
+    const isNew = !met.has(likeness);
+    met.add(likeness);
+    return isNew;
+  });
 }
 
 function opAt<Op>(history: readonly Recorded<Op>[], at: number): Op {

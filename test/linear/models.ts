@@ -137,14 +137,26 @@ export type CounterOp =
   | { readonly kind: 'add'; readonly by: number; readonly value: number | undefined }
   | { readonly kind: 'get'; readonly value: number };
 
-/** A counter that only grows, so answers tell their order. */
-export const COUNTER: Model<number, CounterOp> = {
-  initial: 0,
-  key: String,
-  rank: (op) => (op.kind === 'get' ? op.value + 0.5 : (op.value ?? Infinity)),
-  step(state, op) {
-    if (op.kind === 'get') return op.value === state ? [state] : [];
-    const next = state + op.by;
-    return op.value === undefined || op.value === next ? [next] : [];
-  },
-};
+/**
+ * A counter that only grows, so answers tell their order. It must pass through every value that an answer in `history` names. So an
+ * addition of unknown outcome is not tried where it would step over one: the search would go through all sets of such additions in vain.
+ */
+export function counterModel(history: readonly Recorded<CounterOp>[]): Model<number, CounterOp> {
+  const named = history.flatMap(({ op }) => {
+    if (op.value === undefined) return [];
+    return op.kind === 'get' ? [op.value] : [op.value - op.by, op.value];
+  });
+  named.sort((a, b) => a - b);
+  return {
+    initial: 0,
+    key: String,
+    rank: (op) => (op.kind === 'get' ? op.value + 0.5 : (op.value ?? Infinity)),
+    likeness: (op) => (op.kind === 'add' && op.value === undefined ? op.by : undefined),
+    step(state, op) {
+      if (op.kind === 'get') return op.value === state ? [state] : [];
+      const next = state + op.by;
+      if (op.value !== undefined) return op.value === next ? [next] : [];
+      return next <= (named.find((value) => value > state) ?? state) ? [next] : [];
+    },
+  };
+}
