@@ -251,7 +251,7 @@ describe('linearizable reads', () => {
     };
     cluster.vote('x', 0, [open()]);
     const request = { header: undefined, log: 'x', from: 0, limit: 0, linearizable: true, all: false };
-    const error = await refusalSaying(/did not come in time: the command in slot 0 has been running/, (timeoutMs) =>
+    const error = await refusalSaying(/did not come in time: applying slot 0 has taken/, (timeoutMs) =>
       client.unary(service.read, request, { timeoutMs }),
     );
     expect(error.code).toBe('DEADLINE_EXCEEDED');
