@@ -168,7 +168,8 @@ export function restoreHead(log: LogRecord, record: Extract<AcceptorRecord, { ki
   log.promised = record.promised;
   log.state = record.state;
   log.openFrom = record.openFrom;
-  log.highest = Math.max(log.highest, record.highest);
+  // A head also counts votes that are still queued, and a crash may lose those. The votes that it did not lose follow the head.
+  log.highest = Math.max(log.highest, Math.min(record.highest, record.watermark - 1));
   if (record.voted !== undefined) log.voted = maxBallot(log.voted, record.voted);
 }
 

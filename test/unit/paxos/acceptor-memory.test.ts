@@ -39,6 +39,22 @@ describe('the head of a segment', () => {
     expect([...a.machine.head()]).toEqual([expect.objectContaining({ voted: classic(6, 2), highest: 0 })]);
   });
 
+  test('does not stand for a vote that a crash kept from the journal: its slot would get a no-op, even that of a decree', () => {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(2), 0, 'x'));
+    // The head is written while the vote is still queued.
+    const promised = fromHead(a).promise(prepare(classic(3)));
+    expect([promised.highest, promised.votes]).toEqual([-1, []]);
+  });
+
+  test('keeps the end of what is chosen when the votes are gone', () => {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(2), 0, 'x'));
+    a.ask({ ...accept(classic(2), 1, 'y'), watermark: 1 });
+    const promised = fromHead(a).promise(prepare(classic(3)));
+    expect([promised.highest, promised.watermark]).toEqual([0, 1]);
+  });
+
   test('of a log without votes names no ballot of a vote', () => {
     const a = new AcceptorRig();
     a.promise(prepare(classic(2)));

@@ -476,8 +476,9 @@ describe('R10: floors', () => {
     // From the head of a segment alone, when all else was deleted:
     const bare = new AcceptorRig();
     for (const record of a.machine.head()) bare.machine.restore(record, undefined);
+    // Slots 6 to 9 are above the floor: their votes stay in the journal, and only they raise the highest slot further.
     expect([...bare.machine.status()][0]).toEqual(
-      expect.objectContaining({ promised: classic(1), state: 'led', highest: 9, floor: 6, watermark: 6 }),
+      expect.objectContaining({ promised: classic(1), state: 'led', highest: 5, floor: 6, watermark: 6 }),
     );
     expect(refusal(bare.answer(prepare(classic(1, 0)))).reason).toBe('ballot');
   });
