@@ -1,6 +1,7 @@
 /** Sends any bytes to any method, in any order, and says how the call ended. */
-import { Client, credentials, Metadata, status as STATUS } from '@grpc/grpc-js';
+import { Metadata, status as STATUS, type Client } from '@grpc/grpc-js';
 import { SECRET_HEADER } from '../../shared/platform/membership-secret.ts';
+import { grpcClient } from '../support/grpc-client.ts';
 import type { Method } from './message.ts';
 
 export type Step = { readonly send: Buffer } | 'half-close' | 'cancel' | 'pause';
@@ -83,12 +84,7 @@ export class Caller {
   #clientOf(address: string): Client {
     const known = this.#clients.get(address);
     if (known !== undefined) return known;
-    const options = {
-      'grpc.max_receive_message_length': -1,
-      'grpc.max_send_message_length': -1,
-      'grpc.use_local_subchannel_pool': 1,
-    };
-    const client = new Client(address, credentials.createInsecure(), options);
+    const client = grpcClient(address, { 'grpc.max_receive_message_length': -1, 'grpc.max_send_message_length': -1 });
     this.#clients.set(address, client);
     return client;
   }

@@ -2,11 +2,12 @@
 import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
 import type { ConnectionOptions, SecureVersion } from 'node:tls';
-import { Client, credentials, Metadata, status as STATUS } from '@grpc/grpc-js';
-import type { ClientDuplexStream } from '@grpc/grpc-js';
+import { credentials, Metadata, status as STATUS } from '@grpc/grpc-js';
+import type { Client, ClientDuplexStream } from '@grpc/grpc-js';
 import type { Pair } from '../../services/cli/cert/authority.ts';
 import { SECRET_HEADER } from '../../shared/platform/membership-secret.ts';
 import { until } from '../support/until.ts';
+import { grpcClient } from '../support/grpc-client.ts';
 import { RawClient } from '../unit/grpc-server/raw-client.ts';
 
 export interface Shown {
@@ -59,10 +60,7 @@ export class Visitor {
     const bytes = (text?: string): Buffer | null => (text === undefined ? null : Buffer.from(text));
     const secured =
       ca === undefined ? undefined : credentials.createSsl(bytes(ca), bytes(pair?.key), bytes(pair?.certificate));
-    this.#client = new Client(address, secured ?? credentials.createInsecure(), {
-      'grpc.ssl_target_name_override': 'localhost',
-      'grpc.use_local_subchannel_pool': 1,
-    });
+    this.#client = grpcClient(address, { 'grpc.ssl_target_name_override': 'localhost' }, secured);
     if (secret !== undefined) this.#metadata.set(SECRET_HEADER, secret);
   }
 

@@ -24,7 +24,10 @@ export interface Model<State, Op> {
   key(state: State): string;
   /** Of several operations that may be next, the one with the least rank is tried first. It changes the time of a check, never its verdict. */
   rank(op: Op): number;
-  /** Equal for operations without a return that can stand in for one another, of which only one is tried. Undefined for all others. */
+  /**
+   * Operations that never returned and have the same effect, such as two additions of 1, are interchangeable. They get the same number
+   * here, and the search tries only the first of them at each step. Undefined for all other operations.
+   */
   likeness?(op: Op): number | undefined;
 }
 
