@@ -1,12 +1,16 @@
 /** Goal: no request takes much more memory or time than its size lets expect. Method: a store on a log in memory, called over real sockets. */
-import { connect } from 'node:net';
+import { IncomingMessage, ServerResponse } from 'node:http';
+import { connect, Socket } from 'node:net';
 import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { METHODS } from '../../services/learner/etcd/json-methods.ts';
 import { pagesOf } from '../../services/learner/etcd/pages.ts';
+import { Room } from '../../shared/grpc-server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
-import { KVService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { Unread } from '../../shared/platform/grpc/http1.ts';
+import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
 import { until } from '../support/until.ts';
@@ -94,6 +98,37 @@ test('reads that waited for a quorum together have their turns with everything e
     });
   await Promise.all(['greedy', 'greedy', 'greedy', 'greedy', 'other'].map(read));
   expect(seen.indexOf('other')).toBe(2);
+});
+
+test('the rights for writes are checked in turns, because a user may have very many', async () => {
+  await post('/v3/auth/user/add', '{"name":"root","password":"p"}');
+  await post('/v3/auth/user/grant', '{"user":"root","role":"root"}');
+  await post('/v3/auth/enable', '{}');
+  const seen: string[] = [];
+  jest.spyOn(store.served, 'permitsOf').mockImplementation((_rows, call) => {
+    for (const end = performance.now() + 11; performance.now() < end;);
+    seen.push(call.source);
+    throw new Error('checked');
+  });
+  const put = (source: string): Promise<unknown> =>
+    store.served.change(callOf(source), { $case: 'put', value: PutRequest.fromPartial({ key: Uint8Array.of(1) }) });
+  await Promise.allSettled(['greedy', 'greedy', 'greedy', 'greedy', 'other'].map(put));
+  expect(seen.slice(0, 3)).toContain('other');
+});
+
+test('an answer above 32 MiB is not turned into JSON', () => {
+  const statusOf = (bytes: number): number => {
+    const request = new IncomingMessage(new Socket());
+    const response = new ServerResponse(request);
+    const method = { ...METHODS.get('/v3/kv/range')!, write: () => ({}) };
+    const unread = new Unread(Infinity, new Room(), 'caller');
+    new HttpCall(request, response, { method, identity: undefined, isStream: false, unread }).respond(
+      Buffer.allocUnsafe(bytes),
+    );
+    response.emit('close');
+    return response.statusCode;
+  };
+  expect([2 ** 25, 2 ** 25 + 1].map(statusOf)).toEqual([200, 429]);
 });
 
 test('long reads together hold no more than twice what one may, and all end', async () => {

@@ -17,6 +17,8 @@ const HTTP_STATUS: Readonly<Record<number, number>> = {
 };
 /** An error may repeat what the caller sent, and nothing counts it while it waits to be taken. */
 const MESSAGE_LENGTH_MAX = 1_000;
+/** An answer becomes JSON in one piece, which takes about 10 ms and 6 MB for each megabyte. */
+const ANSWER_BYTES_MAX = 32 * 1024 * 1024;
 /** What a message that waits for its handler counts beyond its bytes. */
 const WAITING_BYTES = 256;
 const { headersMax, headerBytesMax } = SERVER_LIMITS;
@@ -109,8 +111,13 @@ export class HttpCall implements ServedCall {
     this.#unread.release(bytes);
   }
 
-  /** Undefined where there is no room for the answer, or where it is larger than a text can be; the call has failed then. */
+  /** Undefined where there is no room for the answer, or where it is too large; the call has failed then. */
   #jsonOf(message: Buffer): string | undefined {
+    if (message.length > ANSWER_BYTES_MAX) {
+      const why = `the answer has ${String(message.length)} bytes, and by JSON the limit is ${String(ANSWER_BYTES_MAX)}`;
+      this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `${why}; ask for less at a time, or use gRPC` });
+      return undefined;
+    }
     if (!this.#hold(message.length)) return undefined;
     try {
       return JSON.stringify(this.#method.write(message));

@@ -193,9 +193,13 @@ export class ServedStore {
       if (request.$case === 'txn') permits.identify();
     };
     if (!ADMITTED_LOCALLY.has(request.$case)) return this.look(call, false, check);
+    // The renewal of a lease must not wait behind its caller's reads and writes.
+    const line = request.$case === 'leaseKeepAlive' ? `renewals of ${call.source}` : call.source;
     try {
-      // Not in a turn: the renewal of a lease must not wait behind its caller's reads.
-      this.node.view(check);
+      // In a turn, because a user may have tens of thousands of permissions.
+      await this.#slices.get(line, () => {
+        this.node.view(check);
+      });
     } catch (error) {
       if (!(error instanceof Refusal)) throw error;
       // This learner may be behind. A refusal changes nothing, so a linearizable read can decide it (R13).
