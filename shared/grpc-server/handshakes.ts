@@ -4,6 +4,8 @@
  *
  * Node's TLS reads from the system by itself, and a stream in between makes every call a fifth more costly. So it is stopped for the one
  * part of the handshake that holds the certificates, and gets that part from here.
+ *
+ * It also bounds KeyUpdate messages, the part of the handshake that may come again at any time. They bring no data, so no other limit sees them.
  */
 import { readSync } from 'node:fs';
 import type { Server, TLSSocket } from 'node:tls';
@@ -15,6 +17,8 @@ export const CERTIFICATES_BYTES_MAX = 10 * 1024;
 const USUAL_MS = 2;
 /** An address waits so many times as long as it cost beyond that without a valid certificate. */
 const WAIT_FACTOR = 9;
+/** Others may share the address, so the wait ends soon after the trouble. Milliseconds. */
+const OWED_MS_MAX = 60_000;
 
 /** Nothing says when bytes have come. The pause between two looks is this part of the time so far, up to a limit. */
 const PAUSE_PART = 1 / 4;
@@ -22,6 +26,14 @@ const PAUSE_MS_MAX = 1_000;
 
 /** TLS 1.3 makes this key before the server's hello leaves. Only with that hello can the caller encrypt its certificates. */
 const HELLO_KEY = 'SERVER_HANDSHAKE_TRAFFIC_SECRET ';
+
+/** OpenSSL makes this key for each KeyUpdate of the caller. */
+const UPDATED_KEY = 'CLIENT_TRAFFIC_SECRET_N ';
+/** So many may come in so many milliseconds. Libraries send one after gigabytes. */
+export const KEY_UPDATES_MAX = 10;
+const KEY_UPDATES_MS = 10_000;
+/** TLS still handles all that it has read from a connection that is closed: up to 64 KiB, which cost about this much. Milliseconds. */
+const LAST_READ_MS = 50;
 
 /** Not documented by Node, which itself uses `receive` for bytes that were read before TLS began. */
 interface Handle {
@@ -34,28 +46,68 @@ interface Handle {
 
 const scratch = Buffer.allocUnsafeSlow(CERTIFICATES_BYTES_MAX);
 
-/** A caller that sends too much is reported as `tlsClientError`. */
-export function boundHandshakes(server: Server): void {
-  const waiting = new Set<string>();
+/** A caller that sends too much in its handshake is reported as `tlsClientError`. `onCutOff` hears of those that do so later. */
+export function boundHandshakes(server: Server, onCutOff?: (socket: TLSSocket, why: string) => void): void {
+  const waiting = new Waiting();
+  const updates = new WeakMap<TLSSocket, { count: number; readonly until: number }>();
+  const onUpdate = (socket: TLSSocket): void => {
+    const now = performance.now();
+    let recent = updates.get(socket);
+    if (recent === undefined || now > recent.until)
+      updates.set(socket, (recent = { count: 0, until: now + KEY_UPDATES_MS }));
+    if (++recent.count <= KEY_UPDATES_MAX || socket.destroyed) return;
+    waiting.charge(socket.remoteAddress ?? '', LAST_READ_MS);
+    onCutOff?.(
+      socket,
+      `it renewed its keys (KeyUpdate) more than ${KEY_UPDATES_MAX} times in ${KEY_UPDATES_MS / 1_000} s, which is a fixed limit`,
+    );
+    socket.destroy();
+  };
   server.on('keylog', (line: Buffer, socket: TLSSocket) => {
+    if (line.toString('latin1', 0, UPDATED_KEY.length) === UPDATED_KEY) onUpdate(socket);
     if (line.toString('latin1', 0, HELLO_KEY.length) !== HELLO_KEY) return;
     const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
     if (handle !== null && handle.fd >= 0) new Handshake(socket, handle, waiting).begin();
   });
 }
 
+/** The addresses whose handshakes do not go on for now. */
+class Waiting {
+  /** Milliseconds that each must wait after the wait that has begun. */
+  readonly #owedMs = new Map<string, number>();
+
+  has(address: string): boolean {
+    return this.#owedMs.has(address);
+  }
+
+  /** Waits add up, or many connections that were opened before would cost an address no more than one. */
+  charge(address: string, costMs: number): void {
+    const owedMs = this.#owedMs.get(address);
+    if (owedMs === undefined) this.#wait(address, costMs * WAIT_FACTOR);
+    else this.#owedMs.set(address, Math.min(owedMs + costMs * WAIT_FACTOR, OWED_MS_MAX));
+  }
+
+  #wait(address: string, ms: number): void {
+    this.#owedMs.set(address, 0);
+    setTimeout(() => {
+      const owedMs = this.#owedMs.get(address) ?? 0;
+      if (owedMs > 0) this.#wait(address, owedMs);
+      else this.#owedMs.delete(address);
+    }, ms).unref();
+  }
+}
+
 class Handshake {
   readonly #socket: TLSSocket;
   readonly #handle: Handle;
-  /** The addresses whose handshakes do not go on for now. */
-  readonly #waiting: Set<string>;
+  readonly #waiting: Waiting;
   readonly #address: string;
   readonly #began = performance.now();
   #leftBytes = CERTIFICATES_BYTES_MAX;
   /** In processor time. What is done for the caller from then on is no cost of its handshake. */
   #endedAt: number | undefined;
 
-  constructor(socket: TLSSocket, handle: Handle, waiting: Set<string>) {
+  constructor(socket: TLSSocket, handle: Handle, waiting: Waiting) {
     this.#socket = socket;
     this.#handle = handle;
     this.#waiting = waiting;
@@ -112,8 +164,7 @@ class Handshake {
     this.#handle.receive(scratch.subarray(0, bytes));
     const excessMs = (this.#endedAt ?? processorMs()) - before - USUAL_MS;
     if (excessMs <= 0 || this.#socket.authorized) return;
-    this.#waiting.add(this.#address);
-    setTimeout(() => this.#waiting.delete(this.#address), excessMs * WAIT_FACTOR).unref();
+    this.#waiting.charge(this.#address, excessMs);
   }
 }
 

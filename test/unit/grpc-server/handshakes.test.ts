@@ -1,4 +1,5 @@
 /** Goal: the certificates of a stranger cost little, and the handshakes of others are as ever. Method: real handshakes on loopback. */
+import { createCipheriv, createHmac } from 'node:crypto';
 import { once } from 'node:events';
 import { get } from 'node:https';
 import { connect as connectPlain } from 'node:net';
@@ -8,7 +9,7 @@ import { connect } from 'node:tls';
 import type { ConnectionOptions } from 'node:tls';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { FRAME } from '../../../shared/grpc-server/frames.ts';
-import { CERTIFICATES_BYTES_MAX } from '../../../shared/grpc-server/handshakes.ts';
+import { CERTIFICATES_BYTES_MAX, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
 import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
@@ -104,6 +105,43 @@ test('a caller that leaves in the middle of its handshake is let go', async () =
   await until(() => raw.closed);
 });
 
+/** HKDF-Expand-Label of RFC 8446, section 7.1. */
+function expand(secret: Buffer, label: string, bytes: number): Buffer {
+  const info = Buffer.concat([Buffer.of(0, bytes, 6 + label.length), Buffer.from(`tls13 ${label}`), Buffer.of(0, 1)]);
+  return createHmac('sha256', secret).update(info).digest().subarray(0, bytes);
+}
+
+/** Node has no call that sends a KeyUpdate. This caller makes its records itself after its handshake. */
+async function updater({ port, greeted }: Awaited<ReturnType<typeof serve>>, localAddress = '127.0.0.1') {
+  const raw = connectPlain({ port, host: '127.0.0.1', localAddress }).on('error', () => undefined);
+  cleanups.push(() => raw.destroy());
+  const between = new Duplex({ read: () => undefined, write: (chunk: Buffer, _, done) => raw.write(chunk, done) });
+  raw.on('data', (chunk: Buffer) => between.push(chunk));
+  const before = greeted.length;
+  const socket = connect({ ...towards, socket: between, ciphers: 'TLS_AES_128_GCM_SHA256' });
+  socket.on('error', () => undefined).resume();
+  let secret: Buffer = Buffer.alloc(0);
+  socket.on('keylog', (line: Buffer) => {
+    const [label, , hex = ''] = line.toString().trim().split(' ');
+    if (label === 'CLIENT_TRAFFIC_SECRET_0') secret = Buffer.from(hex, 'hex');
+  });
+  await until(() => greeted.length > before);
+  const seal = (content: Buffer): Buffer => {
+    const head = Buffer.of(23, 3, 3, 0, content.length + 16);
+    const cipher = createCipheriv('aes-128-gcm', expand(secret, 'key', 16), expand(secret, 'iv', 12)).setAAD(head);
+    return Buffer.concat([head, cipher.update(content), cipher.final(), cipher.getAuthTag()]);
+  };
+  const update = (count: number): void => {
+    const records = Array.from({ length: count }, () => {
+      const record = seal(Buffer.of(24, 0, 0, 1, 0, 22));
+      secret = expand(secret, 'traffic upd', 32);
+      return record;
+    });
+    raw.write(Buffer.concat(records));
+  };
+  return { raw, port: raw.localPort, update };
+}
+
 /** The next part of a handshake seems to take an hour. */
 function makeCostly(): void {
   const cpuUsage = jest.spyOn(process, 'cpuUsage').mockReturnValue({ user: 0, system: 0 });
@@ -128,4 +166,32 @@ test('a valid certificate makes nobody wait (control)', async () => {
   const { open } = await serve();
   makeCostly();
   for (let i = 0; i < 2; i++) expect(await isHeard(open(friend))).toBe(true);
+});
+
+test('a caller that renews its keys without end is cut off, and one that does so a few times is not', async () => {
+  const served = await serve();
+  const [few, many] = [await updater(served), await updater(served)];
+  few.update(KEY_UPDATES_MAX);
+  many.update(10 * KEY_UPDATES_MAX);
+  await until(() => many.raw.closed);
+  const why = `127.0.0.1:${String(many.port)} it renewed its keys (KeyUpdate) more than 10 times in 10 s`;
+  expect(served.refusals).toEqual([expect.stringContaining(why)]);
+  expect(few.raw.closed).toBe(false);
+});
+
+(process.platform === 'linux' ? test : test.skip)('its address then waits, and others do not', async () => {
+  const served = await serve();
+  const { port, open, greeted } = served;
+  const many = await updater(served, '127.0.0.2');
+  // The wait does not end within this test.
+  const real = setTimeout;
+  jest
+    .spyOn(globalThis, 'setTimeout')
+    .mockImplementation((work, ms = 0) => real(work, ms > 300 ? 3_600_000 : ms).unref());
+  many.update(KEY_UPDATES_MAX + 1);
+  await until(() => many.raw.closed);
+  const socket = connectPlain({ port, host: '127.0.0.1', localAddress: '127.0.0.2' });
+  await once(open({ socket }).socket, 'secureConnect');
+  for (let i = 0; i < 5; i++) expect(await isHeard(open(friend))).toBe(true);
+  expect(greeted.filter((address) => address === '127.0.0.2')).toHaveLength(1);
 });
