@@ -74,6 +74,7 @@ export function logsResponse(
   return {
     logs: chosen.slice(0, limit).map((each) => logStatus(each, holders, byDisk)),
     more: chosen.length > limit,
+    total: machine.logs,
   };
 }
 

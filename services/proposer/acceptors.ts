@@ -6,6 +6,7 @@
  * (`LargeAccepts`).
  */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
 import { formatDisks, sameDisks } from '../../shared/paxos/membership/introduction.ts';
@@ -130,6 +131,25 @@ export class AcceptorLinks {
         resolve(undefined);
       });
     });
+  }
+
+  /** How many logs the acceptors have: the middle one of their answers, since one may be behind. Undefined if none answers. */
+  async countLogs(timeoutMs: number): Promise<number | undefined> {
+    // A question about one name costs nothing, whereas Status looks at every log.
+    const request = {
+      header: writeHeader(this.#ports.header),
+      log: RESERVED_LOG_PREFIX,
+      after: '',
+      limit: 1,
+      all: true,
+    };
+    const answers = await Promise.allSettled(
+      this.#links
+        .filter(({ stream }) => stream.up)
+        .map(({ member }) => member.connection.unary(AcceptorServiceService.logs, request, { timeoutMs })),
+    );
+    const counts = answers.flatMap((answer) => (answer.status === 'fulfilled' ? [answer.value.total] : []));
+    return counts.sort((a, b) => a - b)[counts.length >> 1];
   }
 
   /** Why acceptors are not connected, by id. */

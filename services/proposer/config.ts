@@ -1,5 +1,6 @@
 /** The settings of a proposer. */
 import { z } from 'zod';
+import { LIMITS } from '../../shared/base/limits.ts';
 import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/types.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import { addressBook, commonSettings, discoverySettings, quorumFault } from '../../shared/platform/config/common.ts';
@@ -19,6 +20,11 @@ export const proposerSettings = z
       default: String(PROPOSER_DEFAULTS.inFlightMax),
       min: 1,
       max: 1_000_000,
+    }),
+    'logs.caller.max': integer({
+      describe: 'the maximum number of new logs and decrees that one caller gets here once the cluster has 80,000 logs',
+      default: '1000',
+      max: LIMITS.logsMax,
     }),
     pipeline: integer({
       describe:

@@ -26,6 +26,7 @@ const BYTES_BUCKETS = [64, 256, 1_024, 4_096, 16_384, 65_536, 262_144, 1_048_576
 export interface Gauges {
   /** How many proposals of clients ended in this way. */
   readonly ended: (protocol: ClientProtocol, outcome: ProposalEnd) => number;
+  readonly logsRefused: () => number;
   readonly inFlight: () => number;
   readonly queued: () => number;
   readonly pending: () => number;
@@ -172,7 +173,7 @@ function makeSeries(metrics: Metrics, ids: readonly string[]) {
 }
 
 /** Proposals are counted once, in the history. Only the probe has no client, and no record there. */
-function countProposals(metrics: Metrics, series: Series, { ended }: Gauges): void {
+function countProposals(metrics: Metrics, series: Series, { ended, logsRefused }: Gauges): void {
   const labels = { protocol: ['basic', 'multi', 'fast', 'probe'], outcome: OUTCOMES } as const;
   metrics.counterOf(PROPOSALS, 'Proposals by outcome', labels, () => [
     ...(['basic', 'multi', 'fast'] as const).flatMap((protocol) =>
@@ -184,6 +185,12 @@ function countProposals(metrics: Metrics, series: Series, { ended }: Gauges): vo
   metrics.counterOf('synod_proposer_forwarded_total', 'Proposals forwarded to the leader', {}, () => [
     [{}, series.forwarded],
   ]);
+  metrics.counterOf(
+    'synod_proposer_logs_refused_total',
+    'New logs refused because their caller has had its share (logs.caller.max)',
+    {},
+    () => [[{}, logsRefused()]],
+  );
 }
 
 function countNote(series: Series, ids: readonly string[], note: Note): void {

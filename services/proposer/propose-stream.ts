@@ -148,14 +148,22 @@ class OpenStream {
     this.#log = hello.log;
     const key = hello.client === undefined ? randomBytes(CLIENT_KEY_BYTES) : message.hello.client;
     const client = hello.client ?? clientIdOf(key);
-    if (hello.session !== undefined) {
-      this.#welcome(hello.log, client, key, hello.session);
+    const { log, session } = hello;
+    const { newLogs, timeoutMs } = this.#ports;
+    if (session !== undefined && newLogs?.isInDoubt(log) !== true) {
+      this.#welcome(log, client, key, session);
       return;
     }
     this.#state = { kind: 'opening', hello, held: [] };
-    this.#ports.open(hello.log, client, this.#context, this.#ports.timeoutMs).then(
-      (chosen) => {
-        this.#onOpened(hello.log, client, key, chosen.slot);
+    const opening = async (): Promise<number> => {
+      if (session === undefined) return (await this.#ports.open(log, client, this.#context, timeoutMs)).slot;
+      // Proposals in a session that was made up would make the log, too.
+      await newLogs?.admit(log, this.#context, timeoutMs, true);
+      return session;
+    };
+    opening().then(
+      (number) => {
+        this.#onOpened(log, client, key, number);
       },
       (error: unknown) => {
         this.#fail(error);

@@ -29,6 +29,7 @@ import type {
 import { RefusedError } from '../../shared/node/proposer/intake.ts';
 import type { Intake, OnProgress, Origin, ProposalRoom } from '../../shared/node/proposer/intake.ts';
 import type { OwnSessions } from '../../shared/node/proposer/own-sessions.ts';
+import type { NewLogs } from './new-logs.ts';
 
 /** What unary calls and streams of clients have in common. */
 export interface ClientPorts {
@@ -37,6 +38,8 @@ export interface ClientPorts {
   readonly self: number;
   readonly intake: Intake;
   readonly roomFor: (log: string) => ProposalRoom;
+  /** Default: every caller may make any number of logs. */
+  readonly newLogs?: NewLogs;
   /** host:port of a proposer. */
   readonly addressOf: (proposer: number) => string | undefined;
   readonly leaderOf: (log: string) => number | undefined;
@@ -109,17 +112,21 @@ export class Propose {
   async #propose(
     request: ProposeRequest,
     call: CallContext,
-    timeoutMs: number,
+    allowedMs: number,
     onProgress?: OnProgress,
   ): Promise<ProposeResponse> {
     const demand = readProposeRequest(request);
-    const { expected, roomFor } = this.#ports;
+    const { expected, roomFor, newLogs } = this.#ports;
     checkProposing(demand.header, expected, call);
     const { source } = call;
     const bytes = demand.payload.length;
     const room = roomFor(demand.log);
     room.take(source, 1, bytes, demand.retry);
     try {
+      const timeoutMs =
+        newLogs?.isInDoubt(demand.log) === true
+          ? await newLogs.admit(demand.log, call, allowedMs, demand.retry)
+          : allowedMs;
       if (demand.decree) return await this.#inTurn(source, await this.#decree(demand, call, timeoutMs, onProgress));
       if (demand.place === undefined) return await this.#unnamed(demand, call, timeoutMs, onProgress);
       return await this.#named(demand, demand.place, call, timeoutMs, onProgress);
@@ -140,15 +147,18 @@ export class Propose {
     log: string,
     client: string,
     origin: Origin,
-    timeoutMs: number,
+    allowedMs: number,
     protocol: 'multi' | 'fast' = 'multi',
   ): Promise<Chosen> {
     const entry = encodeEntry({ kind: 'open-session', client });
     const { source } = origin;
-    const room = this.#ports.roomFor(log);
+    const { roomFor, newLogs } = this.#ports;
+    const room = roomFor(log);
     // A second attempt finds the session that the first one opened, so it need not be marked as a retry.
     room.take(source, 1, entry.length, false);
     try {
+      const timeoutMs =
+        newLogs?.isInDoubt(log) === true ? await newLogs.admit(log, origin, allowedMs, false) : allowedMs;
       return this.#chosen(await this.#ports.intake.ask({ log, entry, protocol, retry: false, timeoutMs, origin }));
     } finally {
       room.giveBack(source, 1, entry.length);

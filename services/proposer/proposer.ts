@@ -1,5 +1,6 @@
 /** A proposer as a process runs it: its node, its connections, its gRPC services, and when it is ready. */
 import { isStoreLog } from '../../shared/machine/stores.ts';
+import { everyMs } from '../../shared/node/every.ts';
 import { proposalRooms, RefusedError } from '../../shared/node/proposer/intake.ts';
 import { ProposerNode } from '../../shared/node/proposer/node.ts';
 import type { ProposerNodeOptions } from '../../shared/node/proposer/node.ts';
@@ -18,6 +19,7 @@ import type { ProposerConfig } from './config.ts';
 import { Links } from './links.ts';
 import { proposerMetrics } from './metrics.ts';
 import type { ProposerMetrics } from './metrics.ts';
+import { NewLogs } from './new-logs.ts';
 import { ProposeStreams } from './propose-stream.ts';
 import { Propose } from './propose.ts';
 import { proposerServices } from './service.ts';
@@ -27,10 +29,14 @@ import type { StatusParts } from './status.ts';
 /** Acceptors that are connected and do not answer, as with disks that hang, are found by probes. One may be late. */
 const FAILED_PROBES_MAX = 2;
 
+/** How often the acceptors are asked for the number of logs, and how long they have for an answer about logs. Milliseconds. */
+const LOGS_MS = 1_000;
+
 export interface RunningProposer extends RunningRole {
   readonly host: Host;
   readonly node: ProposerNode;
   readonly links: Links;
+  readonly newLogs: NewLogs;
   /** Why it cannot do its job now; empty when it can. */
   notReady(): string[];
 }
@@ -51,10 +57,12 @@ class ProposerProcess implements RunningProposer {
   readonly host: Host;
   readonly node: ProposerNode;
   readonly links: Links;
+  readonly newLogs: NewLogs;
   readonly #config: ProposerConfig;
   readonly #quorum: QuorumSystem;
   readonly #propose: Propose;
   readonly #streams: ProposeStreams;
+  #stopCounting = (): void => undefined;
 
   constructor(config: ProposerConfig, ports: RolePorts) {
     const { cluster, id, acceptors } = config;
@@ -70,11 +78,20 @@ class ProposerProcess implements RunningProposer {
     this.#quorum = quorum;
     this.links = this.#makeLinks(ports);
     this.node = this.#makeNode({ proposer: id, incarnation }, metrics, ports);
+    const knowsLog = (log: string, ms: number): Promise<boolean | undefined> =>
+      this.links.acceptors.knows(log, (positions) => quorum.isPhase1(positions), ms);
+    this.newLogs = new NewLogs({
+      callerMax: config['logs.caller.max'],
+      now: () => host.clock.now(),
+      isLed: (log) => this.node.machine.leaderOf(log) !== undefined,
+      exists: (log) => knowsLog(log, LOGS_MS),
+    });
     const clients = {
       expected: header,
       self: id,
       intake: this.node.intake,
       roomFor: proposalRooms(config['proposals.in-flight.max']),
+      newLogs: this.newLogs,
       addressOf: (proposer: number) => this.links.addressOf(proposer),
       leaderOf: (log: string) => this.node.machine.leaderOf(log),
       acceptorAt: (position: number) => acceptorIds[position] ?? 0,
@@ -84,7 +101,7 @@ class ProposerProcess implements RunningProposer {
       ...clients,
       ownSessions: this.node.ownSessions,
       livePeers: () => this.node.livePeers(),
-      knowsLog: (log, ms) => this.links.acceptors.knows(log, (positions) => quorum.isPhase1(positions), ms),
+      knowsLog,
     });
     this.#streams = new ProposeStreams({
       ...clients,
@@ -123,6 +140,11 @@ class ProposerProcess implements RunningProposer {
     });
     this.links.start();
     this.node.start();
+    this.#stopCounting = everyMs(this.host.clock, LOGS_MS, () => {
+      void this.links.acceptors.countLogs(LOGS_MS).then((logs) => {
+        if (logs !== undefined) this.newLogs.onCount(logs);
+      });
+    });
     this.host.checkOwnAddress('proposer', () => this.links.addressOf(this.#config.id));
     this.host.started();
   }
@@ -149,6 +171,7 @@ class ProposerProcess implements RunningProposer {
   }
 
   #close(): void {
+    this.#stopCounting();
     this.node.stop();
     this.links.close();
   }
@@ -279,6 +302,7 @@ class ProposerProcess implements RunningProposer {
     const quorum = this.#quorum;
     metrics.gauges({
       ended: (protocol, outcome) => node.history.countOf(protocol, outcome),
+      logsRefused: () => this.newLogs.refused,
       inFlight: () => sumsOf(machine).inFlight,
       queued: () => sumsOf(machine).queued,
       pending: () => machine.pending,

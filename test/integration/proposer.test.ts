@@ -2,7 +2,8 @@
  * Goal: what clients ask of proposers comes true once, whoever leads, and every refusal says what is known of the outcome.
  * Method: real gRPC in one process with real acceptors and a real learner; every wait is for a condition.
  */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { CROWDED_LOGS } from '../../services/proposer/new-logs.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { Outcome } from '../../shared/wire/gen/synod/v1/common.ts';
 import { ProposerServiceService as Service } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -310,6 +311,28 @@ describe('leadership', () => {
     const answer = await cluster.propose(3 - leader, place(session, 2));
     expect(answer.leader).toBe(3 - leader);
   });
+});
+
+test('in a cluster with many logs, a caller that has had its share makes no more in any way, and still uses old ones', async () => {
+  await cluster.propose(2, { log: 'old', protocol: BASIC });
+  await cluster.killProposer(1);
+  const { links, newLogs } = await cluster.startProposer(1, { 'logs.caller.max': '1' });
+  await cluster.ready();
+  expect(await links.acceptors.countLogs(120_000)).toBeGreaterThan(0);
+  jest.spyOn(links.acceptors, 'countLogs').mockResolvedValue(CROWDED_LOGS);
+  await until(() => newLogs.isInDoubt('first'));
+  await cluster.propose(1, { log: 'first' });
+  const stream = cluster.client(1).bidi(Service.proposeStream);
+  stream.write({ hello: { header: undefined, log: 'd', protocol: 2, client: CLIENT, session: 0 }, proposals: [] });
+  const refusals = await Promise.all([
+    failure(cluster.propose(1, { log: 'a', protocol: BASIC })),
+    failure(cluster.propose(1, { log: 'b' })),
+    failure(cluster.openSession(1, 'c')),
+    new Promise((resolve) => stream.on('error', resolve).resume()),
+  ]);
+  for (const error of refusals) expect(String(error)).toContain('logs.caller.max is 1');
+  expect((await cluster.propose(1, { log: 'old', protocol: BASIC })).own).toBe(false);
+  await cluster.propose(1, { log: 'first' });
 });
 
 describe('a stream of proposals', () => {

@@ -60,7 +60,10 @@ const TAKES: Row = {
     lines({
       title: 'Proposals by outcome',
       help: 'The answers to its clients, by protocol. Probes have no client.',
-      queries: [[rate('synod_proposer_proposals_total', 'protocol, outcome'), '{{protocol}} {{outcome}}']],
+      queries: [
+        [rate('synod_proposer_proposals_total', 'protocol, outcome'), '{{protocol}} {{outcome}}'],
+        [rate('synod_proposer_logs_refused_total', 'id'), '{{id}} over logs.caller.max'],
+      ],
     }),
     lines({
       title: 'Held',

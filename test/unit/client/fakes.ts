@@ -347,7 +347,7 @@ export async function fakeAcceptor(
         answer(null, { ...said, queues: [], links: [], header: undefined, activity: undefined });
       },
       logs: (_call: unknown, answer: sendUnaryData<AcceptorServiceLogsResponse>) => {
-        answer(null, { logs: [], more: false });
+        answer(null, { logs: [], more: false, total: 0 });
       },
     },
   );

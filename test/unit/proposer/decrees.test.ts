@@ -1,6 +1,11 @@
-/** Goal: short requests for a large decree do not keep a proposer from its other work. Method: the handler, with a decree that is chosen. */
+/**
+ * Goal: short requests for a large decree do not keep a proposer from its other work, and one caller cannot use up the logs of a cluster.
+ * Method: the handler, with a decree that is chosen; the shares of logs, with acceptors that know logs by their names.
+ */
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
+import { CROWDED_LOGS, NewLogs } from '../../../services/proposer/new-logs.ts';
+import type { NewLogsPorts } from '../../../services/proposer/new-logs.ts';
 import { Propose } from '../../../services/proposer/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/propose.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -37,4 +42,57 @@ async function answeredAtOnce(bytes: number): Promise<number> {
 test('answers with a large decree take turns, and those with a small one do not', async () => {
   expect(await answeredAtOnce(100_000)).toBeLessThanOrEqual(2);
   expect(await answeredAtOnce(100)).toBe(100);
+});
+
+function crowded(change: Partial<NewLogsPorts> = {}) {
+  const logs = new NewLogs({
+    callerMax: 2,
+    now: () => 0,
+    isLed: (log) => log === 'led',
+    exists: (log) => Promise.resolve(log.startsWith('old')),
+    ...change,
+  });
+  logs.onCount(CROWDED_LOGS);
+  const use = (source: string, log: string, retry = false): Promise<number> =>
+    logs.admit(log, { source, isCancelled: false }, 100, retry);
+  return { logs, use };
+}
+
+test('a caller gets its share of new logs and no more, and another caller still gets one', async () => {
+  const { logs, use } = crowded();
+  await Promise.all([use('a', '1'), use('a', '2')]);
+  await expect(use('a', '3')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' });
+  await expect(use('a', '3', true)).rejects.toMatchObject({ outcome: 'unknown' });
+  expect([logs.refused, logs.isInDoubt('3')]).toEqual([2, true]);
+  await use('b', '3');
+  await use('a', '3');
+});
+
+test('logs that exist do not count, and many proposals to one new log count once', async () => {
+  const { logs, use } = crowded();
+  await Promise.all(['old1', 'old2', 'old3', '1', '1', '1', '2'].map((log) => use('a', log)));
+  await use('a', 'old4');
+  expect(['old1', '1', 'led', 'synod.machine.retention'].filter((log) => logs.isInDoubt(log))).toEqual([]);
+});
+
+test('with fewer logs nothing is asked, and the shares begin anew', async () => {
+  const { logs, use } = crowded();
+  await Promise.all([use('a', '1'), use('a', '2')]);
+  logs.onCount(CROWDED_LOGS - 1);
+  expect(logs.isInDoubt('3')).toBe(false);
+  logs.onCount(CROWDED_LOGS);
+  await use('a', '3');
+});
+
+test('a log of which the acceptors say nothing counts as new', async () => {
+  const { use } = crowded({ callerMax: 0, exists: () => Promise.resolve(undefined) });
+  await expect(use('a', 'old')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+});
+
+test('the question to the acceptors takes from the time of the proposal', async () => {
+  let [now, stepMs] = [0, 30];
+  const { use } = crowded({ now: () => now, exists: () => Promise.resolve((now += stepMs) > 0) });
+  expect(await use('a', '1')).toBe(70);
+  stepMs = 100;
+  await expect(use('a', '2')).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'none' });
 });

@@ -149,6 +149,8 @@ export interface AcceptorServiceLogsResponse {
   logs: AcceptorLog[];
   /** There are more logs after the last of these. */
   more: boolean;
+  /** The number of all its logs, whatever was asked for. */
+  total: number;
 }
 
 function createBasePrepareRequest(): PrepareRequest {
@@ -1051,7 +1053,7 @@ export const AcceptorServiceLogsRequest: MessageFns<AcceptorServiceLogsRequest> 
 };
 
 function createBaseAcceptorServiceLogsResponse(): AcceptorServiceLogsResponse {
-  return { logs: [], more: false };
+  return { logs: [], more: false, total: 0 };
 }
 
 export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse> = {
@@ -1061,6 +1063,9 @@ export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse
     }
     if (message.more !== false) {
       writer.uint32(16).bool(message.more);
+    }
+    if (message.total !== 0) {
+      writer.uint32(24).uint64(message.total);
     }
     return writer;
   },
@@ -1092,6 +1097,14 @@ export const AcceptorServiceLogsResponse: MessageFns<AcceptorServiceLogsResponse
             }
 
             message.more = reader.bool();
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.total = longToNumber(reader.uint64());
             continue;
           }
         }

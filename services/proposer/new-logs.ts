@@ -1,0 +1,94 @@
+/**
+ * Keeps one caller from using up the logs of a cluster (R14). Most logs go to whoever asks; of the last fifth, each caller gets a share.
+ *
+ * Only the acceptors know how many logs there are, and which. A proposer that counted alone would take old logs for new ones after its
+ * start, and would never hear of those that were ended.
+ */
+import { SynodError } from '../../shared/base/errors.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { Turns } from '../../shared/base/shares.ts';
+import type { Origin } from '../../shared/node/proposer/intake.ts';
+
+/** From so many logs on, new ones count for their callers. The rest must outlast what is made until the proposers hear of it. */
+export const CROWDED_LOGS = 0.8 * LIMITS.logsMax;
+
+/** Questions to the acceptors at a time. */
+const QUESTIONS_MAX = 64;
+
+export interface NewLogsPorts {
+  /** The setting `logs.caller.max`. */
+  readonly callerMax: number;
+  readonly now: () => number;
+  readonly isLed: (log: string) => boolean;
+  /** Whether a log exists; undefined if too few acceptors answer. */
+  readonly exists: (log: string) => Promise<boolean | undefined>;
+}
+
+export class NewLogs {
+  readonly #ports: NewLogsPorts;
+  readonly #turns = new Turns(QUESTIONS_MAX);
+  /** Logs that exist, or were counted. */
+  readonly #known = new Set<string>();
+  /** By caller, since the cluster became crowded. */
+  readonly #made = new Map<string, number>();
+  #logs = 0;
+  #refused = 0;
+
+  constructor(ports: NewLogsPorts) {
+    this.#ports = ports;
+  }
+
+  get refused(): number {
+    return this.#refused;
+  }
+
+  /** The acceptors have so many logs. */
+  onCount(logs: number): void {
+    this.#logs = logs;
+    if (logs >= CROWDED_LOGS) return;
+    this.#known.clear();
+    this.#made.clear();
+  }
+
+  /** Whether `admit` must come before a proposal to this log. */
+  isInDoubt(log: string): boolean {
+    // Synod's own logs always have a place: without them, nobody could end a log.
+    if (this.#logs < CROWDED_LOGS || log.startsWith(RESERVED_LOG_PREFIX)) return false;
+    return !this.#known.has(log) && !this.#ports.isLed(log);
+  }
+
+  /** Resolves with what is left of `timeoutMs`. Rejects if the log is new and its caller has had its share. */
+  async admit(log: string, origin: Origin, timeoutMs: number, retry: boolean): Promise<number> {
+    const { now, exists, callerMax } = this.#ports;
+    const end = now() + timeoutMs;
+    // R15: an earlier attempt may have taken effect.
+    const outcome = retry ? 'unknown' : 'none';
+    const isLate = (): boolean => origin.isCancelled || now() >= end;
+    // Without an answer it counts as new, or a flood of questions would get past the limit.
+    const isOld = await this.#turns.run(
+      origin.source,
+      async () => !isLate() && this.isInDoubt(log) && (await exists(log)) === true,
+    );
+    if (isLate()) {
+      const message = `not proposed within ${String(Math.round(timeoutMs))} ms: the acceptors did not say in time whether log "${log}" is new`;
+      throw new SynodError('DEADLINE_EXCEEDED', message, outcome);
+    }
+    // Another proposal may have paid for it meanwhile.
+    if (!isOld && this.isInDoubt(log)) {
+      const made = this.#made.get(origin.source) ?? 0;
+      if (made >= callerMax) {
+        this.#refused++;
+        throw new SynodError(
+          'RESOURCE_EXHAUSTED',
+          `this caller has made ${String(made)} logs here since the cluster reached ${String(CROWDED_LOGS)} of its ${String(LIMITS.logsMax)} logs, and logs.caller.max is ${String(callerMax)}; use a log that exists, or end logs (synodctl log end) until there are fewer than ${String(CROWDED_LOGS)}`,
+          outcome,
+        );
+      }
+      this.#made.set(origin.source, made + 1);
+    }
+    this.#known.add(log);
+    // Names and connections come and go without end.
+    for (const kept of [this.#known, this.#made]) if (kept.size > LIMITS.logsMax) kept.clear();
+    return Math.max(1, end - now());
+  }
+}
