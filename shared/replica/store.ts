@@ -87,6 +87,8 @@ export class LearnerStore {
   onStopped: (stopped: Stopped) => void = () => undefined;
   /** Called when damage has cost a state machine its entries below a slot. The log goes on. One listener. */
   onDropped: (log: string, below: number) => void = () => undefined;
+  /** Called as soon as a copy can be read in the place of a log, which is before it is saved. One listener. */
+  onAdopted: (log: string) => void = () => undefined;
   /** Called with the result of every command of a state machine, once it can be read. One listener. */
   onResult: (log: string, slot: number, command: Command, result: Uint8Array) => void = () => undefined;
 
@@ -515,6 +517,7 @@ export class LearnerStore {
     this.#loaded.fit(entry);
     this.#logs.set(entry.name, entry);
     this.#saver.touch(entry);
+    this.onAdopted(entry.name);
     await this.save();
   }
 

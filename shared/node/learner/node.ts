@@ -138,8 +138,7 @@ export class LearnerNode {
   constructor(options: LearnerNodeOptions, ports: LearnerNodePorts) {
     const { id, quorum, store, newHash } = options;
     const { clock, log } = ports;
-    const limits = { ...COPY_LIMITS, ...options.copies };
-    this.#limits = limits;
+    this.#limits = { ...COPY_LIMITS, ...options.copies };
     const source = (id - 1) % quorum.size;
     this.#options = options;
     this.#ports = ports;
@@ -160,12 +159,12 @@ export class LearnerNode {
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();
     this.#held = new HeldReports(store, this.agreement, this.acceptors, this.stopped);
-    this.copies = new CopySource(store, this.stopped, newHash, limits, clock);
+    this.copies = new CopySource(store, this.stopped, newHash, this.#limits, clock);
     this.#copying = new Copying({
       store,
       newHash,
       log,
-      limits,
+      limits: this.#limits,
       applier: this.applier,
       waiting: this.waiting,
       learners: ports.learners,
@@ -466,6 +465,10 @@ export class LearnerNode {
       if (log === RETENTION_LOG) this.#onRetention(payload, result);
       this.onCommand(log);
     };
+    store.onAdopted = (log) => {
+      // At once: from now on the barrier lets `#keepLatest` pass, and the copy may have lifted a limit.
+      if (log === RETENTION_LOG) this.#retention = undefined;
+    };
     store.onFailed = this.#ports.onFatal;
     store.onDropped = (log, below) => {
       this.#ports.log.error(
@@ -555,9 +558,7 @@ export class LearnerNode {
         this.comparison.changed(log);
       },
       onReplaced: (log) => {
-        if (log !== RETENTION_LOG) return;
-        this.#retention = undefined;
-        this.ended.dropAll();
+        if (log === RETENTION_LOG) this.ended.dropAll();
       },
     });
   }

@@ -3,12 +3,15 @@
  * state. Method: a learner without others, on a store in memory and a clock that the test moves.
  */
 import { createHash } from 'node:crypto';
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { counters } from '../../../shared/machine/counters.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
+import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { retention } from '../../../shared/machine/retention.ts';
 import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { LearnerNodePorts } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../support/memory-learner-store.ts';
@@ -17,24 +20,9 @@ import { batchesOf, clientOf, IDENTITY, open } from '../learner-store/support.ts
 
 const KEPT_BYTES = 400_000;
 
-/** What is left of 1,000 commands of 1 KB after some seconds. */
-async function keptAmong(learners: number): Promise<LogProgress | undefined> {
-  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
-  const payload = Buffer.from('{"add":"x","by":1}'.padEnd(1_000));
-  const sender = { client: clientOf(1), session: 0, payload };
-  const commands = Array.from({ length: 1_000 }, (_, i): Entry => ({
-    kind: 'command',
-    ...sender,
-    sequence: i + 1,
-    acknowledged: i,
-  }));
-  await applyAll(
-    store,
-    batchesOf('x', [open(1), ...commands], () => 1),
-  );
-  const clock = new ManualClock();
+function nodeOn(store: LearnerStore, clock: ManualClock): LearnerNode {
   const nothing = (): void => undefined;
-  const node = new LearnerNode(
+  return new LearnerNode(
     {
       id: 1,
       quorum: majority(3),
@@ -56,11 +44,31 @@ async function keptAmong(learners: number): Promise<LogProgress | undefined> {
       toAcceptor: () => true,
       toLearner: nothing,
       onTransaction: nothing,
+      note: nothing,
       onFatal: (error: unknown) => {
         throw error;
       },
     } as unknown as LearnerNodePorts,
   );
+}
+
+/** What is left of 1,000 commands of 1 KB after some seconds. */
+async function keptAmong(learners: number): Promise<LogProgress | undefined> {
+  const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => counters() });
+  const payload = Buffer.from('{"add":"x","by":1}'.padEnd(1_000));
+  const sender = { client: clientOf(1), session: 0, payload };
+  const commands = Array.from({ length: 1_000 }, (_, i): Entry => ({
+    kind: 'command',
+    ...sender,
+    sequence: i + 1,
+    acknowledged: i,
+  }));
+  await applyAll(
+    store,
+    batchesOf('x', [open(1), ...commands], () => 1),
+  );
+  const clock = new ManualClock();
+  const node = nodeOn(store, clock);
   node.agreement.setLearners(learners, true);
   node.start();
   for (let step = 0; step < 50; step++) {
@@ -80,4 +88,57 @@ test('large commands of a state machine go long before there are 10,000 of them,
 
 test('they stay while no other learner has the state', async () => {
   expect(await keptAmong(2)).toMatchObject({ first: 0 });
+});
+
+test('a limit that a copy lifts drops nothing while the copy is being saved', async () => {
+  const entriesOf = (texts: readonly string[]): Entry[] => [
+    open(1),
+    ...texts.map((text, i): Entry => ({
+      kind: 'command',
+      client: clientOf(1),
+      session: 0,
+      sequence: i + 1,
+      acknowledged: i,
+      payload: Buffer.from(text),
+    })),
+  ];
+  const storeAfter = async (...commands: string[]): Promise<LearnerStore> => {
+    const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
+    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf });
+    await applyAll(
+      store,
+      batchesOf(RETENTION_LOG, entriesOf(commands), () => 1),
+    );
+    return store;
+  };
+  const limit = '{"keep":"x","slots":10}';
+  const [store, other] = [await storeAfter(limit), await storeAfter(limit, '{"keep":"x"}')];
+  await applyAll(
+    store,
+    batchesOf('x', entriesOf(Array.from({ length: 1_000 }, () => 'value')), () => 1),
+  );
+  const clock = new ManualClock();
+  const node = nodeOn(store, clock);
+  let answer = (_end: number): void => undefined;
+  const asked = jest.spyOn(node.barrier, 'linearizable').mockReturnValue(new Promise((resolve) => (answer = resolve)));
+  node.start();
+  clock.advance(1_000);
+  expect(asked).toHaveBeenCalled();
+  const given = other.copyOut(RETENTION_LOG);
+  await node.applier.exclusively(RETENTION_LOG, async () => {
+    const taken = store.copyIn(given.header);
+    await taken.add([...given.rows]);
+    // The quorum answers when the copy can be read, and is not on disk yet.
+    const save = store.save.bind(store);
+    jest.spyOn(store, 'save').mockImplementation(async () => {
+      if (store.progress(RETENTION_LOG)?.next === given.header.next) answer(given.header.next);
+      await new Promise(setImmediate);
+      return save();
+    });
+    await taken.finish();
+    taken.close();
+  });
+  given.close();
+  await node.stop();
+  expect(store.progress('x')).toMatchObject({ first: 0 });
 });
