@@ -46,8 +46,9 @@ export async function proposeMany(
       if (signal.aborted) return;
       const value = readValue(given, base64, `line ${String(printer.count + 1)} of standard input: `);
       stream ??= open();
+      const { nextSlot } = printer;
       await stream.write([value]);
-      printer.sent(value);
+      printer.sent(value, nextSlot);
     }
   };
   const interrupted = new Promise<void>((resolve) => {
@@ -98,8 +99,8 @@ function failureOf(printer: Printer, stopped: Error | undefined): Error | undefi
   return new PartialError(summaryOf(printer, refused, next), code, { chosen, unknown, refused, next });
 }
 
-function summaryOf({ log, unit, chosen, unknown, error, nextSlot }: Printer, refused: Ranges, next: number): string {
-  const show = `synodctl log --log ${showName(log)} --from ${String(nextSlot)}`;
+function summaryOf({ log, unit, chosen, unknown, error, unknownFrom }: Printer, refused: Ranges, next: number): string {
+  const show = `synodctl log --log ${showName(log)} --from ${String(unknownFrom)}`;
   return [
     `${messageOf(error)}. ${String(chosen)} ${unit}s were chosen`,
     ...(unknown.length === 0

@@ -24,12 +24,14 @@ export class Printer {
   /** Values of which nobody knows whether they were chosen, and those that were not. */
   readonly unknown: Range[] = [];
   readonly refused: Range[] = [];
+  /** No value of `unknown` is in a slot below this one. */
+  unknownFrom = Infinity;
   readonly #context: Context;
   readonly log: string;
   /** What the values are to whoever gave them: lines or values. */
   readonly unit: string;
   readonly #base64: boolean;
-  readonly #values = new Map<number, Uint8Array>();
+  readonly #values = new Map<number, { readonly value: Uint8Array; readonly from: number }>();
   readonly #answers = new Map<number, Proposed | ClientError>();
   #sent = 0;
   #printed = 0;
@@ -90,8 +92,9 @@ export class Printer {
     io.out(`${showName(this.log)}  ${which}${progressText(progress, ballot)}  after ${String(round(ms))} ms`);
   }
 
-  sent(value: Uint8Array): void {
-    this.#values.set(++this.#sent, value);
+  /** `from`: `nextSlot` before the value was sent. Later answers say nothing of its slot: values that are sent again change their order. */
+  sent(value: Uint8Array, from: number): void {
+    this.#values.set(++this.#sent, { value, from });
   }
 
   answered(answer: StreamAnswer): void {
@@ -111,16 +114,16 @@ export class Printer {
     for (;;) {
       const sequence = this.#printed + 1;
       const result = this.#answers.get(sequence);
-      const value = this.#values.get(sequence);
-      if (result === undefined || value === undefined) return;
+      const sent = this.#values.get(sequence);
+      if (result === undefined || sent === undefined) return;
       this.#answers.delete(sequence);
       this.#values.delete(sequence);
       this.#printed = sequence;
-      if (result instanceof ClientError) this.#onRefused(result, sequence);
+      if (result instanceof ClientError) this.#onRefused(result, sequence, sent.from);
       else {
         this.#chosen++;
         this.#nextSlot = Math.max(this.#nextSlot, result.slot + 1);
-        this.proposed(result, value);
+        this.proposed(result, sent.value);
       }
     }
   }
@@ -157,8 +160,9 @@ export class Printer {
     this.proposed(decided, decided.value, decided.own ? '' : '  (this value was chosen before yours)');
   }
 
-  #onRefused(error: ClientError, sequence: number): void {
+  #onRefused(error: ClientError, sequence: number, from: number): void {
     this.error ??= error;
+    if (error.outcome === 'unknown') this.unknownFrom = Math.min(this.unknownFrom, from);
     const ranges = error.outcome === 'unknown' ? this.unknown : this.refused;
     const last = ranges.at(-1);
     if (last?.[1] === sequence - 1) last[1] = sequence;

@@ -10,7 +10,10 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { proposeMany } from '../../../services/cli/commands/propose-many.ts';
+import { Printer } from '../../../services/cli/commands/propose-printer.ts';
 import { keptText } from '../../../services/cli/commands/retention.ts';
+import type { Context } from '../../../services/cli/context.ts';
 import { findEndpoints, parseEndpoints } from '../../../services/cli/endpoints.ts';
 import type { Io } from '../../../services/cli/io.ts';
 import { run } from '../../../services/cli/program.ts';
@@ -18,7 +21,8 @@ import { EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { ageText, bytesText, table } from '../../../services/cli/table.ts';
 import { linesOf, parseValue, showValue } from '../../../services/cli/values.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
-import type { ProposeStream } from '../../../shared/client/index.ts';
+import { ClientError } from '../../../shared/client/index.ts';
+import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';
 import { markBegun, openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
@@ -190,6 +194,28 @@ describe('propose', () => {
     // Nothing from there on is in the log, and nothing is there twice: whoever goes on there doubles nothing.
     const lines = log.texts().map(Number);
     expect([Math.max(...lines) < next, new Set(lines).size]).toEqual([true, lines.length]);
+  });
+
+  test('the slot to look from is not above a line of unknown outcome, although lines around it were chosen later', async () => {
+    const printer = new Printer({ io: { out: () => undefined } } as unknown as Context, 'x', false, 'line');
+    const answer = (firstSequence: number, how: object): void => {
+      printer.answered({ firstSequence, count: 1, ...how } as StreamAnswer);
+    };
+    // Line 3 is in slot 11. Line 2 had to be sent again.
+    const meanwhile = [
+      () => undefined,
+      () => answer(1, { kind: 'chosen', firstSlot: 10 }),
+      () => answer(2, { kind: 'chosen', firstSlot: 12 }),
+      () => {
+        answer(3, { kind: 'refused', error: new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown') });
+        answer(4, { kind: 'chosen', firstSlot: 13 });
+      },
+    ];
+    const stream = { write: async () => meanwhile.shift()?.(), finish: async () => undefined };
+    const lines = ['1', '2', '3', '4'].map((line) => Buffer.from(line));
+    await expect(
+      proposeMany(() => stream as unknown as ProposeStream, lines, false, printer, new AbortController().signal),
+    ).rejects.toThrow('Whether line 3 was chosen is not known: look with synodctl log --log x --from 11.');
   });
 
   /** Proposes two lines, and reads the rest of the input once they are chosen. */
