@@ -167,6 +167,11 @@ function* entriesIn(rows: ReadableRows): Iterable<StoreEntry> {
   for (const { value } of rows.range(encodeText('a'), PAST_KEY)) yield decodeJson(value) as StoreEntry;
 }
 
+/** The greatest number that a store ever had. */
+export function lastStoreIn(rows: ReadableRows): number {
+  return pastIn(rows).last;
+}
+
 function pastIn(rows: ReadableRows): Past {
   const row = rows.get(PAST_KEY);
   return row === undefined ? { last: DEFAULT_STORE.number, revision: 0 } : (decodeJson(row) as Past);

@@ -18,6 +18,7 @@ import { readRoster, readStamp, verifyJournal } from '../../shared/journal/index
 import { counters } from '../../shared/machine/counters.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
 import { retention } from '../../shared/machine/retention.ts';
+import { stores } from '../../shared/machine/stores.ts';
 import { CLASSIC, type Ballot } from '../../shared/paxos/ballot.ts';
 import { readFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
@@ -344,6 +345,28 @@ describe('a restore', () => {
       err: expect.stringContaining(`give them up: --without ${created}`) as unknown,
     });
     expect(await restore([...whole(), '--without', list, '--without', created])).toMatchObject({ code: 0 });
+  });
+
+  test('is not made with a store that was created after the end of the list, and a dry run says so', async () => {
+    const [list, listed, unlisted] = ['synod.machine.stores', 'synod.machine.store.2', 'synod.machine.store.3'];
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    const store = await openLearnerStore({ folder: source, identity, machineOf: () => stores });
+    const batch = Batch.of([open(), command(0, 1, JSON.stringify({ create: 'a' }), 0)]);
+    await applyAll(store, [{ log: list, first: 0, ballot: BALLOT, batch }]);
+    for (const log of [listed, unlisted])
+      await applyAll(store, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
+    await store.close();
+    for (const args of [[source, '--dry-run'], whole()]) {
+      const { code, err } = await restore(args);
+      expect([code, err]).toEqual([1, expect.stringContaining(`give them up: --without ${unlisted} [`)]);
+      expect(await restore([...args, '--without', unlisted])).toMatchObject({ code: 0 });
+    }
+    // A list that cannot be read is damage like any other.
+    rmSync(into, { recursive: true });
+    const file = join(source, 'data.mdb');
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('"last":2', '"last":3'), 'latin1');
+    expect((await restore([source, '--dry-run'])).out).toContain(`DAMAGED: ${list}`);
+    expect((await restore(whole())).err).toContain(`leave this log out: --without "${list}"`);
   });
 
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {

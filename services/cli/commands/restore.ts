@@ -2,7 +2,7 @@
 import { resolve, sep } from 'node:path';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { MACHINE_LOG_PREFIX, STORES_LOG } from '../../../shared/machine/machines.ts';
-import { DEFAULT_STORE, isStoreLog } from '../../../shared/machine/stores.ts';
+import { DEFAULT_STORE, isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LOST_IDENTITY } from '../../../shared/replica/head.ts';
@@ -41,6 +41,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
           ...damaged.map((log) => `DAMAGED: ${showName(log)}`),
         ])
           io.out(line);
+      refuseUnlisted(source);
       return damaged.length === 0 ? EXIT.ok : EXIT.refused;
     }
     const learner = plan.learner ?? (identity === LOST_IDENTITY ? 1 : Number(identity.learner));
@@ -79,15 +80,31 @@ function refuseSame({ cluster }: RestoreOptions, identity: StoreIdentity): void 
     );
 }
 
-/** Without the list of stores, learners serve only the default one, and take the others for deleted. */
-function refuseUnlisted({ ends }: Source): void {
-  const created = [...ends.keys()].filter((log) => (storeNumber(log) ?? 0) > DEFAULT_STORE.number);
-  if (created.length === 0 || ends.has(STORES_LOG)) return;
-  const flags = created.map((log) => `--without ${log}`).join(' ');
+/** Learners serve only the stores of the list, and take the others for deleted as soon as the list goes past their numbers. */
+function refuseUnlisted(source: Source): void {
+  const last = lastListed(source);
+  const unlisted = [...source.ends.keys()].filter((log) => (storeNumber(log) ?? 0) > last);
+  if (unlisted.length === 0) return;
+  const flags = unlisted.map((log) => `--without ${log}`).join(' ');
+  const cause = source.ends.has(STORES_LOG)
+    ? `log "${STORES_LOG}" ends here before the stores above number ${String(last)} were created, so their keys`
+    : `without log "${STORES_LOG}", the keys of all stores but the default one`;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `without log "${STORES_LOG}", the keys of all stores but the default one would be lost. Restore from another learner, or give them up: ${flags}`,
+    `${cause} would be lost. Restore from another learner, or give them up: ${flags}`,
   );
+}
+
+/** The greatest number of a store that the list knows of. */
+function lastListed({ store, ends }: Source): number {
+  if (!ends.has(STORES_LOG)) return DEFAULT_STORE.number;
+  try {
+    return store.view(STORES_LOG, lastStoreIn);
+  } catch (error) {
+    // A damaged list is refused like any other damaged log.
+    if ([...store.stopped()].some(({ log }) => log === STORES_LOG)) return Infinity;
+    throw error;
+  }
 }
 
 function holdings(folder: string, identity: StoreIdentity, { ends }: Source): string[] {
