@@ -10,14 +10,22 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerWritableStream } from '@grpc/grpc-js';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { StoreClient } from '../../services/cli/store/client.ts';
+import { ClientError } from '../../shared/client/index.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
 import { paddingAfter, SNAPSHOT_START, writeRecord } from '../../shared/store/snapshot.ts';
 import type { Recorded } from '../../shared/store/snapshot.ts';
 import { Permission_Type as Type, User } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
-import { AuthService, MaintenanceService, SnapshotResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import {
+  AuthService,
+  KVService,
+  LeaseService,
+  MaintenanceService,
+  SnapshotResponse,
+} from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { LocalStore } from './local-store.ts';
 import { synodctl } from './synodctl.ts';
@@ -33,6 +41,7 @@ beforeEach(async () => {
   root = new StoreClient({ addresses: [store.address], tls: undefined, user, timeoutMs: 120_000 });
 });
 afterEach(async () => {
+  jest.restoreAllMocks();
   root.close();
   await store.stop();
   rmSync(folder, { recursive: true });
@@ -56,12 +65,16 @@ function sealed(bytes: Uint8Array): Buffer {
   return Buffer.concat([padded, createHash('sha256').update(padded).digest()]);
 }
 
-function restore(records: readonly Recorded[], ...more: string[]): Promise<Result> {
+function fileOf(records: readonly Recorded[]): string {
   const to = new ByteWriter().raw(SNAPSHOT_START);
   for (const record of records) writeRecord(to, record);
   const file = join(folder, 'snapshot');
   writeFileSync(file, sealed(to.done()));
-  return synodctl(store.address, ['snapshot', 'restore', file, '--replace', ...more]);
+  return file;
+}
+
+function restore(records: readonly Recorded[], ...more: string[]): Promise<Result> {
+  return synodctl(store.address, ['snapshot', 'restore', fileOf(records), '--replace', ...more]);
 }
 
 const typesOf = async (name: string): Promise<Type[]> =>
@@ -144,4 +157,117 @@ test('a source that may need TLS is reported with the option for the source', as
   const { err } = await synodctl(store.address, ['import', '--from', `127.0.0.1:${port}`]);
   source.close();
   expect(err).toEqual([expect.stringContaining('does it need TLS (--from-tls-ca)?')]);
+});
+
+const key = (name: string, value: string, lease = 0n): Recorded => ({
+  $case: 'key',
+  value: KeyValue.fromPartial({ key: utf8(name), value: utf8(value), lease }),
+});
+const kv = async (...args: string[]): Promise<string[]> => (await synodctl(store.address, ['kv', ...args])).out;
+const WRITES = [KVService.put, KVService.txn];
+const SILENCE = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { address: 'learner-1:2379' });
+const { call } = StoreClient.prototype as { call: (this: StoreClient, ...args: unknown[]) => Promise<unknown> };
+
+/** All calls of commands go through `instead`. */
+function intercept(
+  instead: (method: unknown, request: unknown, send: () => Promise<unknown>) => Promise<unknown>,
+): void {
+  jest.spyOn(StoreClient.prototype, 'call').mockImplementation(function (this: StoreClient, method, request, options) {
+    return instead(method, request, () => call.call(this, method, request, options));
+  });
+}
+
+/** The first call of one of these methods gets no answer. Returns what lets it arrive. `meanwhile`: before the caller gives up. */
+function holdBack(methods: readonly unknown[], meanwhile?: () => Promise<unknown>): () => Promise<unknown> {
+  let held: [unknown, unknown] | undefined;
+  intercept(async (method, request, send) => {
+    if (held !== undefined || !methods.includes(method)) return send();
+    held = [method, request];
+    await meanwhile?.();
+    throw SILENCE;
+  });
+  return () => call.call(root, ...held!);
+}
+
+test('a write that a copy gave up changes nothing when it arrives after later writes', async () => {
+  for (const name of ['changed', 'deleted']) await kv('put', name, 'old');
+  const arrive = holdBack(WRITES);
+  expect(await restore([key('added', 'copied'), key('changed', 'copied')])).toMatchObject({ code: 0 });
+  const names = ['added', 'changed', 'deleted'];
+  for (const name of names) await kv('put', name, 'later');
+  await arrive();
+  for (const name of names) expect(await kv('get', name)).toEqual(['later']);
+});
+
+test('a write whose answer was lost counts as written, and is not made twice', async () => {
+  const arrive: () => Promise<unknown> = holdBack(WRITES, () => arrive());
+  const file = fileOf([key('a', '1'), key('b', '2')]);
+  const { code, out } = await synodctl(store.address, ['snapshot', 'restore', file, '--json']);
+  expect([code, JSON.parse(out[0]!), store.node.head.revision]).toMatchObject([0, { keys: 2, written: 2 }, 2]);
+});
+
+test.each([
+  { more: [], code: 1, value: 'theirs', done: { keys: 1, refused: [expect.stringMatching(/^key a: somebody else/)] } },
+  { more: ['--replace'], code: 0, value: 'copied', done: { keys: 2, refused: [] } },
+])('a key that is written during a copy with $more is $value', async ({ more, code, value, done }) => {
+  holdBack(WRITES, () => kv('put', 'a', 'theirs'));
+  const file = fileOf([key('a', 'copied'), key('b', 'copied')]);
+  const ran = await synodctl(store.address, ['snapshot', 'restore', file, '--json', ...more]);
+  expect([ran.code, JSON.parse(ran.out[0]!)]).toMatchObject([code, done]);
+  expect([await kv('get', 'a'), await kv('get', 'b')]).toEqual([[value], ['copied']]);
+});
+
+test('a revocation without an answer may still end the copied lease: the copy says so, with exit code 3', async () => {
+  await root.call(LeaseService.leaseGrant, { ID: 7n, TTL: 100n });
+  holdBack([LeaseService.leaseRevoke]);
+  const lease: Recorded = { $case: 'lease', value: { id: 7n, ttl: 1_000n, grantedTtl: 1_000n } };
+  const { code, err } = await restore([lease, key('a', 'copied', 7n)]);
+  expect([code, err]).toEqual([3, [expect.stringMatching(/revocation of lease 0+7 at learner-1:2379.*--replace/)]]);
+  expect(await kv('get', 'a')).toEqual(['copied']);
+});
+
+test('so does a value without an answer that is too large for a transaction', async () => {
+  holdBack([KVService.put]);
+  const { code, err } = await restore([key('k', 'x'.repeat(1_570_805))]);
+  expect([code, err]).toEqual([3, [expect.stringContaining('write of key k at learner-1:2379')]]);
+});
+
+/** Imports a store with these keys. `onRead`: before each page of it is read; it may throw. */
+async function imported(
+  names: readonly string[],
+  onRead: (request: RangeRequest) => Promise<void>,
+  ...more: string[]
+): Promise<Result> {
+  const source = await LocalStore.start();
+  try {
+    for (const name of names) await synodctl(source.address, ['kv', 'put', name, 'copied']);
+    intercept(async (method, request, send) => {
+      if (method === KVService.range && (request as RangeRequest).revision > 0n) await onRead(request as RangeRequest);
+      return send();
+    });
+    return await synodctl(store.address, ['import', '--from', source.address, ...more]);
+  } finally {
+    await source.stop();
+  }
+}
+
+test('a key whose value cannot be read at the source is not deleted', async () => {
+  await kv('put', 'large', 'old');
+  const refuse = async ({ keysOnly }: RangeRequest): Promise<void> => {
+    if (!keysOnly) throw new ClientError('INVALID_ARGUMENT', 'request is too large', 'none');
+  };
+  const { code, out } = await imported(['a', 'large'], refuse, '--replace');
+  expect([code, out.at(-1)]).toEqual([1, '- key large: its value is too large']);
+  expect(await kv('get', 'large')).toEqual(['old']);
+});
+
+test('an import without --replace that begins again after a compaction leaves the keys of others alone', async () => {
+  let reads = 0;
+  const { code } = await imported(['a', 'b'], async () => {
+    if (reads++ > 0) return;
+    for (const name of ['a', 'other']) await kv('put', name, 'theirs');
+    throw new ClientError('OUT_OF_RANGE', 'required revision has been compacted', 'none');
+  });
+  const values = [await kv('get', 'a'), await kv('get', 'b'), await kv('get', 'other')];
+  expect([code, values.flat()]).toEqual([1, ['theirs', 'copied', 'theirs']]);
 });

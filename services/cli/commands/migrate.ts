@@ -15,7 +15,7 @@ import { showBytes } from '../store/shown.ts';
 import { checkSnapshot, isRestorable, recordsOfFile, saveSnapshot } from '../store/snapshot-file.ts';
 import { originOf, recordsOf } from '../store/source.ts';
 import { StoreWriter } from '../store/writer.ts';
-import type { Written } from '../store/writer.ts';
+import type { Target, Written } from '../store/writer.ts';
 import { bytesText } from '../table.ts';
 import { showLine, countText } from '../text.ts';
 
@@ -66,8 +66,9 @@ export async function restoreStore(path: string, options: ReplaceOptions, contex
   await checkSnapshot(path);
   const restored = withStore(context.place, async (client) => {
     const { isEmpty } = await requireRoom(client, options);
-    const done = await copy(recordsOfFile(path), new StoreWriter(client, isEmpty), context);
-    return report(done, context);
+    const writer = new StoreWriter(client, isEmpty, targetOf(options));
+    await copy(recordsOfFile(path), writer, context);
+    return report(writer, context);
   });
   return aloud(context.io, restored);
 }
@@ -80,6 +81,7 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
     withStore(target.place, async (client) => {
       const room = await requireRoom(client, options);
       let { isEmpty } = room;
+      const written = targetOf(options);
       for (let tries = 1; ; tries++) {
         const origin = await originOf(from);
         // Clusters of one name look alike, but hardly at the same revision.
@@ -87,14 +89,14 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
         if (isSame && origin.revision <= (await originOf(client)).revision)
           throw new UsageError('--from and --to are the same store; --to names the store that is written');
         if (!target.json) io.out(`copying ${countText(origin.keys, 'key')} as of revision ${String(origin.revision)}`);
-        const tooLarge: string[] = [];
-        const records = recordsOf(from, origin, (key) =>
-          tooLarge.push(`key ${showBytes(key)}: its value is too large`),
-        );
+        const writer = new StoreWriter(client, isEmpty, written);
+        const records = recordsOf(from, origin, (key) => {
+          writer.spare(key);
+          writer.done.refused.push(`key ${showBytes(key)}: its value is too large`);
+        });
         try {
-          const done = await copy(records, new StoreWriter(client, isEmpty), target);
-          done.refused.push(...tooLarge);
-          return report(done, target);
+          await copy(records, writer, target);
+          return report(writer, target);
         } catch (error) {
           if (!messageOf(error).includes('required revision has been compacted') || tries === TRIES_MAX) throw error;
           io.err('the source has compacted this revision meanwhile: going on with its newest one');
@@ -104,6 +106,10 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
     }),
   );
   return aloud(io, imported);
+}
+
+function targetOf({ replace = false }: ReplaceOptions): Target {
+  return { replace, own: new Set(), unanswered: [] };
 }
 
 function sourceOf({ from, user, ...options }: ImportOptions, io: Io): StorePlace {
@@ -136,11 +142,7 @@ async function requireRoom(
 }
 
 /** Writes all records. Throws a PartialError that says how to go on, if something has been written by then. */
-async function copy(
-  records: AsyncIterable<Recorded>,
-  writer: StoreWriter,
-  { io, json }: StoreContext,
-): Promise<Written> {
+async function copy(records: AsyncIterable<Recorded>, writer: StoreWriter, { io, json }: StoreContext): Promise<void> {
   const { done } = writer;
   let saidAt = performance.now();
   io.changing?.();
@@ -160,14 +162,15 @@ async function copy(
       );
     }
     await writer.end();
-    return done;
   } catch (error) {
     await writer.close();
-    if (!writer.hasBegun) throw error;
+    const late = lateText(writer.target);
+    if (!writer.hasBegun && late === undefined) throw error;
     const { keys, written } = done;
+    const way = late ?? 'To go on, run the same again with --replace: what is there already is not written again';
     throw new PartialError(
-      `${messageOf(error)}. Copied so far: ${countText(keys, 'key')}. To go on, run the same again with --replace: what is there already is not written again`,
-      io.signal.aborted ? EXIT.unknown : exitCodeOf(error),
+      `${messageOf(error)}. Copied so far: ${countText(keys, 'key')}. ${way}`,
+      io.signal.aborted || late !== undefined ? EXIT.unknown : exitCodeOf(error),
       { keys, written },
     );
   } finally {
@@ -176,7 +179,20 @@ async function copy(
   }
 }
 
-function report(done: Written, { io, json, place }: StoreContext): number {
+/** What a person must know of requests that may still arrive; undefined if there are none. */
+function lateText({ unanswered }: Target): string | undefined {
+  if (unanswered.length === 0) return undefined;
+  return `No answer came to: ${[...new Set(unanswered)].slice(0, LINES_MAX).join(', ')}. That may still take effect, and undo later writes. Before clients write, restart the member that did not answer, and run the same again with --replace`;
+}
+
+function report({ done, target }: StoreWriter, context: StoreContext): number {
+  const code = print(done, context);
+  const late = lateText(target);
+  if (late !== undefined) throw new PartialError(late, EXIT.unknown, { unanswered: target.unanswered });
+  return code;
+}
+
+function print(done: Written, { io, json, place }: StoreContext): number {
   const { keys, written, deleted, bytes, leases, ended, users, otherUsers, keptRoot, refused } = done;
   const code = refused.length === 0 ? OK : EXIT.refused;
   if (json) {

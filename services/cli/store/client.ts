@@ -168,6 +168,10 @@ export function renewLeases(client: StoreClient, ids: readonly bigint[], timeout
   }, true);
 }
 
+export function isRefusal(error: unknown, refusal: string): boolean {
+  return error instanceof ClientError && error.message === refusal;
+}
+
 function isLoggedOut({ message }: ClientError): boolean {
   return message.startsWith('invalid auth token') || message.startsWith('revision of auth store is old');
 }

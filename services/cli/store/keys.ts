@@ -99,6 +99,11 @@ export async function* pagesOf(
   }
 }
 
+/** A key as a text, for maps and sets. */
+export function nameOf(key: Uint8Array): string {
+  return Buffer.from(key).toString('latin1');
+}
+
 function readRange(client: StoreClient, request: Partial<RangeRequest>): Promise<RangeResponse> {
   return client.call(KVService.range, RangeRequest.fromPartial(request), { repeatable: true });
 }

@@ -1,32 +1,35 @@
 /**
  * Writes the records of a store into another one, for `snapshot restore` and `import`. In an empty store, everything is written. Otherwise the
  * keys are made equal to the records: what is there already is not written again, so a copy that broke off goes on quickly.
+ *
+ * A request without an answer is sent again, but may still arrive, also after later writes of others. So a key is changed only if it has the
+ * revision that was seen. What cannot have such a condition is reported (`Target.unanswered`).
  */
-import { randomBytes } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { compareBytes } from '../../../shared/base/batch.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { decodeText } from '../../../shared/base/text.ts';
 import { ClientError } from '../../../shared/client/index.ts';
-import { ROOT } from '../../../shared/store/rights.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
-import { Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
-import type { Permission, Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
   AuthService,
+  Compare,
+  Compare_CompareResult,
+  Compare_CompareTarget,
   DeleteRangeRequest,
   KVService,
   LeaseService,
   PutRequest,
+  RangeRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { countText } from '../text.ts';
-import { renewLeases } from './client.ts';
+import { isRefusal, renewLeases } from './client.ts';
 import type { StoreClient } from './client.ts';
-import { ALL_KEYS, pagesOf } from './keys.ts';
-import { showBytes } from './shown.ts';
+import { ALL_KEYS, nameOf, pagesOf } from './keys.ts';
+import { RightsWriter } from './rights-writer.ts';
+import { leaseText, showBytes } from './shown.ts';
 
 /** What was done, for progress and for the end. */
 export interface Written {
@@ -48,6 +51,25 @@ export interface Written {
   readonly refused: string[];
 }
 
+/** The store that is written, over all tries of one command. */
+export interface Target {
+  /** Whether keys that others wrote may be changed. */
+  readonly replace: boolean;
+  /** The revisions that this command wrote. */
+  readonly own: Set<bigint>;
+  /** Requests without a condition that got no answer, for people. */
+  readonly unanswered: string[];
+}
+
+/** Of one key. */
+interface Change {
+  readonly key: Uint8Array;
+  /** Undefined: the key is deleted. */
+  readonly put: PutRequest | undefined;
+  /** The revision at which the key was last written, as it was read; 0 if it was not there. */
+  readonly seen: bigint;
+}
+
 /** Of one transaction, as etcd and Synod have it. */
 const OPS_MAX = 128;
 const TXN_BYTES_MAX = 1024 * 1024;
@@ -62,9 +84,9 @@ const BATCH_BYTES = 4 * 1024 * 1024;
 const PATIENCE_MS = 60_000;
 const AGAIN_MS = 200;
 const TICK_MS = 500;
+/** How often a key is read again because somebody else was faster. */
+const TRIES_MAX = 10;
 const NO_LEASE = 'requested lease not found';
-/** Refusals of one role, user or grant that another run would get as well. */
-const FOR_GOOD = /too large|larger than max|^(too many users|role name not found|invalid auth management)/;
 
 /** A lease that was granted in the store. */
 interface Lease {
@@ -89,11 +111,14 @@ export class StoreWriter {
   };
   readonly #client: StoreClient;
   readonly #isEmpty: boolean;
+  readonly target: Target;
+  /** Keys that the source has, and cannot give. */
+  readonly #spared = new Set<string>();
   readonly #flights = new Set<Promise<void>>();
   #error: Error | undefined;
   /** They are renewed, because they must not end while their keys come. */
   readonly #leases = new Map<bigint, Lease>();
-  readonly #users = new Set<string>();
+  readonly #rights: RightsWriter;
   #isRenewing = false;
   #isClosed = false;
   /** Whether anything may have been changed. */
@@ -105,8 +130,10 @@ export class StoreWriter {
   #from: Uint8Array = ALL_KEYS.key;
 
   /** `isEmpty`: nothing in the store needs to be looked at. */
-  constructor(client: StoreClient, isEmpty: boolean) {
+  constructor(client: StoreClient, isEmpty: boolean, target: Target) {
+    this.target = target;
     this.#client = client;
+    this.#rights = new RightsWriter(client, this.done);
     this.#isEmpty = isEmpty;
     this.#timer = setInterval(() => {
       void this.#onTick();
@@ -121,9 +148,11 @@ export class StoreWriter {
       case 'lease':
         return this.#launch(() => this.#grant(record.value), GRANTS_MAX);
       case 'role':
-        return this.#addRole(record.value);
+        this.hasBegun = true;
+        return this.#rights.addRole(record.value);
       case 'user':
-        return this.#addUser(record.value);
+        this.hasBegun = true;
+        return this.#rights.addUser(record.value);
       case 'key': {
         const { key, value } = record.value;
         if (this.#batch.length === BATCH_KEYS || this.#batchBytes > BATCH_BYTES) await this.#compare(key);
@@ -131,6 +160,11 @@ export class StoreWriter {
         this.#batchBytes += key.length + value.length;
       }
     }
+  }
+
+  /** Leaves a key as it is, although no record has it. Call it before the keys that follow it are added. */
+  spare(key: Uint8Array): void {
+    this.#spared.add(nameOf(key));
   }
 
   /** Resolves once everything is written. */
@@ -141,7 +175,7 @@ export class StoreWriter {
     this.#countLost();
     try {
       const { users } = await this.#client.call(AuthService.userList, {}, { repeatable: true });
-      this.done.otherUsers = users.filter((name) => !this.#users.has(name));
+      this.done.otherUsers = users.filter((name) => !this.#rights.users.has(name));
     } catch (error) {
       // Everything is copied, perhaps by somebody who may not see the users.
       if (!(error instanceof ClientError)) throw error;
@@ -168,60 +202,118 @@ export class StoreWriter {
     }
     this.done.keys += wanted.size;
     const ops = new Operations((some) => this.#launch(() => this.#write(some)));
+    const seen = new Map<KeyValue, bigint>();
     if (!this.#isEmpty) {
       const span = { key: this.#from, rangeEnd: next ?? ALL_KEYS.rangeEnd };
       for await (const { kvs } of pagesOf(this.#client, span, { isPinned: false }))
-        for (const { key, value, lease } of kvs) {
+        for (const there of kvs) {
+          const { key, modRevision } = there;
           const name = nameOf(key);
           const kv = wanted.get(name);
-          if (kv === undefined) await ops.delete(key);
-          else if (kv.lease === lease && compareBytes(kv.value, value) === 0) wanted.delete(name);
+          if (kv === undefined) {
+            if (this.#mayChange(modRevision) && !this.#spared.has(name))
+              await ops.add({ key, put: undefined, seen: modRevision });
+          } else if (isSame(kv, there)) wanted.delete(name);
+          else seen.set(kv, modRevision);
         }
     }
-    for (const kv of wanted.values()) await ops.put(kv);
+    for (const kv of wanted.values()) {
+      const { key, value, lease } = kv;
+      await ops.add({ key, put: PutRequest.fromPartial({ key, value, lease }), seen: seen.get(kv) ?? 0n });
+    }
     await ops.end();
     this.#batch = [];
     this.#batchBytes = 0;
     if (next !== undefined) this.#from = next;
   }
 
+  #mayChange(revision: bigint): boolean {
+    return this.target.replace || revision === 0n || this.target.own.has(revision);
+  }
+
   /** One transaction; one that is refused for its size is divided. A key that only just fits into a `Put` gets one. */
-  async #write(all: readonly RequestOp[]): Promise<void> {
-    const ops = all.filter((op) => !this.#hasEnded(leaseOf(op)));
-    if (ops.length === 0) return;
-    const [only] = ops.length === 1 ? ops : [];
-    const put = only?.request?.$case === 'requestPut' ? only.request.value : undefined;
+  async #write(all: readonly Change[], tries = 1): Promise<void> {
+    const changes: Change[] = [];
+    for (const change of all)
+      if (!this.#mayChange(change.seen))
+        this.#refuse(change, 'somebody else wrote it meanwhile; --replace overwrites it');
+      else if (tries > TRIES_MAX) this.#refuse(change, 'somebody else keeps changing it');
+      else if (!this.#hasEnded(leaseOf(change))) changes.push(change);
+    const [first] = changes;
+    if (first === undefined) return;
+    let revision: bigint | undefined;
     try {
-      await this.#insist<unknown>(() =>
-        put === undefined
-          ? this.#client.call(KVService.txn, { compare: [], success: [...ops], failure: [] })
-          : this.#client.call(KVService.put, put),
-      );
+      revision = await this.#send(changes);
     } catch (error) {
       if (isRefusal(error, NO_LEASE)) {
         // The refusal does not say which lease has ended. The other keys must still be written.
-        const ids = [...new Set(ops.map(leaseOf))].filter((id) => id !== 0n);
+        const ids = [...new Set(changes.map(leaseOf))].filter((id) => id !== 0n);
         await this.#insist(() => this.#renew(ids));
-        if (ids.some((id) => this.#hasEnded(id))) return this.#write(ops);
+        if (ids.some((id) => this.#hasEnded(id))) return this.#write(changes, tries);
       }
-      if (!(error instanceof ClientError) || !/too large|larger than max/.test(error.message)) throw error;
-      if (ops.length > 1) {
-        const half = Math.ceil(ops.length / 2);
-        await this.#write(ops.slice(0, half));
-        await this.#write(ops.slice(half));
-      } else if (put !== undefined) {
-        const lease = this.#leases.get(put.lease);
-        if (lease !== undefined) lease.keys--;
-        this.done.keys--;
-        this.done.refused.push(`key ${showBytes(put.key)}: ${error.message}`);
-      }
+      if (!isTooLarge(error)) throw error;
+      if (changes.length > 1) {
+        const half = Math.ceil(changes.length / 2);
+        await this.#write(changes.slice(0, half), tries);
+        await this.#write(changes.slice(half), tries);
+      } else this.#refuse(first, messageOf(error));
       return;
     }
-    for (const { request } of ops)
-      if (request?.$case === 'requestPut') {
-        this.done.written++;
-        this.done.bytes += request.value.key.length + request.value.value.length;
-      } else this.done.deleted++;
+    if (revision === undefined) return this.#writeAgain(changes, tries + 1);
+    for (const change of changes) this.#count(change, revision);
+  }
+
+  /** Resolves to the revision of the changes; to undefined if a key is not as it was seen, and nothing was changed. */
+  async #send(changes: readonly Change[]): Promise<bigint | undefined> {
+    try {
+      const { succeeded, header } = await this.#insist(() => this.#client.call(KVService.txn, txnOf(changes)));
+      return succeeded ? (header?.revision ?? 0n) : undefined;
+    } catch (error) {
+      const [{ put, seen } = {}] = changes.length === 1 ? changes : [];
+      if (put === undefined || !isTooLarge(error)) throw error;
+      if (((await this.#read(put.key))?.modRevision ?? 0n) !== seen) return undefined;
+      const what = `write of key ${showBytes(put.key)}`;
+      const { header } = await this.#insistWithoutCondition(what, () => this.#client.call(KVService.put, put));
+      return header?.revision ?? 0n;
+    }
+  }
+
+  /** After a condition failed: an earlier attempt has arrived after all, or somebody else wrote. */
+  async #writeAgain(changes: readonly Change[], tries: number): Promise<void> {
+    const untouched: Change[] = [];
+    for (const change of changes) {
+      const there = await this.#read(change.key);
+      const seen = there?.modRevision ?? 0n;
+      if (isSame(change.put, there)) this.#count(change, seen);
+      else if (seen === change.seen) untouched.push(change);
+      // Alone, so that a key that changes all the time does not hold up the others.
+      else await this.#write([{ ...change, seen }], tries);
+    }
+    await this.#write(untouched, tries);
+  }
+
+  async #read(key: Uint8Array): Promise<KeyValue | undefined> {
+    const request = RangeRequest.fromPartial({ key });
+    const { kvs } = await this.#insist(() => this.#client.call(KVService.range, request, { repeatable: true }));
+    return kvs[0];
+  }
+
+  #count({ key, put }: Change, revision: bigint): void {
+    if (put === undefined) this.done.deleted++;
+    else {
+      this.target.own.add(revision);
+      this.done.written++;
+      this.done.bytes += key.length + put.value.length;
+    }
+  }
+
+  #refuse({ key, put }: Change, why: string): void {
+    if (put !== undefined) {
+      const lease = this.#leases.get(put.lease);
+      if (lease !== undefined) lease.keys--;
+      this.done.keys--;
+    }
+    this.done.refused.push(`${put === undefined ? 'deletion of ' : ''}key ${showBytes(key)}: ${why}`);
   }
 
   async #grant(lease: SnapshotLease): Promise<void> {
@@ -251,7 +343,8 @@ export class StoreWriter {
 
   async #revoke(ID: bigint): Promise<void> {
     try {
-      await this.#insist(() => this.#client.call(LeaseService.leaseRevoke, { ID }));
+      const what = `revocation of lease ${leaseText(ID)}`;
+      await this.#insistWithoutCondition(what, () => this.#client.call(LeaseService.leaseRevoke, { ID }));
     } catch (error) {
       if (!isRefusal(error, NO_LEASE)) throw error;
     }
@@ -304,58 +397,6 @@ export class StoreWriter {
       );
   }
 
-  async #addRole({ name: bytes, keyPermission }: Role): Promise<void> {
-    const name = decodeText(bytes);
-    const isThere = await this.#isAdded(`role ${name}`, this.#client.call(AuthService.roleAdd, { name }));
-    // Root may do everything, whatever its permissions are.
-    if (!isThere || name === ROOT) return;
-    const { perm } = await this.#client.call(AuthService.roleGet, { role: name }, { repeatable: true });
-    const [there, wanted] = [byRange(perm), byRange(keyPermission)];
-    for (const [range, { key, rangeEnd, permType }] of there)
-      if (wanted.get(range)?.permType !== permType)
-        await this.#client.call(AuthService.roleRevokePermission, { role: name, key, rangeEnd });
-    for (const [range, each] of wanted)
-      if (there.get(range)?.permType !== each.permType)
-        await this.#isAdded(
-          `permission of role ${name} for ${showBytes(each.key)}`,
-          this.#client.call(AuthService.roleGrantPermission, { name, perm: each }),
-        );
-  }
-
-  async #addUser({ name: bytes, roles, options }: User): Promise<void> {
-    const name = decodeText(bytes);
-    this.#users.add(name);
-    const noPassword = options?.noPassword ?? false;
-    // Nobody knows it: the user cannot log in before it gets another one.
-    const password = noPassword ? '' : randomBytes(32).toString('base64url');
-    const request = { name, password, hashedPassword: '', options: { noPassword } };
-    if (!(await this.#isAdded(`user ${name}`, this.#client.call(AuthService.userAdd, request)))) return;
-    if (!noPassword) this.done.users.push(name);
-    const there = await this.#client.call(AuthService.userGet, { name }, { repeatable: true });
-    for (const role of there.roles.filter((each) => !roles.includes(each)))
-      if (role === ROOT && (name === ROOT || this.#client.mayActAs(name))) this.done.keptRoot.push(name);
-      else await this.#client.call(AuthService.userRevokeRole, { name, role });
-    for (const role of roles.filter((each) => !there.roles.includes(each)))
-      await this.#isAdded(
-        `role ${role} of user ${name}`,
-        this.#client.call(AuthService.userGrantRole, { user: name, role }),
-      );
-  }
-
-  /** Awaits a call that adds a role, a user or a grant. Resolves to whether the store has it now; if not, the report names it. */
-  async #isAdded(what: string, adding: Promise<unknown>): Promise<boolean> {
-    this.hasBegun = true;
-    try {
-      await adding;
-      return true;
-    } catch (error) {
-      if (isRefusal(error, 'role name already exists') || isRefusal(error, 'user name already exists')) return true;
-      if (!(error instanceof ClientError) || !FOR_GOOD.test(error.message)) throw error;
-      this.done.refused.push(`${what}: ${error.message}`);
-      return false;
-    }
-  }
-
   /** Does again what may be done twice, through an election or a restart. */
   async #insist<T>(run: () => Promise<T>): Promise<T> {
     for (const end = performance.now() + PATIENCE_MS; ;) {
@@ -367,6 +408,17 @@ export class StoreWriter {
         await sleep(AGAIN_MS);
       }
     }
+  }
+
+  /** The same for a request that does harm if it arrives late. */
+  #insistWithoutCondition<T>(what: string, run: () => Promise<T>): Promise<T> {
+    return this.#insist(() =>
+      run().catch((error: unknown) => {
+        if (error instanceof ClientError && error.outcome === 'unknown')
+          this.target.unanswered.push(error.address === '' ? what : `${what} at ${error.address}`);
+        throw error;
+      }),
+    );
   }
 
   /** Starts something once there is room for it. Rejects if anything before has failed. */
@@ -394,61 +446,61 @@ export class StoreWriter {
 
 /** Gathers operations up to the size of a transaction. */
 class Operations {
-  readonly #write: (ops: readonly RequestOp[]) => Promise<void>;
-  #ops: RequestOp[] = [];
+  readonly #write: (changes: readonly Change[]) => Promise<void>;
+  #changes: Change[] = [];
   #bytes = 0;
 
-  constructor(write: (ops: readonly RequestOp[]) => Promise<void>) {
+  constructor(write: (changes: readonly Change[]) => Promise<void>) {
     this.#write = write;
   }
 
-  async put({ key, value, lease }: KeyValue): Promise<void> {
-    const size = key.length + value.length;
+  async add(change: Change): Promise<void> {
+    // The key is in the condition, too.
+    const size = 2 * change.key.length + (change.put?.value.length ?? 0);
     if (this.#bytes + size > TXN_BYTES_MAX) await this.end();
     this.#bytes += size;
-    await this.#add({ request: { $case: 'requestPut', value: PutRequest.fromPartial({ key, value, lease }) } });
-  }
-
-  delete(key: Uint8Array): Promise<void> {
-    this.#bytes += key.length;
-    return this.#add({ request: { $case: 'requestDeleteRange', value: DeleteRangeRequest.fromPartial({ key }) } });
+    this.#changes.push(change);
+    if (this.#changes.length === OPS_MAX) await this.end();
   }
 
   async end(): Promise<void> {
-    const ops = this.#ops;
-    this.#ops = [];
+    const changes = this.#changes;
+    this.#changes = [];
     this.#bytes = 0;
-    if (ops.length > 0) await this.#write(ops);
-  }
-
-  async #add(op: RequestOp): Promise<void> {
-    this.#ops.push(op);
-    if (this.#ops.length === OPS_MAX) await this.end();
+    if (changes.length > 0) await this.#write(changes);
   }
 }
 
-/** One permission for each range. etcd may keep several, which add up; granted one after the other, the last would replace the others. */
-function byRange(permissions: readonly Permission[]): Map<string, Permission> {
-  const joined = new Map<string, Permission>();
-  for (const each of permissions) {
-    const range = JSON.stringify([nameOf(each.key), nameOf(each.rangeEnd)]);
-    const isMixed = (joined.get(range) ?? each).permType !== each.permType;
-    joined.set(range, isMixed ? { ...each, permType: Permission_Type.READWRITE } : each);
-  }
-  return joined;
+function txnOf(changes: readonly Change[]): TxnRequest {
+  const compare = changes.map(({ key, seen }) =>
+    Compare.fromPartial({
+      key,
+      target: Compare_CompareTarget.MOD,
+      result: Compare_CompareResult.EQUAL,
+      targetUnion: { $case: 'modRevision', value: seen },
+    }),
+  );
+  const success = changes.map(({ key, put }): RequestOp =>
+    put === undefined
+      ? { request: { $case: 'requestDeleteRange', value: DeleteRangeRequest.fromPartial({ key }) } }
+      : { request: { $case: 'requestPut', value: put } },
+  );
+  return { compare, success, failure: [] };
+}
+
+/** Undefined: no key. */
+function isSame(wanted: Pick<KeyValue, 'value' | 'lease'> | undefined, there: KeyValue | undefined): boolean {
+  if (wanted === undefined || there === undefined) return wanted === there;
+  return wanted.lease === there.lease && compareBytes(wanted.value, there.value) === 0;
 }
 
 /** 0: none. */
-function leaseOf({ request }: RequestOp): bigint {
-  return request?.$case === 'requestPut' ? request.value.lease : 0n;
+function leaseOf({ put }: Change): bigint {
+  return put?.lease ?? 0n;
 }
 
-function nameOf(key: Uint8Array): string {
-  return Buffer.from(key).toString('latin1');
-}
-
-function isRefusal(error: unknown, refusal: string): boolean {
-  return error instanceof ClientError && error.message === refusal;
+function isTooLarge(error: unknown): boolean {
+  return error instanceof ClientError && /too large|larger than max/.test(error.message);
 }
 
 function mayPass(error: unknown): boolean {

@@ -28,7 +28,7 @@ async function call(method: unknown, request: unknown): Promise<unknown> {
   if (method === LeaseService.leaseGrant) prolong((request as { ID: bigint }).ID);
   if (method === KVService.put) put([request as PutRequest]);
   if (method === KVService.txn) put((request as TxnRequest).success.map((op) => op.request?.value as PutRequest));
-  return { TTL, users: [] };
+  return { TTL, users: [], succeeded: true };
 }
 
 const bidi = (): Transform =>
@@ -45,7 +45,11 @@ beforeEach(() => {
   deadlines = new Map();
   puts = [];
   const using: StoreClient['using'] = (run) => run({ bidi } as never);
-  writer = new StoreWriter({ call, using } as unknown as StoreClient, true);
+  writer = new StoreWriter({ call, using } as unknown as StoreClient, true, {
+    replace: false,
+    own: new Set(),
+    unanswered: [],
+  });
 });
 afterEach(async () => {
   await writer.close();
