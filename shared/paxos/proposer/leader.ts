@@ -165,10 +165,12 @@ export class Leader {
     this.#watched.add(proposal, at?.ballot, at?.promised ?? 0);
   }
 
-  /** The session table as a learner has it, with all slots below `next` applied; undefined when no learner could send one. */
-  onSessions(next: number, admission: Admission | undefined): void {
-    if (this.#leadership?.onSessions(next, admission) === true) this.pump();
+  /** The session table as a learner has it, with all slots below `next` applied; undefined when no learner could send one. True when it is taken. */
+  onSessions(next: number, admission: Admission | undefined): boolean {
+    const isTaken = this.#leadership?.onSessions(next, admission) === true;
+    if (isTaken) this.pump();
     this.#endLeadership();
+    return isTaken;
   }
 
   /** Sends what has gathered while the pipeline has room. Called when the inbox is empty. */

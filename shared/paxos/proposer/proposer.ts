@@ -118,13 +118,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
         return this.#election.add(event.peer);
       case 'peer-forgotten':
         return this.#routing.onPeerGone(event.peer, this.#election.forget(event.peer));
-      case 'sessions': {
-        this.#fast.onSessions(event.log, event.next, event.admission);
-        const leader = this.#leaders.find(event.log);
-        if (leader === undefined) return;
-        leader.onSessions(event.next, event.admission);
-        return this.#leaders.touch(leader);
-      }
+      case 'sessions':
+        return this.#onSessions(event);
       case 'log-ended':
         return this.#onEnded(event.log);
       case 'slot':
@@ -193,6 +188,17 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#leaders.find(log)?.candidacy.unfollow(from);
     if (message.fast === true) this.#fast.onForwarded(proposal);
     else this.#leaders.enqueue(proposal);
+  }
+
+  /**
+   * A session table has one owner (R12): a leader feeds it values that may never be chosen, and fast voting takes all in it for chosen.
+   * Whoever goes without asks again.
+   */
+  #onSessions({ log, next, admission }: ProposerEvent & { kind: 'sessions' }): void {
+    const leader = this.#leaders.find(log);
+    const isTaken = leader?.onSessions(next, admission) === true;
+    if (leader !== undefined) this.#leaders.touch(leader);
+    if (!isTaken) this.#fast.onSessions(log, next, admission);
   }
 
   // ── acceptors and peers ──────────────────────────────────────────────────────────────────────────────────────────────

@@ -70,7 +70,8 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
 
 /**
  * Judges proposals by the leader's copy of the session table (R12). The copy is complete up to some slot, and is then fed every value
- * that the leader sends, in the order of the slots. So it knows what will come of each proposal when it is applied.
+ * that the leader sends, in the order of the slots. So it knows what will come of each proposal when it is applied. Feeding
+ * changes it, so it has one owner: a leader, or fast voting.
  */
 export interface Admission {
   /** Approximate memory of the table. */

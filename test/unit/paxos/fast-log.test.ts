@@ -888,3 +888,55 @@ test.each([
   }
   expect(rig.answerTo(second)).toMatchObject({ kind: 'chosen', slot: 1 });
 });
+
+test('history: a leader that was cut off does not make FAST answers of what it sent in vain (R12)', () => {
+  const rig = new ProposerRig();
+  const acceptors = new Acceptors();
+  const chosen: Record<string, number> = {};
+  let seen = 0;
+  /** Gives the acceptors what was sent since, or loses it. Learners answer only where the history says so. */
+  const run = (ms: number, reached = [0, 1, 2]): void => {
+    for (const end = rig.now + ms; ; rig.tick(25)) {
+      acceptors.now = rig.now;
+      for (let e = rig.out[seen]; e !== undefined; e = rig.out[++seen])
+        for (const a of reached) {
+          if (e.kind !== 'to-acceptor' || (e.to ?? a) !== a) continue;
+          const reply = acceptors.give(a, owner(1), e.message);
+          if (reply !== undefined) rig.from(a, reply);
+        }
+      if (rig.now >= end) return;
+    }
+  };
+  const learn = (...values: string[]): void => {
+    for (const value of values) chosen[value] = Object.keys(chosen).length;
+    sessions(rig, Object.keys(chosen).length, chosen);
+  };
+  propose(rig, 'a');
+  learn();
+  run(0);
+  for (const a of [0, 1, 2]) acceptors.give(a, owner(2), accept(ZERO, 1, 'b'));
+  // It is elected, gets a table, and sends c and d to slots 2 and 3. No acceptor hears of them.
+  rig.propose('c', { timeoutMs: 500 });
+  run(0);
+  learn('a', 'b');
+  run(600, []);
+  const d = rig.propose('d', { protocol: 'fast', timeoutMs: 20_000 });
+  run(2_000, []);
+  // It is elected again, gets no table, and opens the log from slot 2 for d.
+  for (let t = 0; t < 200 && !rig.notes().some(({ kind }) => kind === 'opened'); t++) run(25);
+  expect(rig.notes().flatMap((n) => (n.kind === 'leader' ? [n.change] : n.kind === 'opened' ? [n.from] : []))).toEqual([
+    'taken',
+    'lost',
+    'taken',
+    'resigned',
+    2,
+  ]);
+  learn('d');
+  const c = rig.propose('c', { protocol: 'fast', retry: true });
+  run(0);
+  const voted = acceptors.records[0]?.flatMap((r) =>
+    r.kind === 'vote' && r.first > 1 ? [r.first, words(r.batch)] : [],
+  );
+  expect(voted).toEqual([2, 'd', 3, 'c']);
+  expect([said(rig, d)[0], said(rig, c)[0]]).toEqual([2, 3]);
+});
