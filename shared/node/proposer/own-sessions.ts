@@ -240,21 +240,24 @@ class OwnSession {
   }
 
   #onAnswer(job: Job, session: number, sequence: number, answer: Answer): void {
-    // The session is over, and the proposal had no effect. If the log is stopped, opening the next session fails with the reason.
-    const isGone = answer.kind === 'refused' && SESSION_OVER.has(answer.code) && answer.outcome === 'none';
-    if (isGone && job.tries < TRIES_MAX) {
+    // If the log is stopped, opening the next session fails with the reason.
+    const isOver = answer.kind === 'refused' && SESSION_OVER.has(answer.code);
+    // Only a proposal that had no effect may be sent in another session (R12).
+    if (isOver && answer.outcome === 'none' && job.tries < TRIES_MAX) {
       job.tries++;
-      this.#end(job);
+      this.#end([job]);
       return;
     }
     this.#acknowledge(sequence);
     job.done({ answer, client: this.#client, session, sequence });
-    this.#pump();
+    if (isOver) this.#end([]);
+    else this.#pump();
   }
 
-  #end(job: Job): void {
+  /** These proposals, and all that wait, continue in another session. */
+  #end(again: readonly Job[]): void {
     this.#state = { kind: 'ended' };
-    const jobs = [job];
+    const jobs = [...again];
     for (let each = this.#take(); each !== undefined; each = this.#take()) jobs.push(each);
     this.#owner.ended(jobs);
   }

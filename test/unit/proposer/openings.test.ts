@@ -67,3 +67,32 @@ test('callers take turns for the numbers of that session, and the time of each r
   for (const token of [2, 3, 4]) intake.settle(token, CHOSEN);
   expect(callers.slice(-3)).toEqual(['greedy', 'modest', 'greedy']);
 });
+
+test.each(['FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const)(
+  'that session ends with %s also if the outcome is unknown: the caller is told, and only those who wait move on',
+  async (code) => {
+    const { intake, callers } = rig();
+    const clock = new ManualClock();
+    const sessions = new OwnSessions({ intake, clock, newId: () => CLIENT, openMs: 1, waitingMax: 9_999 });
+    const propose = (caller: string): Promise<unknown> =>
+      sessions.propose('a', Uint8Array.of(1), 1_000, undefined, 'fast', from(caller));
+    const over: Answer = { ...FULL, code, outcome: 'unknown' };
+    const first = propose('sent');
+    intake.settle(1, CHOSEN);
+    for (let i = 1; i < LIMITS.sessionWindow; i++) void propose('sent');
+    const waiting = propose('waiting');
+    const before = callers.length;
+    intake.settle(2, over);
+    intake.settle(before + 1, { ...CHOSEN, slot: 7 });
+    // A late refusal in the old session does not end the new one.
+    intake.settle(3, over);
+    const later = propose('later');
+    expect(callers.slice(before)).toEqual(['waiting', 'waiting', 'later']);
+    for (const token of [before + 2, before + 3]) intake.settle(token, CHOSEN);
+    expect([await first, await waiting, await later]).toMatchObject([
+      { answer: over, session: 0 },
+      { answer: CHOSEN, session: 7, sequence: 1 },
+      { answer: CHOSEN, session: 7, sequence: 2 },
+    ]);
+  },
+);
