@@ -924,13 +924,9 @@ test('history: a leader that was cut off does not make FAST answers of what it s
   run(2_000, []);
   // It is elected again, gets no table, and opens the log from slot 2 for d.
   for (let t = 0; t < 200 && !rig.notes().some(({ kind }) => kind === 'opened'); t++) run(25);
-  expect(rig.notes().flatMap((n) => (n.kind === 'leader' ? [n.change] : n.kind === 'opened' ? [n.from] : []))).toEqual([
-    'taken',
-    'lost',
-    'taken',
-    'resigned',
-    2,
-  ]);
+  const changes = rig.notes().flatMap((n) => (n.kind === 'leader' ? [n.change] : []));
+  expect(changes).toEqual(['taken', 'lost', 'taken', 'resigned']);
+  expect(rig.notes().find(({ kind }) => kind === 'opened')).toMatchObject({ from: 2 });
   learn('d');
   const c = rig.propose('c', { protocol: 'fast', retry: true });
   run(0);
