@@ -260,7 +260,11 @@ export class Guard {
     const { caller, place, memory } = admitted;
     // Members bound their own queues, and clients must not be able to have their streams ended.
     if (place === undefined && 'isTrusted' in stream) stream.isTrusted = true;
-    const context = new StreamContext(stream, Number(stream.getDeadline()), caller, (error) => {
+    let hasFailed = false;
+    const context: StreamContext = new StreamContext(stream, Number(stream.getDeadline()), caller, (error) => {
+      // The work of each message may fail, and a status takes long to make. What nobody foresaw still goes to the log.
+      if (error instanceof SynodError && (hasFailed || !this.#streams.has(context))) return;
+      hasFailed = true;
       this.#endWith(stream, error);
     });
     this.#streams.add(context);
