@@ -95,7 +95,7 @@ export class Machines {
       timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),
     });
     try {
-      await barrier.applied(log, slot + 1, leftMs());
+      await barrier.applied(log, slot + 1, leftMs(), 'command');
     } catch (error) {
       throw error instanceof SynodError ? chosenError(slot, error) : error;
     }

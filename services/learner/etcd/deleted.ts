@@ -7,6 +7,7 @@ import type { Outcome } from '../../../shared/base/errors.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StoresList } from '../../../shared/machine/stores.ts';
+import type { Waiter } from '../../../shared/node/learner/barrier.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import type { StorePorts } from './server.ts';
@@ -32,8 +33,14 @@ export function unlessDeleted(
     }
   };
   // A read of a quorum each time, while the work is under way.
-  const guarded = async <T>(log: string, timeoutMs: number, outcome: Outcome, work: () => Promise<T>): Promise<T> => {
-    const asked = barrier.linearizable(STORES_LOG, Infinity, timeoutMs).catch((error: unknown) => {
+  const guarded = async <T>(
+    log: string,
+    timeoutMs: number,
+    outcome: Outcome,
+    waiter: Waiter | undefined,
+    work: () => Promise<T>,
+  ): Promise<T> => {
+    const asked = barrier.linearizable(STORES_LOG, Infinity, timeoutMs, waiter).catch((error: unknown) => {
       if (stopped.of(STORES_LOG) !== undefined) return;
       throw new SynodError(
         'UNAVAILABLE',
@@ -47,11 +54,12 @@ export function unlessDeleted(
     return result;
   };
   return {
-    propose: (log, command, timeoutMs) => guarded(log, timeoutMs, 'unknown', () => propose(log, command, timeoutMs)),
+    propose: (log, command, timeoutMs) =>
+      guarded(log, timeoutMs, 'unknown', 'command', () => propose(log, command, timeoutMs)),
     barrier: {
-      linearizable: (log, to, timeoutMs) =>
-        guarded(log, timeoutMs, 'none', () => barrier.linearizable(log, to, timeoutMs)),
-      applied: (log, next, timeoutMs) => barrier.applied(log, next, timeoutMs),
+      linearizable: (log, to, timeoutMs, waiter) =>
+        guarded(log, timeoutMs, 'none', waiter, () => barrier.linearizable(log, to, timeoutMs, waiter)),
+      applied: (log, next, timeoutMs, waiter) => barrier.applied(log, next, timeoutMs, waiter),
     },
   };
 }

@@ -21,6 +21,12 @@ export interface BarrierPorts {
   readonly waitsFor: (log: string) => string;
 }
 
+/**
+ * Who waits. A reader takes one of the limited places. A command that this learner has proposed takes none: it can no longer be refused, and
+ * commands have limits of their own (R14).
+ */
+export type Waiter = 'reader' | 'command';
+
 export class Barrier {
   readonly #ports: BarrierPorts;
 
@@ -42,29 +48,34 @@ export class Barrier {
    * Resolves with the end of the log once everything below it, or below `to`, is applied here. Rejects like `end`, and with
    * DEADLINE_EXCEEDED or FAILED_PRECONDITION (a stopped log) when the slots are not applied.
    */
-  linearizable(log: string, to: number, timeoutMs: number): Promise<number> {
-    const { waiting, tips, clock } = this.#ports;
-    return waiting.within(log, async () => {
+  linearizable(log: string, to: number, timeoutMs: number, waiter: Waiter = 'reader'): Promise<number> {
+    const { tips, clock } = this.#ports;
+    return this.#within(log, waiter, async () => {
       const until = clock.now() + beforeDeadline(timeoutMs);
       const end = endAbove(log, await tips.ask(log, beforeDeadline(timeoutMs)));
-      await this.#applied(log, Math.min(end, to), until, true);
+      await this.#applied(log, Math.min(end, to), until, true, waiter);
       return end;
     });
   }
 
   /** Resolves once all slots of the log below `next` are applied here. Rejects like `linearizable`. */
-  applied(log: string, next: number, timeoutMs: number): Promise<void> {
-    const { waiting, clock } = this.#ports;
+  applied(log: string, next: number, timeoutMs: number, waiter: Waiter = 'reader'): Promise<void> {
+    const until = this.#ports.clock.now() + beforeDeadline(timeoutMs);
     // `next` is the caller's claim, not a quorum's: missing slots are not asked for on the strength of it.
-    return waiting.within(log, () => this.#applied(log, next, clock.now() + beforeDeadline(timeoutMs), false));
+    return this.#within(log, waiter, () => this.#applied(log, next, until, false, waiter));
   }
 
-  async #applied(log: string, next: number, until: number, isKnown: boolean): Promise<void> {
+  #within<T>(log: string, waiter: Waiter, work: () => Promise<T>): Promise<T> {
+    return waiter === 'reader' ? this.#ports.waiting.within(log, work) : work();
+  }
+
+  async #applied(log: string, next: number, until: number, isKnown: boolean, waiter: Waiter): Promise<void> {
     const { store, waiting, stopped, clock, waitsFor } = this.#ports;
     const applied = (): number => store.progress(log)?.next ?? 0;
     stopped.require(log, next);
     const isApplied =
-      applied() >= next || (await waiting.until(log, next, Math.max(1, until - clock.now()), isKnown, true));
+      applied() >= next ||
+      (await waiting.until(log, next, Math.max(1, until - clock.now()), isKnown, waiter === 'reader'));
     // What was learned meanwhile may have stopped the log below `next` (R11).
     stopped.require(log, next);
     if (!isApplied)

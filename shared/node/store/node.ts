@@ -311,7 +311,8 @@ export class StoreNode {
     const began = clock.now();
     const { slot } = await propose(this.log, command, COMMAND_MS);
     try {
-      await learner.barrier.applied(this.log, slot + 1, Math.max(1_000, COMMAND_MS - (clock.now() - began)));
+      const leftMs = Math.max(1_000, COMMAND_MS - (clock.now() - began));
+      await learner.barrier.applied(this.log, slot + 1, leftMs, 'command');
     } catch (error) {
       this.#givenUp = Math.max(this.#givenUp, slot + 1);
       throw error instanceof SynodError ? new SynodError(error.code, error.message, 'unknown', error) : error;
@@ -321,7 +322,7 @@ export class StoreNode {
 
   async #catchUp(): Promise<void> {
     try {
-      await this.#ports.learner.barrier.linearizable(this.log, this.#givenUp, COMMAND_MS);
+      await this.#ports.learner.barrier.linearizable(this.log, this.#givenUp, COMMAND_MS, 'command');
     } catch (error) {
       throw error instanceof SynodError ? new SynodError(error.code, error.message, 'none', error) : error;
     }

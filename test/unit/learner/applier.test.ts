@@ -255,7 +255,7 @@ test('on a disk that is nearly full, only commands that make room are proposed',
 
 test.each([
   ['it is applied late', 10],
-  ['too many reads wait', 0],
+  ['it is applied late and too many reads wait', 0],
 ])('the sender of a chosen command is not told to try again when %s, and a reader is', async (_, waitingMax) => {
   const { applier, store } = await rigOf(100);
   const after = (_ms: number, callback: () => void): (() => void) => {

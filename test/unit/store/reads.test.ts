@@ -1,15 +1,22 @@
 /** Goal: what many ask of a store at once is shared among them. Method: a store on a log in memory, whose snapshots are counted. */
 import { expect, test } from '@jest/globals';
+import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
 import { storeStatusOf } from '../../../services/learner/etcd/status.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { Shares, Turns } from '../../../shared/base/shares.ts';
+import { encodeJson } from '../../../shared/machine/json.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
+import { Barrier } from '../../../shared/node/learner/barrier.ts';
+import type { BarrierPorts } from '../../../shared/node/learner/barrier.ts';
+import type { LearnerNode } from '../../../shared/node/learner/node.ts';
+import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
 import { Damage } from '../../../shared/replica/damage.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import { range } from '../../../shared/store/range.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { Outcome } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { Prng } from '../../support/prng.ts';
 import { TestStore, utf8 } from '../../support/store.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
@@ -134,7 +141,7 @@ test('whoever asks for many changes leaves room for those of others', async () =
   node.stop();
 });
 
-test('a change that took effect while readers had all places is not called one of too many requests', async () => {
+test('a change that took effect is not called one of too many requests', async () => {
   const { node, barrier } = await new StoreLog(realClock).join(1);
   const full = new SynodError('RESOURCE_EXHAUSTED', 'too many wait');
   barrier.applied = () => Promise.reject(full);
@@ -142,6 +149,28 @@ test('a change that took effect while readers had all places is not called one o
   const status = await put.catch((error: unknown) => storeStatusOf(error as SynodError));
   expect([node.head.revision, status]).toMatchObject([2, { details: 'etcdserver: request timed out' }]);
   expect(storeStatusOf(full).details).toBe('etcdserver: too many requests');
+});
+
+test('a change is answered while readers have all places, also in a store that may be deleted', async () => {
+  const { store, results, stopped, id } = await new StoreLog(realClock).join(1);
+  const tips = { ask: () => Promise.resolve(-1) };
+  const ports = { store, stopped, tips, clock: realClock, waiting: new Waiting(realClock, 0) };
+  const all = { progress: () => undefined, ask: () => encodeJson({ stores: [{ number: 1 }] }) };
+  const learner = { barrier: new Barrier(ports as unknown as BarrierPorts), store: all, stopped };
+  const { barrier, propose } = unlessDeleted(learner as unknown as LearnerNode, () => Promise.resolve({ slot: 0 }));
+  results.take = () => Outcome.encode(Outcome.fromPartial({ results: [{ revision: 7n }] })).finish();
+  const node = new StoreNode(storeLog(1), id, {
+    learner: { ...ports, results, barrier },
+    clock: realClock,
+    soon: setImmediate,
+    version: () => 3,
+    others: () => [],
+    propose,
+  });
+  const renewed = await node.submit({ request: { $case: 'leaseKeepAlive', value: { ID: 1n } } });
+  expect(renewed.revision).toBe(7n);
+  // Control: there is no place.
+  await expect(node.look(false, 1_000, () => undefined)).rejects.toThrow('reads wait here');
 });
 
 test('while a command that was given up is not applied, no other is proposed', async () => {
