@@ -2,7 +2,9 @@
  * Goal: a learner that is behind takes new tokens, and lets ended ones do no harm. Method: two learners on a log in memory, called over real
  * sockets. The second applies nothing until it waits for a slot.
  */
+import { finished } from 'node:stream/promises';
 import { Metadata } from '@grpc/grpc-js';
+import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import {
@@ -165,6 +167,49 @@ test('a forged token from the future costs one quorum read for a call, and one f
   expect(await get()).toEqual(INVALID);
   expect(new Set(await watch(20))).toEqual(new Set([`rpc error: code = Unauthenticated desc = ${INVALID.text}`]));
   expect(quorumReads()).toBe(2);
+});
+
+describe('a stream of renewals', () => {
+  const FORGED = 'cm9vdA.forged.999999';
+
+  /** Sends so many renewals. Returns how many were answered, and the text of the status. */
+  function renew(count: number, token = FORGED): Promise<[number, string]> {
+    const { path, requestSerialize, responseDeserialize } = LeaseService.leaseKeepAlive;
+    const client = grpcClient(stores[1].address);
+    const metadata = new Metadata();
+    metadata.set('token', token);
+    const stream = client.makeBidiStreamRequest(path, requestSerialize, responseDeserialize, metadata);
+    let answers = 0;
+    stream.on('data', () => answers++);
+    for (let i = 0; i < count; i++) stream.write({ ID: 1n });
+    return finished(stream.end(), { writable: false })
+      .then(
+        () => '',
+        (error: unknown) => (error as ServiceError).details,
+      )
+      .then((text): [number, string] => {
+        client.close();
+        return [answers, text];
+      });
+  }
+
+  test('with a forged token from the future costs one quorum read where there are no users', async () => {
+    await ahead.call(AuthService.authDisable, {});
+    expect([await renew(50), quorumReads()]).toEqual([[50, ''], 1]);
+  });
+
+  test('with a forged token is refused after two quorum reads', async () => {
+    expect([await renew(50), quorumReads()]).toEqual([[0, INVALID.text], 2]);
+  });
+
+  test('is refused before any work while there is no place for renewals, and gives its places back', async () => {
+    const { renewals } = stores[1].served;
+    for (const caller of ['a', 'b']) renewals.take(caller, renewals.max / 2);
+    expect([await renew(5), quorumReads()]).toEqual([[0, 'etcdserver: too many requests'], 0]);
+    for (const caller of ['a', 'b']) renewals.giveBack(caller, renewals.max / 2);
+    expect(await renew(5, ahead.token)).toEqual([5, '']);
+    expect([await renew(5), renewals.taken]).toEqual([[0, INVALID.text], 0]);
+  });
 });
 
 function callWith(token = ''): CallContext {

@@ -4,6 +4,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
+import { Refusal } from '../../../shared/store/errors.ts';
 import { keysOf, leaseOf, leasesOf } from '../../../shared/store/leases.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveRequest, LeaseKeepAliveResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -12,7 +13,7 @@ import { newLeaseId } from './served-store.ts';
 import type { ServedStore } from './served-store.ts';
 
 /** Renewals of one stream that wait for their answers; more are not read until then (R14). */
-const RENEWALS_MAX = 1_000;
+const WAITING_MAX = 1_000;
 
 export function leaseService(store: ServedStore): ServedService {
   const { node, settings } = store;
@@ -61,7 +62,12 @@ function keepAlive(
   stream: ServerDuplexStream<LeaseKeepAliveRequest, LeaseKeepAliveResponse>,
   call: StreamContext,
 ): void {
+  const { source } = call;
   let waiting = 0;
+  /** The first renewal goes alone: a token that is new or not valid costs reads of a quorum, and all renewals of a stream have the same. */
+  let waitingMax = 1;
+  /** A renewal has failed. The stream ends once those before it are answered. */
+  let isOver = false;
   /** Answers leave in the order of the requests. */
   let before = Promise.resolve();
   const renew = async ({ ID }: LeaseKeepAliveRequest): Promise<LeaseKeepAliveResponse> => {
@@ -72,21 +78,35 @@ function keepAlive(
     const { response } = await store.change(call, { $case: 'leaseKeepAlive', value: { ID } });
     return { header, ID, TTL: response?.$case === 'leaseKeepAlive' ? response.value.TTL : 0n };
   };
+  const stop = (): void => {
+    isOver = true;
+    stream.pause();
+  };
+  const answer = async (renewed: Promise<LeaseKeepAliveResponse>): Promise<void> => {
+    stream.write(await renewed);
+    waiting--;
+    waitingMax = WAITING_MAX;
+    if (!isOver && stream.isPaused()) stream.resume();
+  };
   stream.on('data', (request: LeaseKeepAliveRequest | SynodError) => {
+    if (isOver) return;
     if (request instanceof SynodError) {
       call.fail(request);
       return;
     }
-    if (++waiting === RENEWALS_MAX) stream.pause();
+    if (!store.renewals.take(source)) {
+      stop();
+      before = before.then(() => {
+        call.fail(new Refusal('too many requests'));
+      });
+      return;
+    }
+    if (++waiting === waitingMax) stream.pause();
     const renewed = renew(request);
-    // It is looked at once those before it are answered.
-    renewed.catch(() => undefined);
-    before = before
-      .then(async () => {
-        stream.write(await renewed);
-        if (waiting-- === RENEWALS_MAX) stream.resume();
-      })
-      .catch(call.fail);
+    void renewed.catch(stop).then(() => {
+      store.renewals.giveBack(source);
+    });
+    before = before.then(() => answer(renewed)).catch(call.fail);
   });
   stream.on('end', () => {
     void before.then(() => stream.end());

@@ -50,6 +50,7 @@ const KEY_BYTES = 200;
 /** Of a store at one learner (R14). */
 const WATCHES_MAX = 200_000;
 const SNAPSHOTS_MAX = 8;
+const RENEWALS_MAX = 10_000;
 const NOBODY: Asker = { user: '', revision: 0 };
 
 type Change = NonNullable<Request['request']>;
@@ -76,6 +77,8 @@ export class ServedStore {
   readonly watches = new Shares(WATCHES_MAX);
   /** Each holds all leases, users and roles in memory until its caller has taken them. */
   readonly snapshots = new Shares(SNAPSHOTS_MAX);
+  /** Each may wait for a read before it is proposed. Other changes are calls, which have places of their own. */
+  readonly renewals = new Shares(RENEWALS_MAX);
 
   readonly #slices = new Slices();
   /** The rows of reads that hold more than their part of what one answer may. */
@@ -84,6 +87,8 @@ export class ServedStore {
     inTurn: (caller, work) => this.#slices.get(caller, work),
     isLarge: (rows) => this.#large.has(rows),
   };
+  /** Calls for whose tokens this learner has caught up. */
+  readonly #caughtUp = new WeakSet<CallContext>();
   #alarm: Promise<unknown> | undefined;
 
   constructor(node: StoreNode, identity: Identity, settings: StoreSettings) {
@@ -108,13 +113,15 @@ export class ServedStore {
   /** Resolves once this learner shows nothing that is older than what it showed before, or than the caller's login. */
   async ready(call: CallContext): Promise<void> {
     await this.node.ready();
-    if (this.#isBehind(call)) await this.node.look(false, timeoutOf(call), () => undefined);
+    if (!this.#isBehind(call)) return;
+    await this.node.look(false, timeoutOf(call), () => undefined);
+    this.#caughtUp.add(call);
   }
 
   /** Whether the caller logged in at a learner that had applied more. One linearizable read catches up, whatever the token claims (R13). */
   #isBehind(call: CallContext): boolean {
     const token = tokenOf(call);
-    return token !== undefined && isNewer(token, this.node.view(readRights));
+    return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.view(readRights));
   }
 
   /** Reads as the caller; `work` asks `permits` what it may see. */
