@@ -1,6 +1,10 @@
 /** Goal: callers that do not read their streams hold a bounded part of the memory, and those that read go on. */
-import { expect, test } from '@jest/globals';
+import { EventEmitter } from 'node:events';
+import { expect, jest, test } from '@jest/globals';
+import { Metadata } from '@grpc/grpc-js';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { InvariantError } from '../../../shared/base/assert.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { Backlog } from '../../../shared/grpc-server/backlog.ts';
 import type { Route } from '../../../shared/grpc-server/call.ts';
 import { FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
@@ -128,4 +132,29 @@ test.each([
       frame(FRAME.data, FLAG.endStream, 1, Buffer.alloc(5)),
     );
   expect(hub.refusals).toEqual(refusals);
+});
+
+test.each([
+  ['has failed', 1, false],
+  ['was given up', 0, true],
+])('no status is made for a stream that %s, but a broken invariant is still reported', (_, statuses, isGivenUp) => {
+  const [toStatus, onInvariant] = [jest.fn(statusOf), jest.fn()];
+  const limits = { callsMax: 10, streamsMax: 10, requestBytesMax: 1_000, deadlineMs: 1_000, streamAgeMsMax: undefined };
+  const guard = new Guard({ ...limits, toStatus, onInvariant, log: silentLog });
+  const stream = Object.assign(new EventEmitter(), {
+    metadata: new Metadata(),
+    getPath: () => '/a/b',
+    getPeer: () => 'peer',
+    getDeadline: () => Infinity,
+    sendMetadata: () => undefined,
+  });
+  let fail: (error: unknown) => void = () => undefined;
+  guard.bidi((_stream, call) => {
+    ({ fail } = call);
+  })(stream as unknown as ServerDuplexStream<unknown, unknown>);
+  if (isGivenUp) stream.emit('cancelled');
+  for (let i = 0; i < 3; i++) fail(new SynodError('UNAVAILABLE', 'no quorum'));
+  expect(toStatus).toHaveBeenCalledTimes(statuses);
+  fail(new InvariantError('broken'));
+  expect(onInvariant).toHaveBeenCalledTimes(1);
 });
