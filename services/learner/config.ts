@@ -20,7 +20,8 @@ export const learnerSettings = z
     ),
     'reads.waiting.max': integer({
       describe: 'the maximum number of reads and session tables that wait for a slot; more are refused',
-      default: '10000',
+      // One caller has half of calls.max, and a read of a created store takes two places: that must leave places for others.
+      default: '20000',
       min: 1,
       max: 1_000_000,
     }),
