@@ -5,20 +5,21 @@ import type { ServerWritableStream } from '@grpc/grpc-js';
  * per stream waits in memory, however slow its reader is (R14).
  */
 export function writeTo<T>(stream: ServerWritableStream<unknown, T>, message: T): Promise<boolean> {
-  return new Promise((resolve) => {
-    if (stream.cancelled || stream.destroyed) {
-      resolve(false);
-      return;
-    }
-    const gone = (): void => {
-      resolve(false);
-    };
-    stream.once('cancelled', gone);
-    stream.once('close', gone);
-    stream.write(message, (error?: Error | null) => {
-      stream.off('cancelled', gone);
-      stream.off('close', gone);
-      resolve(error === undefined || error === null);
-    });
+  if (stream.cancelled || stream.destroyed) return Promise.resolve(false);
+  let resolve: (isSent: boolean) => void;
+  const sent = new Promise<boolean>((given) => {
+    resolve = given;
   });
+  const gone = (): void => {
+    resolve(false);
+  };
+  stream.once('cancelled', gone);
+  stream.once('close', gone);
+  // Not within a closure, which would keep the message, and all rows that it has views of, beside its encoded bytes.
+  stream.write(message, (error?: Error | null) => {
+    stream.off('cancelled', gone);
+    stream.off('close', gone);
+    resolve(error === undefined || error === null);
+  });
+  return sent;
 }

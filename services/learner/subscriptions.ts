@@ -113,11 +113,14 @@ export class Subscriptions {
     }
     try {
       if (mustWait) page = read();
-      const last = page.at(-1);
+      const last = page.at(-1)?.slot;
       if (last === undefined)
         throw new SynodError('INTERNAL', `slot ${String(from)} of log "${log}" cannot be read here`);
-      const next = last.slot + 1;
-      await writeTo(stream, { entries: page.filter((e) => all || isShown(e)).map(toLearnedEntry), next });
+      const next = last + 1;
+      const sent = writeTo(stream, { entries: page.filter((e) => all || isShown(e)).map(toLearnedEntry), next });
+      // Entries are views of stored batches, which may be far larger than what is counted here.
+      page.length = 0;
+      await sent;
       return next;
     } finally {
       this.#sending.giveBack(caller, bytes);

@@ -4,6 +4,7 @@
  */
 import { randomBytes } from 'node:crypto';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
+import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
@@ -146,7 +147,8 @@ class OpenStream {
     const hello = readProposeStreamHello(message.hello);
     checkProposing(hello.header, this.#ports.expected, this.#context);
     this.#log = hello.log;
-    const key = hello.client === undefined ? randomBytes(CLIENT_KEY_BYTES) : message.hello.client;
+    // A copy, as of all that waits for the session: a view would keep its whole message, which no limit counts.
+    const key = hello.client === undefined ? randomBytes(CLIENT_KEY_BYTES) : copyOf(message.hello.client);
     const client = hello.client ?? clientIdOf(key);
     if (hello.session !== undefined) {
       this.#welcome(hello.log, client, key, hello.session);
@@ -201,7 +203,7 @@ class OpenStream {
     }
     this.#unanswered += count;
     this.#unansweredBytes += bytes;
-    if (state.kind === 'opening') state.held.push(proposals);
+    if (state.kind === 'opening') state.held.push({ ...proposals, payloads: payloads.map(copyOf) });
     else this.#propose(proposals);
   }
 

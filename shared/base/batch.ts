@@ -1,3 +1,4 @@
+import { copyOf, INLINE_BYTES_MAX } from './bytes.ts';
 import { SynodError } from './errors.ts';
 
 /**
@@ -67,6 +68,13 @@ export class Batch {
     }
     if (from >= to) return new Batch(0, this.bytes.subarray(0, 0));
     return new Batch(to - from, this.bytes.subarray(start, at));
+  }
+
+  /** The same values, for keeping: copied if they are a small part of a frame, all of which a view would keep. */
+  kept(): Batch {
+    const { bytes } = this;
+    const isMost = bytes.length > INLINE_BYTES_MAX && 2 * bytes.length >= bytes.buffer.byteLength;
+    return isMost ? this : new Batch(this.count, copyOf(bytes));
   }
 
   /** One batch of several, in their order. */

@@ -31,6 +31,11 @@ export function briefCopy(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
+/** A copy in memory of its own, for what stays: a view keeps all of its message or row. `slice` copies nothing where the bytes are a Buffer. */
+export function copyOf(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes);
+}
+
 /** Bytes [from, to): a view, or a copy where that is cheaper. Neither may be changed. */
 export function partOf(bytes: Uint8Array, from: number, to = bytes.length): Uint8Array {
   if (bytes.length > INLINE_BYTES_MAX) return bytes.subarray(from, to);

@@ -1,5 +1,5 @@
 /** The rows of one log's state machine: in the learner's store, with a fingerprint that every command updates (R16). */
-import { after, briefCopy, textOfBytes } from '../base/bytes.ts';
+import { after, briefCopy, copyOf, textOfBytes } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { RowSum } from '../machine/row-sum.ts';
@@ -294,11 +294,6 @@ class Draft implements WritableRows {
   delete(key: Uint8Array): void {
     if (key.length <= KEY_BYTES_MAX) this.#changes.put(bytesOfMachine(key, 'the key of a row'), undefined);
   }
-}
-
-/** A copy in memory of its own, which modules may use as a whole. `slice` copies nothing where the bytes are a Buffer. */
-function copyOf(bytes: Uint8Array): Uint8Array {
-  return new Uint8Array(bytes);
 }
 
 /** A key for people: as text where it is printable, otherwise in hex digits. */

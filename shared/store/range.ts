@@ -39,7 +39,7 @@ export function* range(
   // Without an order, as in etcd, only the first keys are sorted.
   const isCutEarly = (!isSorted(request) || request.sortOrder === Order.NONE) && !hasFilters(request);
   const bounds = boundsOf(request.key, request.rangeEnd);
-  const counting = countKeys(rows, bounds, revision, now.revision);
+  const counting = countKeys(rows, bounds, revision, now.revision, answered.hold);
   const found: Found[] = [];
   let count = 0;
   const visit = (each: Found): void => {

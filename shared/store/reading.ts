@@ -1,6 +1,6 @@
 /** Keys and values as they are, and as they were at an earlier revision. */
 import { compareBytes } from '../base/batch.ts';
-import { after, textOfBytes } from '../base/bytes.ts';
+import { after, copyOf, textOfBytes } from '../base/bytes.ts';
 import type { Passed, ReadableRows, Row } from '../machine/state-machine.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
 import { KIND, readEvent, readKey, rowKeys } from './rows.ts';
@@ -139,24 +139,31 @@ export function* eachKey(
 
 /**
  * The keys of a range as it was at a revision, counted without looking at them: those that are there now, and then what has changed since.
- * Undefined where that would take longer than looking at them, or where rows cannot be passed over.
+ * Undefined where that would take longer than looking at them, or where rows cannot be passed over. `hold` is told of each
+ * changed key that is kept meanwhile.
  */
 export function countKeys(
   rows: ReadableRows,
   bounds: Bounds,
   revision: number,
   now: number,
+  hold: AnswerRows['hold'],
 ): Steps<number> | undefined {
-  return rows.pass === undefined || now - revision > RECENT ? undefined : counted(rows, bounds, revision);
+  return rows.pass === undefined || now - revision > RECENT ? undefined : counted(rows, bounds, revision, hold);
 }
 
-function* counted(rows: ReadableRows, bounds: Bounds, revision: number): Steps<number> {
+function* counted(rows: ReadableRows, bounds: Bounds, revision: number, hold: AnswerRows['hold']): Steps<number> {
   let count = (yield* countRows(rows, KIND.key, bounds)) - (yield* countRows(rows, KIND.gone, bounds));
   const changed = new Map<string, Uint8Array>();
   const since = [rowKeys.event({ revision: revision + 1, sub: 0 }), rowKeys.all(KIND.event)[1]] as const;
   yield* eachRow(rows, since, ({ value }) => {
     const { key } = readEvent(value);
-    if (isWithin(bounds, key)) changed.set(textOfBytes(key), key);
+    if (!isWithin(bounds, key)) return;
+    const text = textOfBytes(key);
+    if (changed.has(text)) return;
+    hold?.(text.length + key.length);
+    // The key is a view of the event, with its value.
+    changed.set(text, copyOf(key));
   });
   const pace = new Pace();
   for (const key of changed.values()) {

@@ -1,6 +1,5 @@
 /** etcd's Election service. */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { compareBytes } from '../../../shared/base/batch.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import type { ServedService } from '../../../shared/platform/grpc/methods.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
@@ -18,9 +17,9 @@ export function electionService(store: ServedStore): ServedService {
   return service(served(ElectionService), {
     campaign: async ({ name, lease: given, value }, call) => {
       const place = await takePlace(store, call, { name, lease: given, value });
-      const { key, lease, revision: rev, before } = place;
+      const { key, lease, revision: rev, hasOtherValue } = place;
       const leader: LeaderKey = { name, key, rev, lease };
-      if (before !== undefined && compareBytes(before.value, value) !== 0) await proclaim(store, call, leader, value);
+      if (hasOtherValue) await proclaim(store, call, leader, value);
       if (!(await waitForTurn(store, call, name, place))) throw new SynodError('UNKNOWN', 'election: not leader');
       return { header: store.header(), leader };
     },

@@ -2,6 +2,7 @@
  * Keys that wait in line, for locks and elections: each is made once under the name of its lease, and it is the turn of the one that was made
  * first. A key that is gone, because its lease is over or its owner left, makes way for the next.
  */
+import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { requireKey } from '../../../shared/store/checks.ts';
@@ -28,8 +29,8 @@ export interface Place {
   /** The revision that made the key. */
   readonly revision: bigint;
   readonly lease: bigint;
-  /** What the key said before this call; undefined if the call made it. */
-  readonly before: KeyValue | undefined;
+  /** The key was there before this call, and says something else. Its value is not kept: the wait may be long. */
+  readonly hasOtherValue: boolean;
 }
 
 /** All keys of a lock or an election: those that begin with `name/`. */
@@ -51,7 +52,8 @@ export async function takePlace(
   ]);
   const read = responses[0]?.response;
   const before = !succeeded && read?.$case === 'responseRange' ? read.value.kvs[0] : undefined;
-  return { key, lease, before, revision: before?.createRevision ?? header?.revision ?? 0n };
+  const hasOtherValue = before !== undefined && !bytesEqual(before.value, value);
+  return { key, lease, hasOtherValue, revision: before?.createRevision ?? header?.revision ?? 0n };
 }
 
 const PUT = { key: NOTHING, value: NOTHING, lease: 0n, prevKv: false, ignoreValue: false, ignoreLease: false };
@@ -97,7 +99,8 @@ export async function waitForTurn(
   let ahead: KeyValue | undefined;
   try {
     for (;;) {
-      const which = { maxCreateRevision: place.revision - 1n, sortOrder: Order.DESCEND };
+      // Without its value, which each of those who wait would keep.
+      const which = { maxCreateRevision: place.revision - 1n, sortOrder: Order.DESCEND, keysOnly: true };
       const { kv: before, revision } = await first(store, call, name, which);
       ahead = before;
       if (before === undefined) return (await present(store, call, place.key))?.createRevision === place.revision;

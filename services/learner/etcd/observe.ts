@@ -67,13 +67,19 @@ export async function observe(
       leave = end;
       watches.add(watcher, from);
     });
-  for (let at: number | undefined; ;) {
+  const isGone = (): boolean => stream.cancelled || stream.destroyed;
+  /** Returns only the leader's key: the loop below would keep the value for as long as it waits. */
+  const tellLeader = async (at?: number): Promise<{ key: Uint8Array | undefined; revision: number }> => {
     const { kv, revision } = await leaderAt(store, call, name, at);
-    if (stream.cancelled || stream.destroyed) return;
-    if (kv === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
+    if (kv !== undefined && !isGone()) tell(kv);
+    return { key: kv?.key, revision };
+  };
+  for (let at: number | undefined; ;) {
+    const { key, revision } = await tellLeader(at);
+    if (isGone()) return;
+    if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
     else {
-      tell(kv);
-      at = await next(boundsOf(kv.key, new Uint8Array(0)), revision + 1, (event) => {
+      at = await next(boundsOf(key, new Uint8Array(0)), revision + 1, (event) => {
         if (event.version > 0) tell(keyValue(event.key, event, event.value));
         return event.version === 0;
       });

@@ -5,6 +5,7 @@
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { compareBytes } from '../../../shared/base/batch.ts';
+import { copyOf } from '../../../shared/base/bytes.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { Watcher } from '../../../shared/node/store/watches.ts';
 import type { StreamContext } from '../../../shared/platform/grpc/context.ts';
@@ -220,8 +221,9 @@ class WatchStream {
 
   #watcher(id: bigint, request: WatchCreateRequest): Watcher {
     const { prevKv, fragment } = request;
-    // Whatever the request holds, no more than this is kept of it.
-    const [noPuts, noDeletes] = [Filter.NOPUT, Filter.NODELETE].map((filter) => request.filters.includes(filter));
+    // Whatever the request holds, no more than this is kept of it. No closure here may use `request`, because all of them would keep it.
+    const noPuts = request.filters.includes(Filter.NOPUT);
+    const noDeletes = request.filters.includes(Filter.NODELETE);
     const { from, below } = boundsOf(request.key.length === 0 ? Uint8Array.of(0) : request.key, request.rangeEnd);
     return {
       caller: this.#source,
@@ -367,7 +369,7 @@ function placesOf({ key, rangeEnd }: WatchCreateRequest): number {
 
 /** A copy, because the bytes are part of the request. Keys have a greatest length, so what follows it makes no difference. */
 function kept(bound: Uint8Array): Uint8Array {
-  return new Uint8Array(bound.subarray(0, STORE_KEY_BYTES_MAX + 1));
+  return copyOf(bound.subarray(0, STORE_KEY_BYTES_MAX + 1));
 }
 
 /** PermissionDenied for PERMISSION_DENIED. */

@@ -7,6 +7,7 @@
  * unknown which state is right, so every learner that differs stops the log. Other logs continue.
  */
 import { bytesEqual } from '../../base/batch.ts';
+import { copyOf } from '../../base/bytes.ts';
 import { CHECKPOINT_SLOTS } from '../../replica/types.ts';
 import type { Stopped } from '../../replica/types.ts';
 
@@ -89,8 +90,8 @@ export class Agreement {
     if (!isEqual) {
       this.#mismatches++;
       if (dispute === undefined || slot < dispute.slot || this.#isNews(dispute, learner, slot))
-        this.#disputes.set(log, { slot, mine, theirs: new Map([[learner, theirs.slice()]]) });
-      else if (slot === dispute.slot) dispute.theirs.set(learner, theirs.slice());
+        this.#disputes.set(log, { slot, mine, theirs: new Map([[learner, copyOf(theirs)]]) });
+      else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
       return false;
     }
     // A digest covers all slots below it, so learners that are equal here are equal there.

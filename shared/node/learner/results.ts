@@ -2,6 +2,8 @@
  * The results of commands that were proposed through this learner, from the moment when they are applied until they are answered. A
  * result that nobody comes for, because its caller gave up, is dropped after others.
  */
+import { copyOf } from '../../base/bytes.ts';
+
 const RESULTS_MAX = 10_000;
 const RESULT_BYTES_MAX = 64 * 1024 * 1024;
 const CLIENTS_MAX = 10_000;
@@ -28,7 +30,7 @@ export class Results {
     if (!this.#clients.has(client)) return;
     this.take(log, slot);
     // A copy: the result may share its memory with others, and nobody may ever come for it.
-    this.#results.set(keyOf(log, slot), result.slice());
+    this.#results.set(keyOf(log, slot), copyOf(result));
     this.#bytes += result.length;
     for (const key of this.#results.keys()) {
       if (this.#results.size <= RESULTS_MAX && this.#bytes <= RESULT_BYTES_MAX) break;

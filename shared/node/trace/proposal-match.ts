@@ -2,6 +2,7 @@
  * Decides which events belong to one proposal: those that name it, those about a slot that it was put in, and phase 1 of its log, which
  * covers all slots. A value may be put in a slot again at a higher ballot, or in two slots (R12); all of these count.
  */
+import { copyOf } from '../../base/bytes.ts';
 import { decodeEntry } from '../../machine/entry.ts';
 import type { AnyTraceEvent, ProposalId } from '../../wire/codec/trace.ts';
 
@@ -104,7 +105,7 @@ export function payloadOf(entry: Uint8Array, bytesMax: number): Uint8Array | und
   try {
     const decoded = decodeEntry(entry);
     // Copied, because a view would keep the whole received frame in memory.
-    if ('payload' in decoded) return decoded.payload.slice(0, endOfText(decoded.payload, bytesMax));
+    if ('payload' in decoded) return copyOf(decoded.payload.subarray(0, endOfText(decoded.payload, bytesMax)));
   } catch {
     // As above.
   }

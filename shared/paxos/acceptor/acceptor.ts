@@ -373,7 +373,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     this.#written += batch.bytes.length;
     if (first < log.kept) log.oldVotesVersion++;
     const from = Math.max(first, log.kept);
-    if (from < end) log.votes.set(from, end, { ballot, batch: batch.slice(from - first, batch.count) });
+    // The last vote of an idle log may stay for good, and its frame has the values of other logs, too.
+    if (from < end) log.votes.set(from, end, { ballot, batch: batch.slice(from - first, batch.count).kept() });
     log.highest = Math.max(log.highest, end - 1);
     log.voted = maxBallot(log.voted, ballot);
   }

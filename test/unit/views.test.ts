@@ -1,0 +1,242 @@
+/**
+ * Goal: what is kept for long does not keep the large message or row that it came in (R14). A view of a few bytes keeps all of its buffer, and
+ * a closure keeps whatever its neighbours use.
+ * Method: large buffers are given away, and the garbage collector says which of them are still in use.
+ */
+import { EventEmitter } from 'node:events';
+import { setImmediate as turn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { Metadata } from '@grpc/grpc-js';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { electionService } from '../../services/learner/etcd/election.ts';
+import { lockService } from '../../services/learner/etcd/lock.ts';
+import { watchService } from '../../services/learner/etcd/watch.ts';
+import { Subscriptions } from '../../services/learner/subscriptions.ts';
+import { ProposeStreams } from '../../services/proposer/propose-stream.ts';
+import { Batch } from '../../shared/base/batch.ts';
+import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
+import type { ReadableRows } from '../../shared/machine/state-machine.ts';
+import { Agreement } from '../../shared/node/learner/agreement.ts';
+import { payloadOf } from '../../shared/node/trace/proposal-match.ts';
+import { StreamContext } from '../../shared/platform/grpc/context.ts';
+import type { ServedService } from '../../shared/platform/grpc/methods.ts';
+import { range } from '../../shared/store/range.ts';
+import { atOnce } from '../../shared/store/steps.ts';
+import { PutRequest, RangeRequest, WatchRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { Proposals, ProposeStreamHello } from '../../shared/wire/gen/synod/v1/proposer.ts';
+import { ProposeStreamRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { LocalStore } from '../etcd/local-store.ts';
+import { TestStore, utf8 } from '../support/store.ts';
+import { until } from '../support/until.ts';
+import { AcceptorRig, accept, classic, prepare } from './paxos/support.ts';
+
+const LARGE = 16 * 1024;
+const CLIENT = '1'.repeat(32);
+
+setFlagsFromString('--expose-gc');
+const collect = runInNewContext('gc') as () => void;
+
+let given: WeakRef<object>[];
+beforeEach(() => {
+  given = [];
+});
+
+function followed<T extends Uint8Array>(bytes: T): T {
+  if (bytes.buffer.byteLength >= LARGE) given.push(new WeakRef(bytes.buffer));
+  return bytes;
+}
+
+/** The same bytes, as a part of a large Buffer. Its `slice` copies nothing. */
+function inLarge(bytes: Uint8Array): Buffer {
+  const large = followed(Buffer.alloc(LARGE));
+  large.set(bytes);
+  return large.subarray(0, bytes.length);
+}
+
+async function stillKept(): Promise<number> {
+  expect(given).not.toHaveLength(0);
+  // A weak reference holds until the end of the turn that made it.
+  await turn();
+  collect();
+  return given.filter((each) => each.deref() !== undefined).length;
+}
+
+/** Its caller takes nothing. */
+class Stream extends EventEmitter {
+  readonly metadata = new Metadata();
+  readonly call = new StreamContext(this as never, Infinity, undefined, (error) => {
+    throw error;
+  });
+  /** What is to be called when each message has left. */
+  readonly written: unknown[] = [];
+  cancelled = false;
+
+  getPeer(): string {
+    return 'somebody';
+  }
+
+  write(_message: unknown, onSent: unknown): boolean {
+    this.written.push(onSent);
+    return true;
+  }
+
+  leave(): void {
+    this.cancelled = true;
+    this.emit('cancelled');
+    this.emit('close');
+  }
+}
+
+test('a traced value does not keep its frame', () => {
+  const entry = inLarge(encodeEntry({ kind: 'decree', client: CLIENT, payload: utf8('value') }));
+  expect(payloadOf(entry, 3)?.buffer.byteLength).toBe(3);
+});
+
+test('a vote does not keep the frame that it came in', () => {
+  const acceptor = new AcceptorRig();
+  const batch = Batch.from(inLarge(Batch.of([new Uint8Array(100)]).bytes), 1);
+  acceptor.ask({ ...accept(classic(1), 0, 'x'), batch });
+  const [vote] = acceptor.promise(prepare(classic(2))).votes;
+  expect([vote?.batch.equals(batch), vote?.batch.bytes.buffer.byteLength]).toEqual([true, batch.bytes.length]);
+});
+
+test('a digest that differs does not keep its message', async () => {
+  const agreement = new Agreement(3);
+  for (const learner of [2, 3]) agreement.compare(learner, 'x', 256, new Uint8Array(32), inLarge(utf8('other')));
+  expect([await stillKept(), agreement.isDisputed()]).toEqual([0, true]);
+});
+
+test('a stream of proposals keeps none of its messages while its session opens', async () => {
+  const stream = new Stream();
+  const payloads: string[] = [];
+  let opened = (_chosen: { slot: number }): void => undefined;
+  const ports = {
+    expected: { cluster: 'test', configuration: '' },
+    open: () => new Promise((resolve) => (opened = resolve)),
+    roomFor: () => ({ take: () => undefined }),
+    leaderOf: () => undefined,
+    intake: {
+      submit: ({ entry }: { entry: Uint8Array }) => {
+        const decoded = decodeEntry(entry);
+        return payloads.push('payload' in decoded ? Buffer.from(decoded.payload).toString() : '');
+      },
+    },
+    queueBytesMax: LARGE,
+  };
+  new ProposeStreams(ports as never).open(stream as never, stream.call);
+  const send = (message: Partial<ProposeStreamRequest>): void => {
+    const bytes = ProposeStreamRequest.encode({ hello: undefined, proposals: [], ...message }).finish();
+    stream.emit('data', ProposeStreamRequest.decode(inLarge(bytes)));
+  };
+  send({ hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a', client: new Uint8Array(32).fill(7) } });
+  send({ proposals: [{ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('one'), utf8('two')] }] });
+  expect(await stillKept()).toBe(0);
+  opened({ slot: 0 });
+  await turn();
+  expect(payloads).toEqual(['one', 'two']);
+});
+
+test('a count at an earlier revision keeps only the keys of the later events, and these count for its answer', async () => {
+  const store = new TestStore();
+  for (let i = 0; i < 70; i++) store.put(`k${i % 60}`, 'x'.repeat(LARGE));
+  let gets = 0;
+  const rows: ReadableRows = {
+    get: (key) => {
+      gets++;
+      return store.rows.get(key);
+    },
+    *range(from, below) {
+      for (const { key, value } of store.rows.range(from, below)) yield { key, value: followed(value) };
+    },
+    pass: (from, below) => ({ count: [...store.rows.range(from, below)].length, next: undefined }),
+  };
+  let held = 0;
+  const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z'), revision: 1n, countOnly: true });
+  const steps = range(rows, store.head, request, { ...rows, hold: () => held++ });
+  while (gets === 0) expect(steps.next().done).toBe(false);
+  expect([await stillKept(), held, atOnce(steps).count]).toEqual([0, 60, 0n]);
+});
+
+test('a subscriber that takes nothing does not keep the records of its entries', async () => {
+  const read = (): unknown[] => {
+    const bytes = inLarge(encodeEntry({ kind: 'decree', client: CLIENT, payload: utf8('value') }));
+    const ballot = { round: 1, proposer: 1, incarnation: '0'.repeat(16), kind: 0 };
+    return [{ slot: 1, ballot, bytes, entry: decodeEntry(bytes), applied: { kind: 'decree' } }];
+  };
+  const node = {
+    store: { read, progress: () => ({ first: 0, next: 2 }) },
+    waiting: { listen: () => () => undefined },
+    stopped: { of: () => undefined },
+  };
+  const stream = new Stream();
+  const request = { log: 'a', from: 1, all: true };
+  const served = new Subscriptions(node as never, 10).serve(request as never, stream as never, 'somebody');
+  await until(() => stream.written.length > 0);
+  expect(await stillKept()).toBe(0);
+  stream.leave();
+  await served;
+});
+
+describe('in a store', () => {
+  let store: LocalStore;
+  let stream: Stream;
+  beforeEach(async () => {
+    store = await LocalStore.start();
+    stream = new Stream();
+    const { served } = store;
+    const [read, change] = [served.read.bind(served), served.change.bind(served)];
+    // Each read from a disk makes new buffers.
+    const follow = ({ kvs }: RangeResponse): void => {
+      for (const kv of kvs) kv.value = followed(new Uint8Array(kv.value));
+    };
+    served.read = async (...values) => {
+      const answer = await read(...values);
+      follow(answer as RangeResponse);
+      return answer;
+    };
+    served.change = async (...values) => {
+      const result = await change(...values);
+      const first = result.response?.$case === 'txn' ? result.response.value.responses[0]?.response : undefined;
+      if (first?.$case === 'responseRange') follow(first.value);
+      return result;
+    };
+    for (const ID of [1n, 2n]) {
+      await store.node.submit({ request: { $case: 'leaseGrant', value: { ID, TTL: 60n } } });
+      const value = PutRequest.fromPartial({ key: utf8(`line/${ID}`), value: Buffer.alloc(LARGE), lease: ID });
+      await store.node.submit({ request: { $case: 'put', value } });
+    }
+  });
+  afterEach(async () => {
+    stream.leave();
+    await turn();
+    await store.stop();
+  });
+
+  const call = ({ handlers }: ServedService, method: string, ...values: unknown[]): Promise<unknown> =>
+    (handlers[method] as (...all: unknown[]) => Promise<unknown>)(...values, stream.call).catch(() => undefined);
+
+  test('a watch does not keep the request that made it', async () => {
+    await call(watchService(store.served), 'watch', stream);
+    const create = (): void => {
+      const requestUnion = { $case: 'createRequest', value: { key: utf8('a'), rangeEnd: utf8('b') } } as const;
+      const bytes = WatchRequest.encode(WatchRequest.fromPartial({ requestUnion })).finish();
+      stream.emit('data', WatchRequest.decode(inLarge(bytes)));
+    };
+    create();
+    expect([await stillKept(), store.node.watches.length]).toEqual([0, 1]);
+  });
+
+  test('whoever waits in line keeps neither its own value nor that of the one ahead', async () => {
+    void call(lockService(store.served), 'lock', { name: utf8('line'), lease: 2n });
+    await until(() => store.node.watches.length === 1);
+    expect(await stillKept()).toBe(0);
+  });
+
+  test('an observer does not keep what the leader said', async () => {
+    void call(electionService(store.served), 'observe', { name: utf8('line') }, stream);
+    await until(() => store.node.watches.length === 1);
+    expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
+  });
+});
