@@ -100,6 +100,7 @@ export const USUAL = {
   'test/unit/store/store.test.ts': 13,
   'test/unit/tls/certificates.test.ts': 3,
   'test/unit/tls/strangers.test.ts': 2,
+  'test/unit/views.test.ts': 3,
 };
 
 const OTHERS = 1;
