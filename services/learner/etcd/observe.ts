@@ -67,16 +67,13 @@ export async function observe(
       leave = end;
       watches.add(watcher, from);
     });
-  const isGone = (): boolean => stream.cancelled || stream.destroyed;
-  /** Returns only the leader's key: the loop below would keep the value for as long as it waits. */
-  const tellLeader = async (at?: number): Promise<{ key: Uint8Array | undefined; revision: number }> => {
-    const { kv, revision } = await leaderAt(store, call, name, at);
-    if (kv !== undefined && !isGone()) tell(kv);
-    return { key: kv?.key, revision };
-  };
   for (let at: number | undefined; ;) {
-    const { key, revision } = await tellLeader(at);
-    if (isGone()) return;
+    // Only the key comes here: this loop would keep the value for as long as it waits.
+    const { key, revision } = await leaderAt(store, call, name, at).then(({ kv, ...rest }) => {
+      if (kv !== undefined && !stream.cancelled && !stream.destroyed) tell(kv);
+      return { key: kv?.key, ...rest };
+    });
+    if (stream.cancelled || stream.destroyed) return;
     if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
     else {
       at = await next(boundsOf(key, new Uint8Array(0)), revision + 1, (event) => {
