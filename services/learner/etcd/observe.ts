@@ -68,12 +68,15 @@ export async function observe(
       watches.add(watcher, from);
     });
   for (let at: number | undefined; ;) {
-    const { kv, revision } = await leaderAt(store, call, name, at);
+    // Only the key comes here: this loop would keep the value for as long as it waits.
+    const { key, revision } = await leaderAt(store, call, name, at).then(({ kv, ...rest }) => {
+      if (kv !== undefined && !stream.cancelled && !stream.destroyed) tell(kv);
+      return { key: kv?.key, ...rest };
+    });
     if (stream.cancelled || stream.destroyed) return;
-    if (kv === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
+    if (key === undefined) at = await next(lineOf(name), revision + 1, ({ version }) => version > 0);
     else {
-      tell(kv);
-      at = await next(boundsOf(kv.key, new Uint8Array(0)), revision + 1, (event) => {
+      at = await next(boundsOf(key, new Uint8Array(0)), revision + 1, (event) => {
         if (event.version > 0) tell(keyValue(event.key, event, event.value));
         return event.version === 0;
       });
