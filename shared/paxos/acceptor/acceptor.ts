@@ -19,11 +19,13 @@ import {
 import {
   acceptedAt,
   ALONE_BYTES,
+  dropBelowFloor,
   hasUsedItsPart,
   headOf,
   higherOf,
   holdersWithout,
   isBegun,
+  isCrowded,
   isLedByOther,
   identityAt,
   isFarAbove,
@@ -299,7 +301,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed, log);
     // Without room there are no new slots, but slots in flight may be completed, and space may be freed.
-    if (end - 1 > log.highest && !this.#mayGrow(log, first)) return refuse('space', log);
+    if (end - 1 > log.highest && !this.#mayGrow(log, accept)) return refuse('space', log);
     // Above every vote of the log, none can stand in the way: old ones need not be read from the journal.
     const votes =
       compareBallots(ballot, log.voted) > 0
@@ -332,9 +334,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     this.#raiseWatermark(log, accept.watermark);
   }
 
-  #mayGrow(log: LogRecord, first: number): boolean {
+  #mayGrow(log: LogRecord, { first, batch }: Accept): boolean {
     if (log.name === this.#options.relief) return true;
-    return this.#hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, this.#kept, this.#options));
+    return (
+      this.#hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, this.#kept, this.#options, batch.bytes.length))
+    );
   }
 
   #vote(log: LogRecord, accept: Accept, from: string): void {
@@ -639,7 +643,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   #onCompact({ below, bytes = Infinity }: AcceptorEvent & { kind: 'compact' }): void {
     const written = { bytes: this.#written, records: this.#position };
-    const journal = { below, written, room: this.#left - FLOORS_BYTES, atOnce: bytes };
+    const room = this.#left - FLOORS_BYTES;
+    const journal = { below, written, room, atOnce: bytes, isCrowded: isCrowded(this.#kept, this.#options) };
     for (const { log, from, to } of movesOf([...this.#logs.values()], journal)) {
       log.rewriting = true;
       this.#handle({ kind: 'rewrite', log: log.name, from, to }, undefined);
@@ -678,7 +683,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     log.watermark = Math.max(log.watermark, log.floor);
     log.kept = Math.max(log.kept, log.watermark);
     log.votes.dropBelow(log.kept);
-    log.index.dropBelow(log.floor);
+    dropBelowFloor(log);
   }
 
   #onForget(to: string, disk: string, force: boolean): void {

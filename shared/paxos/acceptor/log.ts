@@ -31,6 +31,11 @@ const KEPT_MAX = 9 / 16;
 /** One log may keep so many times what is left of that, and this fraction of the journal in any case. */
 const PART_OF_REST = 4;
 const PART_MIN = 1 / 1024;
+/** These least parts add up. Once all logs keep the first fraction, each must earn its part; beyond the second, none can. */
+const KEPT_EARNED = 19 / 32;
+const KEPT_LAST = 5 / 8;
+/** What a log may keep without having earned it. Thousands of these fit into a journal of the default size. */
+const UNEARNED_BYTES = 16 * 1024;
 
 /** Of all logs: the sum of `bytesKept`, and the number that are held back. */
 export interface Kept {
@@ -60,6 +65,8 @@ export interface LogRecord {
   voted: Ballot;
   watermark: number;
   floor: number;
+  /** The most that one rise of the floor took off `bytesKept`, as far as this start knows. */
+  trimmedMost: number;
   overrideAt: number;
   /** Incremented when a vote below `kept` changes, so that a load that ran in the meantime is repeated. */
   oldVotesVersion: number;
@@ -90,6 +97,7 @@ export function newLog(name: string): LogRecord {
     voted: BALLOT_ZERO,
     watermark: 0,
     floor: 0,
+    trimmedMost: 0,
     overrideAt: -Infinity,
     oldVotesVersion: 0,
     rewriting: false,
@@ -136,6 +144,13 @@ function bytesKept({ index }: LogRecord): number {
   return index.bytes + index.records * ALONE_BYTES;
 }
 
+/** The votes below the floor are no longer needed in the journal. */
+export function dropBelowFloor(log: LogRecord): void {
+  const before = bytesKept(log);
+  log.index.dropBelow(log.floor);
+  log.trimmedMost = Math.max(log.trimmedMost, before - bytesKept(log));
+}
+
 export function keptBy(logs: Iterable<LogRecord>, holders: number): Kept {
   const all = { bytes: 0, heldBack: 0 };
   for (const log of logs) {
@@ -145,13 +160,28 @@ export function keptBy(logs: Iterable<LogRecord>, holders: number): Kept {
   return all;
 }
 
+/** Whether all logs together keep so much that none has more than its least part. */
+export function isCrowded(all: Kept, { journalBytes }: AcceptorOptions): boolean {
+  return all.bytes > journalBytes * KEPT_MAX;
+}
+
 /**
  * Whether the log keeps so much that it gets no new slots. The more all logs keep, the less each may: one alone gets 45 % of the journal,
  * the next 9 %, and so on. So logs that are never trimmed stop first, and leave room for the others and for moving their own votes.
- * A log that is known to be held back gets little from the start.
+ * A log that is known to be held back gets little from the start. `more`: bytes of the values that ask for a vote.
  */
-export function hasUsedItsPart(log: LogRecord, all: Kept, { holders, journalBytes }: AcceptorOptions): boolean {
+export function hasUsedItsPart(
+  log: LogRecord,
+  all: Kept,
+  { holders, journalBytes }: AcceptorOptions,
+  more = 0,
+): boolean {
   if (isHeldBack(log, holders) && bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / all.heldBack)) return true;
+  if (all.bytes > journalBytes * KEPT_EARNED) {
+    // Nobody knows whether learners will hold the next values. The best guess is that they go on as they did.
+    const earned = all.bytes > journalBytes * KEPT_LAST ? 0 : 2 * log.trimmedMost;
+    if (bytesKept(log) + more > Math.max(UNEARNED_BYTES, earned)) return true;
+  }
   return bytesKept(log) > Math.max(journalBytes * PART_MIN, PART_OF_REST * (journalBytes * KEPT_MAX - all.bytes));
 }
 

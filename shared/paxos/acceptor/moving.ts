@@ -31,10 +31,12 @@ export interface JournalState {
   /** The bytes that it still takes, and those that it takes of large logs now. */
   readonly room: number;
   readonly atOnce: number;
+  /** Whether the logs keep so much of it that each has only its least part. */
+  readonly isCrowded: boolean;
 }
 
 /** What to write again now. */
-export function movesOf(logs: readonly LogRecord[], { below, written, room, atOnce }: JournalState): Move[] {
+export function movesOf(logs: readonly LogRecord[], { below, written, room, atOnce, isCrowded }: JournalState): Move[] {
   const pinning = logs.filter(({ index }) => (index.oldest ?? below) < below);
   const moves: Move[] = [];
   let bytes = 0;
@@ -45,7 +47,7 @@ export function movesOf(logs: readonly LogRecord[], { below, written, room, atOn
     moves.push({ log, from: log.floor, to: log.highest + 1 });
   }
   const large = pinning.filter((log) => !isSmall(log));
-  if (!isWorthMoving(large, logs, written)) return moves;
+  if (!isWorthMoving(large, logs, written, isCrowded ? 1 / 4 : 1 / 2)) return moves;
   const parts = oldestParts(large, below, Math.min(MOVED_BYTES, atOnce, room - RELIEF_BYTES) - bytes);
   return [...moves, ...parts].slice(0, MOVED_LOGS);
 }
@@ -56,10 +58,15 @@ function isSmall(log: LogRecord): boolean {
 }
 
 /**
- * Whether moving these logs frees at least half as much as it writes. So nothing is moved in a journal that is full of votes that are still
- * needed, as while the learners are away, and nothing is moved in circles.
+ * Whether moving these logs frees at least this fraction of what it writes. So nothing is moved in a journal that is full of votes that are still
+ * needed, as while the learners are away, and nothing is moved in circles. A crowded journal would be full before half could be freed.
  */
-function isWorthMoving(large: readonly LogRecord[], all: readonly LogRecord[], written: Weight): boolean {
+function isWorthMoving(
+  large: readonly LogRecord[],
+  all: readonly LogRecord[],
+  written: Weight,
+  least: number,
+): boolean {
   let [cost, freed] = [0, 0];
   for (const { name, index } of large) {
     cost += index.bytes + index.records * (PACKED_BYTES + name.length);
@@ -67,7 +74,7 @@ function isWorthMoving(large: readonly LogRecord[], all: readonly LogRecord[], w
     freed = Math.max(freed, written.bytes - before.bytes + (written.records - before.records) * ALONE_BYTES);
   }
   for (const { index } of all) freed -= index.bytes + index.records * ALONE_BYTES;
-  return 2 * freed >= cost;
+  return freed >= least * cost;
 }
 
 /** The oldest votes of all these logs first: then a segment is free after a segment's worth was written, however large the logs are. */

@@ -134,6 +134,17 @@ test.each([[['a']], [['a', 'b', 'c']]])(
   },
 );
 
+test('hundreds of logs that no learner holds let another log go on', async () => {
+  const run = await Run.start(new MemoryDisk(), OPTIONS.bytesMax);
+  await run.second();
+  while (await run.write('a'));
+  for (let i = 0; i < 300; i++) await run.write(`log ${i}`);
+  // This is more than the journal has left, so the votes of all these logs are moved.
+  for (let second = 0; second < 200; second++) expect(await run.second()).toBeLessThan(4);
+  expect([await run.sound('a'), await run.sound('log 0')]).toEqual([run.taken.get('a'), 1]);
+  await run.rig.journal.close();
+});
+
 test('a journal that is already full because of such a log gets room again', async () => {
   const run = await Run.start();
   for (let i = 0; i < 150; i++) await run.write('a');
@@ -203,10 +214,37 @@ describe('a log that no learner holds', () => {
     return a;
   }
 
-  test('gets 45 % of the journal, the next one 9 %, and a log that keeps nothing always goes on', () => {
+  test('gets 45 % of the journal, the next one 9 %, and a log that keeps nothing goes on', () => {
     const a = refusing();
     expect(['b', 'c', 'd', 'e', 'f'].map((log) => fill(a, log))).toEqual([10, 2, 1, 1, 1]);
     expect(fill(new AcceptorRig(), LOG)).toBe(120);
+  });
+
+  test('takes only small values once very many do so, unless learners have held large ones of it', () => {
+    const a = new AcceptorRig({ journalBytes: 10 * MIB });
+    const known = ['k0', 'k1', 'k2', 'k3', 'k4', 'k5'];
+    for (const log of known) {
+      vote(a, log, 0);
+      hold(a, log, 1);
+    }
+    fill(a, LOG);
+    expect(['b', 'c', 'd', 'e', 'f', 'g', 'h'].map((log) => fill(a, log))).toEqual([10, 2, 1, 1, 1, 0, 0]);
+    // A new log earns its part.
+    const [small, larger] = ['x'.repeat(15 * KIB), 'x'.repeat(30 * KIB)];
+    expect([vote(a, 'new', 0, larger), vote(a, 'new', 0, small)]).toEqual(['space', 'accepted']);
+    hold(a, 'new', 1);
+    expect(vote(a, 'new', 1, larger)).toBe('accepted');
+    hold(a, 'new', 2);
+    // Learners may cease to hold these logs, too.
+    expect(known.map((log) => vote(a, log, 1))).toEqual([
+      'accepted',
+      'accepted',
+      'accepted',
+      'space',
+      'space',
+      'space',
+    ]);
+    expect(vote(a, 'k5', 1, small)).toBe('accepted');
   });
 
   test('is named in the status, and goes on once learners hold it', () => {
