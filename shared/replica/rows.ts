@@ -38,6 +38,8 @@ export interface Rows {
   close(): Promise<void>;
   /** Whether there is soon no space for more. What deletes needs space, too. Undefined where nobody counts it. */
   readonly isNearlyFull?: boolean;
+  /** The log with this number was ended. While commits wait for space, its rows may go before them, and what they write to it is left out. */
+  giveUp?(log: number): void;
 }
 
 export interface RowSnapshot {
@@ -108,6 +110,14 @@ export function numberInKey(bytes: Uint8Array): number {
 /** The log number in a key. */
 export function logInKey(bytes: Uint8Array): number {
   return uint32At(bytes, 1);
+}
+
+/** The changes that give up all rows of a log. From then on, the others can be removed in any order. */
+export function discarding(log: number): Change[] {
+  return [
+    { key: keys.state(log), value: undefined },
+    { key: keys.leftover(log), value: Uint8Array.of(1) },
+  ];
 }
 
 /** Also of logs whose rows are damaged or being removed: numbers are never used again while rows of them may exist. */

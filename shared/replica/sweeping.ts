@@ -3,7 +3,7 @@ import type { RowBuffer } from './buffer.ts';
 import { batchAt } from './entries.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
-import { CONTENT_KINDS, keys, logInKey, PREFIX_BYTES } from './rows.ts';
+import { CONTENT_KINDS, discarding, keys, logInKey, PREFIX_BYTES } from './rows.ts';
 
 export interface Sweeping {
   readonly rows: RowBuffer;
@@ -34,8 +34,7 @@ class Budget {
 
 /** Gives up all rows of the log with this number. */
 export function discard(rows: RowBuffer, number: number): void {
-  rows.put(keys.state(number), undefined);
-  rows.put(keys.leftover(number), Uint8Array.of(1));
+  for (const { key, value } of discarding(number)) rows.put(key, value);
 }
 
 /** Removes up to `count` rows. Returns false when none are left. */

@@ -6,6 +6,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
+import { RETENTION_LOG } from '../../machine/machines.ts';
 import type { Learner, LearnerEffect, LearnerEvent } from '../../paxos/learner.ts';
 import type { Fetch, ToLearner } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
@@ -48,6 +49,9 @@ const TURN_MS = 10;
 /** How often the space on the disk is looked at, and the size from which a plain log gets none of its last bytes. */
 const SPACE_MS = 100;
 const LARGE_LOG_BYTES = 1024 * 1024;
+
+/** What the log that ends logs may have beyond the limit of the queue. The last values of other logs exceed that limit, too. */
+const RELIEF_BYTES = 16 * 1024 * 1024;
 
 /** A log with so many bytes waiting is far behind. It is the part of the journals that a stopped log gets. */
 export const BEHIND_BYTES = 4 * 1024 * 1024;
@@ -183,9 +187,10 @@ export class Applier {
     this.#withoutSpace = new Set(large.map(({ log }) => log));
   }
 
-  /** A log may have as many bytes waiting as it leaves free for the others. */
+  /** A log may have as many bytes waiting as it leaves free for the others. The commands that free a full disk must pass what waits for it. */
   #isFullFor(log: string): boolean {
-    return this.queuedBytes + (this.#work.get(log)?.bytes ?? 0) >= this.#options.queueBytesMax;
+    const max = this.#options.queueBytesMax + (log === RETENTION_LOG ? RELIEF_BYTES : 0);
+    return this.queuedBytes + (this.#work.get(log)?.bytes ?? 0) >= max;
   }
 
   /** What is about a log that was ended does not reach the machine: it would begin to learn that log again. */
@@ -216,8 +221,9 @@ export class Applier {
     // Somebody may wait for room, which a save makes.
     if (this.#onTurn.size > 0) this.#schedule();
     this.#lookAtSpace();
-    if (this.#machine.behind === 0 || this.isFull) return;
-    const queued = [...this.#work.keys()].filter((log) => this.#isFullFor(log));
+    if (this.#machine.behind === 0) return;
+    if (this.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
+    const queued = [...(this.isFull ? this.#machine.names() : this.#work.keys())].filter((log) => this.#isFullFor(log));
     this.#inbox.post({ kind: 'tick', full: [...queued, ...this.#withoutSpace] });
   }
 

@@ -3,7 +3,7 @@
  *
  * - Every value ends in a CRC-32 of itself and its key, because LMDB has no checksums: a byte that changed on disk is noticed when it is read.
  * - A transaction begins only while the disk has space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
- *   is waited out before the transaction begins.
+ *   is waited out before the transaction begins. Meanwhile the rows of logs that were ended are removed.
  */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
@@ -15,9 +15,10 @@ import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
 import { coveredBy, sealed, unsealed } from './checksums.ts';
 import type { Covered } from './checksums.ts';
 import { checkLmdbFiles } from './files.ts';
+import { GivenUp } from './given-up.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
-import { keys } from '../../replica/rows.ts';
+import { discarding, keys } from '../../replica/rows.ts';
 import type { Change, Rows, RowSnapshot } from '../../replica/rows.ts';
 
 export interface LmdbRowsOptions {
@@ -49,6 +50,7 @@ export class LmdbRows implements Rows {
   /** The last transaction that waits for space; those after it wait for their turn. */
   #waiting: Promise<void> | undefined;
   #hasWritten = false;
+  readonly #givenUp = new GivenUp();
 
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
@@ -160,9 +162,8 @@ export class LmdbRows implements Rows {
   commit(changes: readonly Change[]): Promise<void> {
     // What an opening would tidy lies above the end of its log, where nothing is read.
     if (changes.length === 0 || this.#options.isReadOnly === true) return Promise.resolve();
-    const bytes = bytesOf(changes);
-    if (this.#waiting === undefined && this.#hasSpace(changes.length, bytes)) return this.#write(changes);
-    const written = this.#written(this.#waiting, bytes, changes);
+    if (this.#waiting === undefined && this.#hasSpace(changes)) return this.#write(changes);
+    const written = this.#written(this.#waiting, changes);
     const waiting: Promise<void> = written
       .catch(() => undefined)
       .then(() => {
@@ -188,25 +189,51 @@ export class LmdbRows implements Rows {
     await this.#db.close();
   }
 
-  async #written(before: Promise<void> | undefined, bytes: number, changes: readonly Change[]): Promise<void> {
+  giveUp(log: number): void {
+    this.#givenUp.add(log);
+  }
+
+  async #written(before: Promise<void> | undefined, all: readonly Change[]): Promise<void> {
     await before;
     const { folder, onFull } = this.#options;
-    if (!this.#hasSpace(changes.length, bytes)) {
+    let changes = this.#givenUp.without(all);
+    if (!this.#hasSpace(changes)) {
       if (onFull === undefined) throw new Error(fullText(folder));
       onFull(fullText(folder));
-      do await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
-      while (!this.#hasSpace(changes.length, bytes));
+      do {
+        if (!(await this.#makeSpace())) await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
+        changes = this.#givenUp.without(all);
+      } while (!this.#hasSpace(changes));
       onFull(undefined);
     }
     await this.#write(changes);
   }
 
-  /** Whether a transaction fits: on the disk, and into pages of the file that are free. `bytes`: of its keys and values. */
-  #hasSpace(changes: number, bytes: number): boolean {
+  /** Removes some rows of a log that was ended. False if there are none, or there is no space even for that. */
+  async #makeSpace(): Promise<boolean> {
+    const next = this.#givenUp.next(this);
+    if (next === undefined) return false;
+    const { log, removals } = next;
+    // This may use the reserve: nothing else gives space back.
+    while (removals.length > 0 && !this.#hasSpace(removals, 0)) removals.length >>= 1;
+    if (removals.length === 0) return false;
+    // LMDB uses pages again only after a later transaction is on disk, too.
+    for (const changes of [removals, []]) {
+      await this.#write([...discarding(log), ...changes]);
+      await this.#db.flushed;
+    }
+    return true;
+  }
+
+  /**
+   * Whether a transaction fits, and leaves the reserve: on the disk, and into pages of the file that are free. The file never shrinks, so
+   * these pages are all that a removal gives.
+   */
+  #hasSpace(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
     const { used, spare } = this.#file();
     // However many rows it changes, no page is written twice.
-    const needed = Math.min(changes * CHANGE_BYTES, used) + 2 * bytes;
-    return hasSpace(this.#options.folder, Math.max(0, Math.max(SMALL_BYTES, needed) - spare));
+    const needed = Math.min(changes.length * CHANGE_BYTES, used) + 2 * bytesOf(changes);
+    return (spaceIn(this.#options.folder)?.free ?? Infinity) + spare >= Math.max(SMALL_BYTES, needed) + reserve;
   }
 
   get isNearlyFull(): boolean {

@@ -7,11 +7,13 @@ import { mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
+import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { until } from '../../support/until.ts';
 import { applyAll } from '../../support/memory-learner-store.ts';
-import { IDENTITY, batchesOf, someLog } from './support.ts';
+import { BALLOT, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-full-'));
 const ballast = join(folder, 'ballast');
@@ -19,9 +21,9 @@ const canMount = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=8m', 'none', fol
 if (!canMount) process.stderr.write('skipped: a full disk takes root, to mount a small file system\n');
 
 /** Leaves less than a transaction needs, and more than the files that are open. */
-function fill(): void {
+function fill(left = 256 * 1024): void {
   const { bavail, bsize } = statfsSync(folder);
-  writeFileSync(ballast, Buffer.alloc(bavail * bsize - 256 * 1024));
+  writeFileSync(ballast, Buffer.alloc(bavail * bsize - left));
 }
 
 (canMount ? describe : describe.skip)('a store on a disk that others fill', () => {
@@ -54,6 +56,35 @@ function fill(): void {
     expect(store.progress('x')).toMatchObject({ next: 100, held: 100 });
     expect(told.at(-1)).toBeUndefined();
     await store.close();
+  });
+
+  test('removes a log that was ended before what waits, and so goes on with no byte free', async () => {
+    const options = { folder: join(folder, 'ended'), identity: IDENTITY };
+    let isFull = false;
+    const store = await openLearnerStore({ ...options, onFull: (why) => (isFull = why !== undefined) });
+    const write = (log: string, first: number, bytes: number): Promise<void> => {
+      const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
+      return applyAll(store, [{ log, first, batch, ballot: BALLOT }]);
+    };
+    for (let slot = 0; slot < 40; slot++) await write('large', slot, 100_000);
+    // Pages that were used before are all that is left.
+    await write('earlier', 0, 200_000);
+    store.end('earlier');
+    while (store.sweep(100)) await store.save();
+    for (let slot = 0; slot < 3; slot++) await write('other', slot, 1);
+    fill(0);
+    const waiting = [write('large', 40, 1_000_000), write('other', 3, 100_000)];
+    await until(() => isFull);
+    store.end('large');
+    await until(() => !isFull, 30_000);
+    await Promise.all(waiting);
+    await write('other', 4, 100_000);
+    await store.close();
+    const again = await openLearnerStore(options);
+    for (const _pause of again.check());
+    expect([[...again.logs()], [...again.stopped()]]).toMatchObject([[{ log: 'other', held: 5 }], []]);
+    await again.close();
+    for (const each of [ballast, options.folder]) rmSync(each, { recursive: true });
   });
 
   test('saves a change of more rows than the disk has pages, because no page is written twice', async () => {

@@ -320,3 +320,20 @@ test('the running command of a log that was ended is dropped, and that of anothe
   expect(applier.queuedBytes - store.unsavedBytes).toBe(batches[1]?.batch.bytes.length);
   expect(store.progress('ended')).toBeUndefined();
 });
+
+test('the commands that end logs are still learned when values that cannot be saved fill the queue', async () => {
+  const { applier, run, fetched } = await rigOf(100, 7_000);
+  const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(8_000) })]);
+  applier.post({ kind: 'chosen', log: 'a', first: 0, batch, ballot: BALLOT });
+  run();
+  for (const log of ['b', RETENTION_LOG])
+    for (const from of [0, 1]) {
+      applier.post({ kind: 'acceptor', from, message: { kind: 'head', log, highest: 5, watermark: 6, floor: 0 } });
+      applier.heard(from, { kind: 'votes', log, ballot: BALLOT, first: 7, count: 1, batch, watermark: 6 });
+    }
+  for (let i = 0; i < 5; i++) {
+    applier.tick();
+    run();
+  }
+  expect([applier.isFull, applier.dropped, [...fetched]]).toEqual([true, 2, [RETENTION_LOG]]);
+});
