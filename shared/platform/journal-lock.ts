@@ -75,6 +75,26 @@ export async function lockFolder(
   };
 }
 
+/**
+ * As `lockFolder`, for one who only reads. A folder that is mounted read-only takes no lock: it is refused while a process holds it, but
+ * nothing keeps one from starting there through another mount.
+ */
+export async function lockToRead(path: string): Promise<FolderLock> {
+  try {
+    return await lockFolder(path);
+  } catch (error) {
+    if (!(error instanceof SynodError) || diskErrorCode(error.cause) !== 'EROFS') throw error;
+  }
+  const folder = resolve(path);
+  const fd = fs.openSync(folder, 'r');
+  try {
+    await refuseIfHeld(folder, undefined, (name) => socketAddress(folder, fd, name));
+  } finally {
+    fs.closeSync(fd);
+  }
+  return { release: () => Promise.resolve() };
+}
+
 interface Socket {
   readonly name: string;
   readonly server: net.Server;
@@ -123,7 +143,8 @@ function socketAddress(folder: string, fd: number, name: string): string {
   );
 }
 
-async function refuseIfHeld(folder: string, own: string, address: (name: string) => string): Promise<void> {
+/** `own`: the name of this process's lock. Without one, the locks of the dead stay. */
+async function refuseIfHeld(folder: string, own: string | undefined, address: (name: string) => string): Promise<void> {
   for (const name of fs.readdirSync(folder)) {
     if (name === own || !NAME.test(name)) continue;
     const answer = await knock(address(name));
@@ -133,7 +154,7 @@ async function refuseIfHeld(folder: string, own: string, address: (name: string)
         `the lock ${join(folder, name)} belongs to another user, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
       );
     if (answer === 'alive') throw new HeldError(folder);
-    fs.rmSync(join(folder, name), { force: true });
+    if (own !== undefined) fs.rmSync(join(folder, name), { force: true });
   }
 }
 

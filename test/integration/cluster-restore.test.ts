@@ -2,13 +2,14 @@
  * Goal: `synodctl cluster restore` writes nothing where anything is wrong, changes nothing that it reads, and says what it is about to
  * do before it does it. Method: a learner's folder made by its store; the command as it is, with a terminal that the test plays.
  */
+import { spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { open as openLmdb } from 'lmdb';
-import { verify } from '../../services/cli/commands/journal.ts';
+import { dump, verify } from '../../services/cli/commands/journal.ts';
 import type { Io } from '../../services/cli/io.ts';
 import { sealed } from '../../shared/platform/lmdb/checksums.ts';
 import { run } from '../../services/cli/program.ts';
@@ -16,6 +17,7 @@ import { Batch } from '../../shared/base/batch.ts';
 import { tombstoneOf } from '../../shared/base/tombstone.ts';
 import { readRoster, readStamp, verifyJournal } from '../../shared/journal/index.ts';
 import { counters } from '../../shared/machine/counters.ts';
+import { encodeEntry } from '../../shared/machine/entry.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
 import { retention } from '../../shared/machine/retention.ts';
 import { CLASSIC, type Ballot } from '../../shared/paxos/ballot.ts';
@@ -24,6 +26,10 @@ import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import type { FolderLock } from '../../shared/platform/journal-lock.ts';
 import { openLearnerStore, readLearnerStore } from '../../shared/platform/lmdb/open.ts';
 import { keys } from '../../shared/replica/rows.ts';
+import { readHead } from '../../shared/store/head.ts';
+import { storeLog, withStores } from '../../shared/store/log.ts';
+import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../support/memory-learner-store.ts';
 import { sessionTable } from '../support/session-table.ts';
@@ -287,6 +293,55 @@ describe('a restore', () => {
     }
     expect(store.remembered(1)).toBeUndefined();
     await store.close();
+  });
+
+  test('lets a store go on far above its last revision, as if all before were compacted', async () => {
+    const log = storeLog(1);
+    const options = {
+      identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
+      machineOf: withStores(() => undefined),
+    };
+    const old = await openLearnerStore({ ...options, folder: source });
+    const put = {
+      $case: 'put',
+      value: PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.from('v') }),
+    } as const;
+    const payload = Command.encode(Command.fromPartial({ version: 3, requests: [{ request: put }] })).finish();
+    const entry = encodeEntry({ kind: 'command', client: CLIENT, session: 0, sequence: 1, acknowledged: 0, payload });
+    await applyAll(old, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open(), entry]) }]);
+    await old.close();
+    expect(await restore(whole())).toMatchObject({ code: 0 });
+    const identity = { ...options.identity, cluster: 'new-cluster' };
+    const store = await openLearnerStore({ ...options, identity, folder: join(into, 'learner-2') });
+    expect(store.view(log, readHead)).toMatchObject({ revision: 1_000_000_002, compacted: 1_000_000_002 });
+    const answer = store.ask(log, RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
+    expect(RangeResponse.decode(answer).kvs).toMatchObject([{ modRevision: 2n }]);
+    // R10: the slots that the restore added are below the floor, too.
+    const lines: string[] = [];
+    await dump(join(into, 'acceptor-1'), { json: true }, { out: (line: string) => lines.push(line) } as unknown as Io);
+    expect(lines.find((line) => line.includes(log))).toContain(`"floor":${store.progress(log)?.held}`);
+    await store.close();
+  });
+
+  test('reads a folder that is mounted read-only, unless its learner runs', async () => {
+    const mounted = join(root, 'mounted');
+    mkdirSync(mounted);
+    if (spawnSync('mount', ['--bind', '-o', 'ro', source, mounted]).status !== 0) {
+      process.stderr.write('skipped: a read-only mount takes root\n');
+      return;
+    }
+    try {
+      const args = [mounted, ...whole().slice(1)];
+      const lock = await lockFolder(source);
+      const refused = await restore(args);
+      await lock.release();
+      expect(refused.err).toContain('another process uses the data folder');
+      // What a learner leaves when it is killed.
+      writeFileSync(join(source, 'lock.0123.sock'), '');
+      expect(await restore(args)).toMatchObject({ code: 0, err: '' });
+    } finally {
+      spawnSync('umount', ['-l', mounted]);
+    }
   });
 
   test('does not keep a limit above the end of a log: what comes there is new', async () => {

@@ -11,6 +11,7 @@ import { EXIT, UsageError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { planOf, requireEmpty } from '../restore/plan.ts';
 import type { Plan, RestoreOptions } from '../restore/plan.ts';
+import { SKIPPED_REVISIONS } from '../restore/revisions.ts';
 import { openSource } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
 import { isLocal, writeCluster } from '../restore/write.ts';
@@ -118,13 +119,13 @@ function holdings(folder: string, identity: StoreIdentity, { ends }: Source): st
 /** What is lost, without softening. */
 function missing({ cluster }: Plan): string[] {
   return [
-    `Cluster ${cluster} will begin with exactly these slots. What may be missing in it:`,
+    `Cluster ${cluster} will begin with these slots. What may be missing in it:`,
     '- Values that were chosen, and perhaps acknowledged, in slots from these ends on, and in logs that are not named. Nobody can',
     '  tell from here whether there were any. They are gone, and other values will take their slots.',
     '- The outcome of every proposal that was under way when the old cluster ended is unknown. A retry under its old id is answered',
     '  from these slots if it is there, and otherwise takes effect anew.',
-    '- Stores give the revisions and fencing tokens of lost values a second time. Restart every program that remembers revisions,',
-    '  watches keys or holds a lock, and reset whatever checks fencing tokens.',
+    `- The stores named above skip ${SKIPPED_REVISIONS.toLocaleString('en-US')} revisions, in two more slots, so that no revision or fencing token comes twice.`,
+    '  Their earlier revisions count as compacted. Locks that were taken in lost slots are gone: restart the programs that hold locks.',
     'Another learner may hold more: compare with synodctl cluster restore DIR --dry-run, and restore from the one that is furthest.',
     'The old cluster must never run again: its members and this one would go on to different values.',
   ];

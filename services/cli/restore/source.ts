@@ -3,7 +3,7 @@ import { existsSync, statSync } from 'node:fs';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
-import { lockFolder } from '../../../shared/platform/journal-lock.ts';
+import { lockToRead } from '../../../shared/platform/journal-lock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { UsageError } from '../exit.ts';
 
@@ -25,7 +25,7 @@ export async function openSource(folder: string, without: readonly string[]): Pr
   // Before the lock, which would leave a trace in a folder that is none of ours.
   if (!existsSync(`${folder}/data.mdb`))
     throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
-  const lock = await lockFolder(folder);
+  const lock = await lockToRead(folder);
   try {
     const store = await readLearnerStore(folder, without);
     const ends = new Map(

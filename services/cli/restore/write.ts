@@ -31,8 +31,10 @@ import { readState, writeState } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
+import { withStores } from '../../../shared/store/log.ts';
 import { foldersOf, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
+import { endsAfterSkipping, skipRevisions } from './revisions.ts';
 import type { Source } from './source.ts';
 
 /** What a supervisor of a local cluster can start: ids from 1 on, and a cluster's id as it draws them. */
@@ -73,13 +75,11 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
   const incarnation = randomBytes(8).toString('hex');
   const remembered = new Map<number, Remembered>();
+  const ends = endsAfterSkipping(source.ends);
   for (const [id, folder] of folders.acceptors) {
     const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
     const disk = await openFolder(folder);
-    remembered.set(
-      id,
-      await writeRestored(disk, { owner, disks, ends: source.ends, ended: source.ended, incarnation }),
-    );
+    remembered.set(id, await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation }));
   }
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
   await writeLearner(folders.learner, identity, { disks, remembered }, source);
@@ -98,8 +98,7 @@ async function writeLearner(
   { disks, remembered }: { readonly disks: Disks; readonly remembered: ReadonlyMap<number, Remembered> },
   source: Source,
 ): Promise<void> {
-  const store = await openLearnerStore({ folder, identity });
-  const fill = async (): Promise<void> => {
+  await writeTo(await openLearnerStore({ folder, identity }), async (store) => {
     store.keepRoster(disks);
     for (const [id, memory] of remembered) store.remember(id, memory);
     await store.save();
@@ -115,7 +114,16 @@ async function writeLearner(
           error,
         );
       }
-  };
+  });
+  // The copies were compared without state machines, as the source is read.
+  await writeTo(await openLearnerStore({ folder, identity, machineOf: withStores(() => undefined) }), async (store) => {
+    skipRevisions(store, source.ends);
+    await store.save();
+  });
+}
+
+/** Fills the store, and closes it. */
+async function writeTo(store: LearnerStore, fill: (store: LearnerStore) => Promise<void>): Promise<void> {
   // A commit that fails, as on a full disk, is heard of only so: what waits for it in LMDB may never end, nor does the closing then.
   let fail: (error: unknown) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => (fail = reject));
@@ -125,7 +133,7 @@ async function writeLearner(
   };
   process.on('unhandledRejection', hear);
   try {
-    await Promise.race([failed, fill()]);
+    await Promise.race([failed, fill(store)]);
   } finally {
     await Promise.race([failed, store.close()]).finally(() => process.off('unhandledRejection', hear));
   }

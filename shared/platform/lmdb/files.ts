@@ -5,6 +5,7 @@
 import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
+import { diskErrorCode } from '../../ports/disk.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { requireFile } from '../whole-file.ts';
 
@@ -34,7 +35,12 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
   };
   try {
     // All at once, and the store's file twice, as LMDB has them: so many more files can be opened.
-    tryOpen('lock.mdb', 'r+');
+    try {
+      tryOpen('lock.mdb', 'r+');
+    } catch (error) {
+      // LMDB reads a read-only file system without this file.
+      if (!isReadOnly || diskErrorCode(error) !== 'EROFS') throw error;
+    }
     tryOpen('data.mdb', 'r');
     const data = tryOpen('data.mdb', isReadOnly ? 'r' : 'r+');
     const damage = existsSync(join(folder, 'data.mdb')) ? damageOf(data) : undefined;

@@ -1,0 +1,48 @@
+/**
+ * The old cluster may have given revisions, and so fencing tokens, that the learner never heard of. So each store goes on far above its
+ * last one, as after etcd's `--bump-revision` with `--mark-compacted`. Two more entries in its log do that, which every learner can apply.
+ */
+import { randomBytes } from 'node:crypto';
+import { Batch } from '../../../shared/base/batch.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { isStoreLog } from '../../../shared/machine/stores.ts';
+import { CLASSIC } from '../../../shared/paxos/ballot.ts';
+import { newId } from '../../../shared/platform/clock.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
+import { readHead } from '../../../shared/store/head.ts';
+import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
+
+/** More than a day of 10,000 writes a second. */
+export const SKIPPED_REVISIONS = 1_000_000_000;
+/** One opens a session, the other holds the command. */
+const ENTRIES = 2;
+
+/** Where the logs end after `skipRevisions`. */
+export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string, number> {
+  return new Map([...ends].map(([log, end]) => [log, isStoreLog(log) ? end + ENTRIES : end]));
+}
+
+/** `store` must know the state machine of stores. `ends`: where its logs end now. */
+export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, number>): void {
+  const ballot = { round: 1, proposer: 1, incarnation: randomBytes(8).toString('hex'), kind: CLASSIC } as const;
+  const client = newId();
+  for (const [log, first] of ends) {
+    if (!isStoreLog(log)) continue;
+    const revision = store.view(log, readHead).revision + SKIPPED_REVISIONS;
+    const requests = [{ request: { $case: 'begin', value: BigInt(revision) } } as const];
+    // Every learner understands version 1.
+    const payload = Command.encode(Command.fromPartial({ version: 1, requests })).finish();
+    const batch = Batch.of([
+      encodeEntry({ kind: 'open-session', client }),
+      encodeEntry({ kind: 'command', client, session: first, sequence: 1, acknowledged: 0, payload }),
+    ]);
+    for (const _pause of store.apply({ log, first, ballot, batch }));
+    if (store.view(log, readHead).revision < revision)
+      throw new SynodError(
+        'INTERNAL',
+        `the store of log "${log}" did not go on at revision ${String(revision)}`,
+        'none',
+      );
+  }
+}
