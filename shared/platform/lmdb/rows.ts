@@ -51,6 +51,8 @@ export class LmdbRows implements Rows {
   #waiting: Promise<void> | undefined;
   #hasWritten = false;
   readonly #givenUp = new GivenUp();
+  /** While one is open, the pages that became free since it began cannot be used again. */
+  readonly #snapshots = new Set<unknown>();
 
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
@@ -117,10 +119,13 @@ export class LmdbRows implements Rows {
     // The transaction that all reads share may have begun before the last commit.
     this.#db.resetReadTxn();
     const transaction = this.#db.useReadTransaction();
+    const mark = {};
+    this.#snapshots.add(mark);
     return {
       range: (from, below) => this.#read({ start: from, end: below, transaction }),
       pass: (from, below, most) => this.#pass({ start: from, end: below, transaction }, most),
       close: () => {
+        this.#snapshots.delete(mark);
         transaction.done();
       },
     };
@@ -211,7 +216,7 @@ export class LmdbRows implements Rows {
 
   /** Removes some rows of a log that was ended. False if there are none, or there is no space even for that. */
   async #makeSpace(): Promise<boolean> {
-    const next = this.#givenUp.next(this);
+    const next = this.#snapshots.size === 0 ? this.#givenUp.next(this) : undefined;
     if (next === undefined) return false;
     const { log, removals } = next;
     // This may use the reserve: nothing else gives space back.
@@ -233,7 +238,9 @@ export class LmdbRows implements Rows {
     const { used, spare } = this.#file();
     // However many rows it changes, no page is written twice.
     const needed = Math.min(changes.length * CHANGE_BYTES, used) + 2 * bytesOf(changes);
-    return (spaceIn(this.#options.folder)?.free ?? Infinity) + spare >= Math.max(SMALL_BYTES, needed) + reserve;
+    const free = spaceIn(this.#options.folder)?.free ?? Infinity;
+    if (this.#snapshots.size > 0 && free < reserve) return false;
+    return free + spare >= Math.max(SMALL_BYTES, needed) + reserve;
   }
 
   get isNearlyFull(): boolean {

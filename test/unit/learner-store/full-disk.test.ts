@@ -99,6 +99,20 @@ function fill(left = 256 * 1024): void {
     await rows.close();
   });
 
+  test('does not count on pages that a snapshot still reads', async () => {
+    const rows = new LmdbRows({ folder: join(folder, 'read') });
+    const keys = Array.from({ length: 30 }, (_, i) => Buffer.from(`row ${String(i)}`));
+    await rows.commit(keys.map((key) => ({ key, value: Buffer.alloc(100_000) })));
+    const snapshot = rows.snapshot();
+    await rows.commit(keys.map((key) => ({ key, value: undefined })));
+    fill(0);
+    // It is refused before it begins. An error of LMDB would be its cause.
+    await expect(rows.commit([{ key: Buffer.from('k'), value: Buffer.from('x') }])).rejects.not.toHaveProperty('cause');
+    snapshot.close();
+    await rows.close();
+    for (const each of [ballast, join(folder, 'read')]) rmSync(each, { recursive: true });
+  });
+
   test('says that the disk is nearly full while there is still room to delete something, and not after that', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'nearly') });
     const keys: Buffer[] = [];
