@@ -191,7 +191,7 @@ describe('what is wrong is said, and nothing is written', () => {
     const ran = await restore(whole().slice(0, -1), 'yes');
     expect([ran.code, ran.err]).toEqual([1, expect.stringContaining('not the id of the new cluster')]);
     expect(ran.out).toContain('What may be missing in it:');
-    expect(ran.out).toContain('revisions and fencing tokens');
+    expect(ran.out).toContain('no revision or fencing token comes twice');
     expect(existsSync(into)).toBe(false);
   });
 
