@@ -239,7 +239,8 @@ export class LmdbRows implements Rows {
     // However many rows it changes, no page is written twice.
     const needed = Math.min(changes.length * CHANGE_BYTES, used) + 2 * bytesOf(changes);
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
-    if (this.#snapshots.size > 0 && free < reserve) return false;
+    // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was ended to free them.
+    if (free < reserve && (this.#snapshots.size > 0 || this.#givenUp.isEmpty)) return false;
     return free + spare >= Math.max(SMALL_BYTES, needed) + reserve;
   }
 
