@@ -5,8 +5,10 @@
  * these ask as well. So only a few requests may be unanswered, and none is repeated: the answers set the pace.
  */
 
-/** A message with more bytes of values shows that the streams may be full, for so many milliseconds. */
-const LARGE = { bytes: 64 * 1024, ms: 2_000 };
+import type { Batch } from '../base/batch.ts';
+
+/** A message with more bytes of values, in all or for each, shows that the streams may be full, for so many milliseconds. */
+const LARGE = { bytes: 64 * 1024, bytesEach: 2 * 1024, ms: 2_000 };
 /** How many logs may wait for an answer then. */
 const UNANSWERED_MAX = 4;
 /** An acceptor may drop a request or its answer. One that has taken so long counts as lost. Milliseconds. */
@@ -17,8 +19,8 @@ export class Fetches {
   readonly #unanswered = new Map<string, { readonly acceptors: number; readonly at: number }>();
   #largeAt = -Infinity;
 
-  onValues(bytes: number, now: number): void {
-    if (bytes > LARGE.bytes) this.#largeAt = now;
+  onValues({ bytes, count }: Batch, now: number): void {
+    if (bytes.length > Math.min(LARGE.bytes, count * LARGE.bytesEach)) this.#largeAt = now;
   }
 
   onAsked(log: string, acceptors: number, now: number): void {

@@ -229,7 +229,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #onAcceptor(from: number, message: ToLearner): void {
     switch (message.kind) {
       case 'votes':
-        this.#fetches.onValues(message.batch?.bytes.length ?? 0, this.#now);
+        if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
         return this.#onVotes(from, message);
       case 'head':
         return this.#onHead(message);

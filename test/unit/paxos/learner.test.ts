@@ -376,6 +376,10 @@ describe('R14: while large values arrive', () => {
     expect(behind(10).pass(3_000).length).toBeGreaterThan(100);
   });
 
+  test('values that a proposer paces count as large, although one message has less than 64 KiB of them', () => {
+    expect(behind(60_000).pass(3_000)).toHaveLength(4);
+  });
+
   test('the next log asks when the acceptor that was asked for values has answered, not when another one has', () => {
     const { r, pass } = behind(LARGE);
     pass(100);
