@@ -13,9 +13,9 @@ import { BYTES_A_MS } from '../../paxos/proposer/flights.ts';
 import { SMALL_BYTES } from './pacing.ts';
 
 /** The most that is added: a member that really hangs must still be noticed. Milliseconds. */
-const EXTRA_MS_MAX = 4_000;
+export const EXTRA_MS_MAX = 4_000;
 /** How long an addition lasts, so that the rounds that began under it end under it. Milliseconds. */
-const HOLD_MS = 2 * EXTRA_MS_MAX;
+export const HOLD_MS = 2 * EXTRA_MS_MAX;
 /** Bytes count only if more than so many logs had large values within so many milliseconds. */
 const FEW = { logs: 3, ms: 4_000 };
 /** While at least `LOADED_MS` are added, only one request to finish slots is taken in `FINISH_MS`. */

@@ -14,6 +14,7 @@ import type { Note } from '../../paxos/notes.ts';
 import type { PeerMessage } from '../../paxos/peers.ts';
 import { Proposer } from '../../paxos/proposer/proposer.ts';
 import type { ProposerEvent } from '../../paxos/proposer/proposer.ts';
+import { PROPOSER_DEFAULTS } from '../../paxos/proposer/types.ts';
 import type { ProposerEffect, ProposerOptions } from '../../paxos/proposer/types.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
@@ -25,6 +26,7 @@ import { traced } from '../trace/role-trace.ts';
 import { History } from './history.ts';
 import type { HistoryOptions } from './history.ts';
 import { Intake } from './intake.ts';
+import { Lateness } from './lateness.ts';
 import { Load } from './load.ts';
 import { OwnSessions } from './own-sessions.ts';
 import { Pacing } from './pacing.ts';
@@ -79,6 +81,9 @@ export class ProposerNode {
   readonly #inbox: Inbox<ProposerEvent, ProposerEffect>;
   readonly #pacing: Pacing | undefined;
   readonly #load: Load | undefined;
+  readonly #lateness: Lateness | undefined;
+  /** What the machine adds to its time limits. */
+  #added = { extraMs: 0, lateMs: 0 };
   #stopTicks = (): void => undefined;
   #onDrained = (): void => undefined;
 
@@ -91,6 +96,8 @@ export class ProposerNode {
     this.history = new History(options.history);
     this.#pacing = queueBytes === undefined ? undefined : new Pacing(clock, queueBytes);
     this.#load = queueBytes === undefined ? undefined : new Load();
+    const { timeoutMs = PROPOSER_DEFAULTS.timeoutMs } = machine;
+    this.#lateness = queueBytes === undefined ? undefined : new Lateness(quorum, timeoutMs);
     this.intake = new Intake({ post: this.post.bind(this), stoppedBecause, pacing: this.#pacing });
     const waitingMax = machine.inFlightMax ?? LIMITS.inFlightMax;
     this.ownSessions = new OwnSessions({ intake: this.intake, clock, newId, openMs, waitingMax });
@@ -98,17 +105,17 @@ export class ProposerNode {
 
   start(): void {
     this.#stopTicks = everyMs(this.#ports.clock, TICK_MS, () => {
-      const extraMs = this.#load?.tick(this.#ports.clock.now());
-      if (extraMs !== undefined) this.post({ kind: 'load', extraMs });
+      this.#adjustLimits();
       this.post({ kind: 'tick' });
       this.ownSessions.tick();
-      this.#pacing?.tick();
+      this.#pacing?.tick(this.#added.lateMs > 0);
     });
   }
 
   post(event: ProposerEvent): void {
     if (event.kind === 'finish' && this.#load?.takesFinish(this.#ports.clock.now()) === false) return;
     if (event.kind === 'acceptor' || event.kind === 'peer') this.#load?.count(event.message);
+    if (event.kind === 'acceptor') this.#lateness?.heard(event.from, event.message.log);
     this.#inbox.post(event);
   }
 
@@ -131,6 +138,15 @@ export class ProposerNode {
     return this.machine.peers().flatMap(({ alive, id }) => (alive ? [id] : []));
   }
 
+  #adjustLimits(): void {
+    const now = this.#ports.clock.now();
+    const extraMs = this.#load?.tick(now) ?? this.#added.extraMs;
+    const lateMs = this.#lateness?.tick(now) ?? 0;
+    if (extraMs === this.#added.extraMs && lateMs === this.#added.lateMs) return;
+    this.#added = { extraMs, lateMs };
+    this.post({ kind: 'load', extraMs, lateMs });
+  }
+
   #makeInbox(): Inbox<ProposerEvent, ProposerEffect> {
     const { clock, random, soon, trace, onTurnEnd, onFatal } = this.#ports;
     return new Inbox<ProposerEvent, ProposerEffect>(
@@ -150,6 +166,7 @@ export class ProposerNode {
     switch (effect.kind) {
       case 'to-acceptor':
         this.#load?.count(effect.message);
+        if (effect.to === undefined) this.#lateness?.sent(effect.message);
         this.#ports.toAcceptor(effect.to, effect.message);
         return;
       case 'to-peer':

@@ -15,6 +15,8 @@ export const SMALL_BYTES = 2 * 1024;
 const MEDIUM_BYTES = 64 * 1024;
 /** After so long without an answer, a proposal no longer holds up other logs: its own log may be stuck. Milliseconds. */
 const OVERDUE_MS = 4_000;
+/** The part of a lane that is used while the members are overloaded. Small values wait in the streams behind all that has started. */
+const OVERLOADED_PART = 1 / 8;
 
 export interface Paced {
   readonly token: number;
@@ -88,6 +90,7 @@ export class Pacing {
   readonly #lanes = { stores: new Lane(), medium: new Lane(), large: new Lane() };
   readonly #logs = new Map<string, PacedLog>();
   readonly #started = new Map<number, Started>();
+  #isOverloaded = false;
 
   /** `queueBytes`: what the stream to an acceptor holds. It must also have room for what peers forward, and for what is sent again. */
   constructor(clock: Pick<Clock, 'now'>, queueBytes: number) {
@@ -126,7 +129,8 @@ export class Pacing {
   }
 
   /** To be called regularly. */
-  tick(): void {
+  tick(isOverloaded = false): void {
+    this.#isOverloaded = isOverloaded;
     if (this.#logs.size === 0) return;
     const now = this.#clock.now();
     const expired = [...this.#logs.values()].flatMap((log) => this.#takeExpired(log, now));
@@ -190,7 +194,8 @@ export class Pacing {
   }
 
   #readyLane(): Lane | undefined {
-    return Object.values(this.#lanes).find(({ turns, bytes }) => turns.size > 0 && bytes < this.#laneBytes);
+    const bytesMax = this.#laneBytes * (this.#isOverloaded ? OVERLOADED_PART : 1);
+    return Object.values(this.#lanes).find(({ turns, bytes }) => turns.size > 0 && bytes < bytesMax);
   }
 
   #startNext(log: PacedLog): void {

@@ -31,6 +31,7 @@ export class Election {
   #added: LedLog[] = [];
   #removed: string[] = [];
   #heartbeatAt = -Infinity;
+  #lateMs = 0;
 
   constructor(ctx: Context, peers: readonly number[]) {
     this.#ctx = ctx;
@@ -210,10 +211,15 @@ export class Election {
     }
     const silent: { peer: number; led: LedLog[] }[] = [];
     for (const peer of this.#peers.values()) {
-      if (peer.alive && now - peer.heardAt >= peer.silenceMs)
+      if (peer.alive && now - peer.heardAt >= peer.silenceMs + this.#lateMs)
         silent.push({ peer: peer.id, led: this.#silent(peer, 'silent') });
     }
     return silent;
+  }
+
+  /** The members are overloaded, so heartbeats may be this much later. Taking over all logs of a live peer would add to the load. */
+  allowLate(ms: number): void {
+    this.#lateMs = ms;
   }
 
   /** This process stood still, so the silence of the others proves nothing. */

@@ -136,7 +136,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       case 'drain':
         return this.#moves.drain();
       case 'load':
-        return this.#onLoad(event.extraMs);
+        return this.#onLoad(Math.max(event.extraMs, event.lateMs), event.lateMs);
       case 'tick':
         return this.#onTick();
       case 'turn':
@@ -257,7 +257,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#moves.endTurn();
   }
 
-  #onLoad(extraMs: number): void {
+  #onLoad(extraMs: number, lateMs: number): void {
+    this.#election.allowLate(lateMs);
     const { timeoutMs, resendMs } = this.#options;
     this.#ctx.options = { ...this.#options, timeoutMs: timeoutMs + extraMs, resendMs: resendMs + extraMs };
   }

@@ -184,8 +184,11 @@ export type ProposerEvent =
   | { readonly kind: 'move'; readonly token: number; readonly log: string; readonly to: number }
   /** Resign from all logs and hand them over; ends in `drained`. */
   | { readonly kind: 'drain' }
-  /** Large values are on their way: from now on, `timeoutMs` and `resendMs` are so much longer. */
-  | { readonly kind: 'load'; readonly extraMs: number }
+  /**
+   * From now on, `timeoutMs` and `resendMs` are longer by the greater of two times: `extraMs` for large values that are on their way, and
+   * `lateMs` because the members are overloaded. A peer may be silent for `lateMs` longer.
+   */
+  | { readonly kind: 'load'; readonly extraMs: number; readonly lateMs: number }
   | { readonly kind: 'tick' }
   /** The inbox is empty: the values that have gathered can be sent. */
   | { readonly kind: 'turn' };

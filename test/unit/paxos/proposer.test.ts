@@ -698,8 +698,8 @@ describe('a proposer under load', () => {
     [4_000, false],
   ])('with %i ms added, it takes a forwarded proposal back within two seconds: %s', (extraMs, takesBack) => {
     const rig = two();
-    rig.step({ kind: 'load', extraMs: 4_000 });
-    rig.step({ kind: 'load', extraMs });
+    rig.step({ kind: 'load', extraMs: 4_000, lateMs: 0 });
+    rig.step({ kind: 'load', extraMs, lateMs: 0 });
     const entry = bytes('a');
     rig.step({ kind: 'propose', token: 1, log: HERS, entry, protocol: 'multi', retry: false, timeoutMs: 60_000 });
     for (let i = 0; i < 20; i++) {
@@ -707,5 +707,15 @@ describe('a proposer under load', () => {
       rig.tick(100);
     }
     expect(kindsToAcceptors(rig).includes('prepare')).toBe(takesBack);
+  });
+
+  test.each([
+    [{ extraMs: 4_000, lateMs: 0 }, false],
+    [{ extraMs: 0, lateMs: 4_000 }, true],
+  ])('with %j, a peer that was silent for two seconds counts as alive: %s', (added, isAlive) => {
+    const rig = two();
+    rig.step({ kind: 'load', ...added });
+    for (let i = 0; i < 20; i++) rig.tick(100);
+    expect(rig.machine.peers()).toMatchObject([{ alive: isAlive }]);
   });
 });

@@ -1,10 +1,19 @@
-/** Large values that are on their way are not sent twice, never fill a stream, and give every round more time. */
+/** Large values that are on their way are not sent twice, and never fill a stream. They and late answers give every round more time. */
 import { describe, expect, test } from '@jest/globals';
 import { LargeAccepts } from '../../../services/proposer/large-accepts.ts';
 import { Batch } from '../../../shared/base/batch.ts';
+import { encodeEntry } from '../../../shared/machine/entry.ts';
+import { Sessions } from '../../../shared/machine/sessions.ts';
+import { createAdmission } from '../../../shared/node/proposer/admission.ts';
+import { Lateness } from '../../../shared/node/proposer/lateness.ts';
 import { Load } from '../../../shared/node/proposer/load.ts';
+import { ProposerNode } from '../../../shared/node/proposer/node.ts';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
-import type { Accept, Accepted } from '../../../shared/paxos/messages.ts';
+import type { Accept, Accepted, FromAcceptor, Prepare } from '../../../shared/paxos/messages.ts';
+import { leadPrepare } from '../../../shared/paxos/proposer/campaign.ts';
+import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+import { silentLog } from '../../support/silent-log.ts';
 
 const MIB = 1024 * 1024;
 const ballot = { ...BALLOT_ZERO, round: 1 };
@@ -75,5 +84,98 @@ describe('the time that large values add', () => {
     expect(load.tick(0)).toBe(4_000);
     expect(load.tick(7_999)).toBeUndefined();
     expect(load.tick(8_000)).toBe(0);
+  });
+});
+
+const CLIENT = '0a'.repeat(16);
+const REQUEST_MS = 10;
+const nothing = (): undefined => undefined;
+
+function answerTo(request: Prepare | Accept): FromAcceptor {
+  const { log, ballot } = request;
+  if (request.kind === 'accept')
+    return { kind: 'accepted', log, ballot, first: request.first, count: request.batch.count };
+  const empty = { log, ballot, highest: -1, watermark: 0 };
+  if (request.ask) return { kind: 'would-promise', ...empty };
+  return { kind: 'promised', ...empty, from: 0, until: undefined, votes: [], floor: 0 };
+}
+
+/** A proposer without sockets, in virtual time. Its acceptors need `REQUEST_MS` for each request, and agree to all. */
+function overloaded() {
+  const clock = new ManualClock();
+  const requests: (Prepare | Accept)[] = [];
+  const soon: (() => void)[] = [];
+  const seen = { campaigns: 0, chosen: 0 };
+  const now = (): number => clock.now();
+  const node: ProposerNode = new ProposerNode(
+    {
+      self: { proposer: 1, incarnation: 'ab'.repeat(8) },
+      quorum: majority(3),
+      proposers: [],
+      machine: {},
+      openMs: 1_000,
+      history: { proposalsMax: 0, bytesMax: 0, wallNow: now, steadyNow: now },
+      queueBytes: 16 * MIB,
+    },
+    {
+      clock,
+      random: { next: () => 0.5 },
+      log: silentLog,
+      soon: (callback) => soon.push(callback),
+      newId: () => CLIENT,
+      toAcceptor: (to = 0, message) => {
+        if (to === 0 && (message.kind === 'prepare' || message.kind === 'accept')) requests.push(message);
+      },
+      loadSessions: (log) => node.post({ kind: 'sessions', log, next: 0, admission: createAdmission(new Sessions()) }),
+      note: ({ kind }) => (seen.campaigns += Number(kind === 'campaign')),
+      onFatal: (error) => {
+        throw error;
+      },
+      ...{ toPeer: nothing, readSlot: nothing, stoppedBecause: nothing, onTurnEnd: nothing },
+    },
+  );
+  node.start();
+  const propose = (log: string, entry: Uint8Array): void => {
+    node.intake.submit(
+      { log, entry, protocol: 'multi', retry: false, timeoutMs: 60_000 },
+      { onAnswer: (_token, { kind }) => (seen.chosen += Number(kind === 'chosen')) },
+    );
+  };
+  const pass = (ms: number): void => {
+    for (let left = ms; left > 0; left -= REQUEST_MS) {
+      while (soon.length > 0) soon.shift()?.();
+      clock.advance(REQUEST_MS);
+      const request = requests.shift();
+      if (request === undefined) continue;
+      for (const from of [0, 1, 2]) node.post({ kind: 'acceptor', from, message: answerTo(request) });
+    }
+  };
+  return { seen, propose, pass };
+}
+
+test('200 new logs whose acceptors need two seconds for one phase of all are each led after one campaign', () => {
+  const { seen, propose, pass } = overloaded();
+  for (let i = 0; i < 200; i++) propose(`log-${String(i)}`, encodeEntry({ kind: 'open-session', client: CLIENT }));
+  pass(10_000);
+  expect(seen).toEqual({ campaigns: 200, chosen: 200 });
+});
+
+describe('the time that late answers add', () => {
+  /** So many logs have sent a request at time 0, and these acceptors have answered the first. */
+  function asked(logs: number, answered: readonly number[]): Lateness {
+    const lateness = new Lateness(majority(3), 500);
+    for (let i = 0; i < logs; i++) lateness.sent(leadPrepare(`log-${String(i)}`, BALLOT_ZERO, {}));
+    for (const acceptor of answered) lateness.heard(acceptor, 'log-0');
+    return lateness;
+  }
+
+  test('a few logs add none, and neither does one slow acceptor, so failover stays fast', () => {
+    expect([asked(15, []).tick(1_000), asked(100, [0, 2]).tick(1_000)]).toEqual([0, 0]);
+  });
+
+  test('it grows with the wait, up to four seconds, and ends also if the request was lost', () => {
+    const lateness = asked(16, [0]);
+    const times = [250, 300, 2_000, 9_999, 10_000];
+    expect(times.map((now) => lateness.tick(now))).toEqual([0, 1_200, 4_000, 4_000, 0]);
   });
 });

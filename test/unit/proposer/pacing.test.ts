@@ -53,6 +53,15 @@ describe('pacing', () => {
     expect(posted.map(({ token }) => token)).toEqual(tokens);
   });
 
+  test('while the members are overloaded, an eighth is under way, so small values wait behind less', () => {
+    const { pacing, posted, burst } = rig();
+    pacing.tick(true);
+    burst(200, 64 * 1024);
+    expect(posted).toHaveLength(12);
+    pacing.tick(false);
+    expect(posted).toHaveLength(96);
+  });
+
   test('a value whose caller has left before its turn is not proposed', () => {
     const { intake, posted, answers, burst, pass } = rig();
     const first = burst(4);
