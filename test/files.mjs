@@ -43,6 +43,7 @@ export const LONG = {
   'test/hostile/cluster.test.ts': 70,
   'test/hostile/flood.test.ts': 20,
   'test/hostile/tls.test.ts': 15,
+  'test/integration/client-pause.test.ts': 3,
   'test/integration/cluster-restore.test.ts': 20,
   'test/integration/platform-cluster.test.ts': 45,
   'test/interop/h2spec.test.ts': 8,

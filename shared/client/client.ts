@@ -47,7 +47,7 @@ import {
 import type { Kinds } from './arguments.ts';
 import { readEntry } from './entries.ts';
 import { ClientError } from './errors.ts';
-import { LARGE_BYTES, LargeValues } from './large-values.ts';
+import { BEHIND_OPENINGS, LargeValues, Lines, OPENINGS_MAX } from './large-values.ts';
 import { Opening } from './opening.ts';
 import type { Patience } from './opening.ts';
 import { readTold } from './progress.ts';
@@ -140,7 +140,8 @@ export class SynodClient {
    * again in it would be taken for retries (R12).
    */
   readonly #sessions = new Map<string, Opening>();
-  readonly #largeValues = new LargeValues();
+  readonly #largeValues = new Lines();
+  readonly #openings = new LargeValues(OPENINGS_MAX, BEHIND_OPENINGS);
   readonly #streams = new Set<ProposeStream>();
 
   constructor(options: ClientOptions, member?: MemberIdentity) {
@@ -337,7 +338,9 @@ export class SynodClient {
         throw error;
       });
     return opening.wait(async () => {
-      const answer = await this.#try(log, { timeoutMs: patience.timeoutMs, wholeMs: patience.wholeMs }, once);
+      const answer = await this.#openings.inTurn(1, { ...patience, signal: undefined }, (timeoutMs) =>
+        this.#try(log, { timeoutMs, wholeMs: patience.wholeMs }, once),
+      );
       return new Session(answer.session, client, answer.window, this.#options.waitingMax);
     }, patience);
   }
@@ -349,10 +352,11 @@ export class SynodClient {
     options: PartOptions & WatchOptions,
   ): Promise<ProposeResponse> {
     const bytes = proposal.payload.length;
+    const line = this.#largeValues.of(bytes);
     // A member proposes for many callers, who must not wait for each other here.
-    if (bytes <= LARGE_BYTES || this.#member !== undefined) return this.#send(log, proposal, options);
+    if (line === undefined || this.#member !== undefined) return this.#send(log, proposal, options);
     const { timeoutMs, wholeMs = timeoutMs, timeoutName, signal } = this.#retryOptions(log, options);
-    return this.#largeValues.inTurn(bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs) =>
+    return line.inTurn(bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs) =>
       this.#send(log, proposal, { ...options, timeoutMs: leftMs, wholeMs }),
     );
   }

@@ -1,30 +1,49 @@
 /**
  * Lets the large values of a client's calls and streams leave a few at a time. They share a connection evenly, so of hundreds that begin
  * at once, none arrives in time, and neither does the answer to a ping. A proposer would read them all, drop them, and get them again.
+ * The openings of sessions take turns in the same way, and count as one byte each.
  */
-import { ClientError } from './errors.ts';
+import type { ClientError } from './errors.ts';
 import type { Patience } from './opening.ts';
+import { OutOfTime } from './retry.ts';
 import { waitWithin } from './waiters.ts';
 
 /** Values up to this size never wait. */
-export const LARGE_BYTES = 64 * 1024;
+const SMALL_BYTES = 2 * 1024;
+/** Values up to this size do not wait for larger ones. */
+const LARGE_BYTES = 64 * 1024;
 /** A little more than a proposer has under way at once. More would only wait there, while the time of their attempts runs. */
 const BYTES_MAX = 8 * 1024 * 1024;
+/** The same for values up to `LARGE_BYTES`. It is less, because each value costs time as well. */
+const MEDIUM_BYTES_MAX = 2 * 1024 * 1024;
+/** Sessions that calls open at once. Each may begin a campaign, and hundreds of those make one another late. */
+export const OPENINGS_MAX = 64;
 
 export const BEHIND_OTHERS =
   'it waited behind other large values of this client; send fewer at once, or allow more time';
 
+export const BEHIND_OPENINGS =
+  'it waited while this client opened sessions in other logs; use fewer logs at once, or allow more time';
+
 export class LargeValues {
+  readonly #max: number;
+  readonly #why: string;
   #bytes = 0;
   /** What starts each value that waits, in the order of arrival. */
   readonly #waiting = new Set<() => void>();
+
+  /** `why`: what a caller is told whose time ends before its turn. */
+  constructor(max = BYTES_MAX, why = BEHIND_OTHERS) {
+    this.#max = max;
+    this.#why = why;
+  }
 
   /** Calls `send` when the value has its turn, with the milliseconds that are left. */
   async inTurn<T>(bytes: number, patience: Patience, send: (leftMs: number) => Promise<T>): Promise<T> {
     const { timeoutMs: ms, wholeMs, timeoutName, signal } = patience;
     const began = performance.now();
-    const text = `not sent within ${String(Math.round(wholeMs))} ms (${timeoutName}): ${BEHIND_OTHERS}`;
-    const late = (): ClientError => new ClientError('DEADLINE_EXCEEDED', text, 'none');
+    const text = `not sent within ${String(Math.round(wholeMs))} ms (${timeoutName}): ${this.#why}`;
+    const late = (): ClientError => new OutOfTime('DEADLINE_EXCEEDED', text, 'none');
     const { turn, leave } = this.lineUp(bytes);
     try {
       await waitWithin({ ms, late, signal }, (over) => Promise.race([turn, over]));
@@ -54,24 +73,41 @@ export class LargeValues {
 
   #pump(): void {
     for (const start of this.#waiting) {
-      if (this.#bytes >= BYTES_MAX) return;
+      if (this.#bytes >= this.#max) return;
       this.#waiting.delete(start);
       start();
     }
   }
 }
 
-/** The large values of one stream. It lines up one at a time, so streams take turns, and only while it has less than half of the room: its log may be stuck. */
+/** The lines of one client, by the size of the values. */
+export class Lines {
+  readonly #medium = new LargeValues(MEDIUM_BYTES_MAX);
+  readonly #large = new LargeValues();
+
+  /** Where a value of so many bytes waits; undefined if it need not. */
+  of(bytes: number): LargeValues | undefined {
+    if (bytes <= SMALL_BYTES) return undefined;
+    return bytes <= LARGE_BYTES ? this.#medium : this.#large;
+  }
+}
+
+/**
+ * The large values of one stream. It lines up one at a time, so streams take turns, and only while it has less than half of the room: its
+ * log may be stuck. Of values up to `LARGE_BYTES`, only one has a place at a time. The others follow it, so that they still make batches.
+ */
 export class StreamTurns {
-  readonly #all: LargeValues | undefined;
+  readonly #all: Lines | undefined;
   readonly #onTurn: () => void;
   /** By sequence number: those that have had their turn and have no answer, and the one that waits. */
   readonly #places = new Map<number, { readonly bytes: number; readonly leave: () => void }>();
   #bytes = 0;
   #waiting: number | undefined;
+  /** The value up to `LARGE_BYTES` that has a place. */
+  #medium: number | undefined;
 
   /** Without `all`, nothing waits. */
-  constructor(all: LargeValues | undefined, onTurn: () => void) {
+  constructor(all: Lines | undefined, onTurn: () => void) {
     this.#all = all;
     this.#onTurn = onTurn;
   }
@@ -93,15 +129,20 @@ export class StreamTurns {
     this.#places.delete(sequence);
     this.#bytes -= place.bytes;
     if (this.#waiting === sequence) this.#waiting = undefined;
+    if (this.#medium === sequence) this.#medium = undefined;
     place.leave();
     this.#onTurn();
   }
 
   #mustWait(sequence: number, bytes: number): boolean {
-    if (bytes <= LARGE_BYTES || this.#all === undefined) return false;
+    const line = this.#all?.of(bytes);
+    if (line === undefined) return false;
     if (this.#places.has(sequence)) return sequence === this.#waiting;
-    if (this.#bytes >= BYTES_MAX / 2) return true;
-    const { turn, leave } = this.#all.lineUp(bytes);
+    if (bytes <= LARGE_BYTES) {
+      if (this.#medium !== undefined) return false;
+      this.#medium = sequence;
+    } else if (this.#bytes >= BYTES_MAX / 2) return true;
+    const { turn, leave } = line.lineUp(bytes);
     this.#places.set(sequence, { bytes, leave });
     this.#bytes += bytes;
     this.#waiting = sequence;

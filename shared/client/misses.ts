@@ -4,11 +4,16 @@ import { isOtherRole, worthRetrying } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import type { Routes } from './routes.ts';
 
+/** Limit for doubling the time of an attempt. */
+const DOUBLINGS_MAX = 3;
+
 export class Misses {
   readonly #routes: Routes;
   readonly #otherRoles = new Set<Connection>();
   /** Consecutive attempts that found no member of the role. */
   #absent = 0;
+  /** Attempts that ran out of time. */
+  #late = 0;
 
   constructor(routes: Routes) {
     this.#routes = routes;
@@ -16,6 +21,7 @@ export class Misses {
 
   add(connection: Connection, error: ClientError): void {
     if (isOtherRole(error)) this.#otherRoles.add(connection);
+    if (error.code === 'DEADLINE_EXCEEDED') this.#late++;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
   }
 
@@ -23,6 +29,12 @@ export class Misses {
   reset(): void {
     this.#otherRoles.clear();
     this.#absent = 0;
+    this.#late = 0;
+  }
+
+  /** The time for the next attempt. If every member was too late, the cluster is slow, and attempts that stay too short add to its work. */
+  timeFor(attemptMs: number): number {
+    return attemptMs * 2 ** Math.min(Math.floor(this.#late / this.#routes.size), DOUBLINGS_MAX);
   }
 
   /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */

@@ -64,7 +64,10 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
   for (let tries = 1; ; tries++) {
     throwIfGivenUp(options, outcome);
     const connection = picked(options, outcome);
-    const givenMs = Math.min(Math.max(1, end - clock.now()), options.isOnce === true ? Infinity : options.attemptMs);
+    const givenMs = Math.min(
+      Math.max(1, end - clock.now()),
+      options.isOnce === true ? Infinity : misses.timeFor(options.attemptMs),
+    );
     const isCutShort = givenMs < Math.min(options.attemptMs, options.timeoutMs) / 2;
     let last: ClientError;
     try {

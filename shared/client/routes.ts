@@ -6,6 +6,7 @@ import { parseHostPort } from '../platform/config/values.ts';
 import { connect } from '../platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../platform/grpc/connection.ts';
 import { FOR_VALUES } from '../platform/grpc/options.ts';
+import type { ChannelTuning } from '../platform/grpc/options.ts';
 import type { Clock } from '../ports/clock.ts';
 import { ClientError, errorReader, isOtherRole, isStoppedThere } from './errors.ts';
 import { waitWithin } from './waiters.ts';
@@ -16,6 +17,11 @@ const HINTS_MAX = 1_000;
 export const CONNECT_MS = 1_000;
 /** For this long after it failed to answer, a member is not treated as a leader, whoever names it. Milliseconds. */
 const DOUBT_MS = 10_000;
+/**
+ * A proposer, or this process, may be busy for seconds, and all calls on a connection that is given up send their values again. Calls need
+ * no ping to fail over: each attempt has a time limit. A dead proposer's connection still ends before the doubt about it does.
+ */
+const TO_PROPOSERS: ChannelTuning = { silenceMsMax: DOUBT_MS - 2_000 };
 /** Interval between lookups of a name whose host accepts no connection. Milliseconds. */
 const LOOK_UP_MS = 2_500;
 
@@ -73,7 +79,7 @@ export class Routes {
 
   #open(address: string, ownConnection = this.#ownConnection): Route {
     const fromStatus = errorReader(address, this.#role);
-    const tuning = this.#role === 'learner' ? FOR_VALUES : {};
+    const tuning = this.#role === 'learner' ? FOR_VALUES : TO_PROPOSERS;
     const connection = connect(address, {
       ...tuning,
       ...this.#towards,
@@ -128,7 +134,12 @@ export class Routes {
     const leader = this.#named(error.leader);
     if (leader !== undefined && leader !== route) this.#hint(log, leader);
     if (at === this.#current) this.#current = this.#after(at);
-    if (route !== undefined && this.mayBeBalanced(error)) this.#reconnect(route);
+    if (route !== undefined && (this.mayBeBalanced(error) || this.#mayBeGone(route, error))) this.#reconnect(route);
+  }
+
+  /** The only address may be that of a balancer, or a name with a new host. Then only a new connection finds another proposer. */
+  #mayBeGone({ connection }: Route, error: ClientError): boolean {
+    return this.#role === 'proposer' && this.#routes.length === 1 && error.silent && connection.isUp;
   }
 
   /** Whether a new connection may help after this error: the only address may be that of a balancer, which chooses a learner for each. */

@@ -19,7 +19,10 @@ export interface ClientOptions {
   readonly timeoutMs?: number;
   /** The name of that setting in errors, for programs whose users know it by another name. Default `timeoutMs`. */
   readonly timeoutName?: string;
-  /** Time limit for one attempt before another proposer or learner is tried. Milliseconds, default 2,000. */
+  /**
+   * Time limit for one attempt before another proposer or learner is tried. It doubles, up to three times, once all of them were too late.
+   * Milliseconds, default 2,000.
+   */
   readonly attemptMs?: number;
   /** Give up as soon as every address refuses the connection, instead of trying until the deadline. Default false. */
   readonly failFast?: boolean;

@@ -2,7 +2,7 @@
 import { LIMITS } from '../base/limits.ts';
 import type { ClientError } from './errors.ts';
 import { BEHIND_OTHERS, StreamTurns } from './large-values.ts';
-import type { LargeValues } from './large-values.ts';
+import type { Lines } from './large-values.ts';
 import { range } from './stream-messages.ts';
 import type { Proposed } from './types.ts';
 
@@ -26,7 +26,7 @@ export class Unanswered {
   readonly #turns: StreamTurns;
 
   /** `onTurn`: more may be `ready` now. */
-  constructor(largeValues: LargeValues | undefined, onTurn: () => void) {
+  constructor(largeValues: Lines | undefined, onTurn: () => void) {
     this.#turns = new StreamTurns(largeValues, onTurn);
   }
 

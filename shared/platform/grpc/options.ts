@@ -46,7 +46,7 @@ export const FOR_VALUES: ChannelTuning = { receiveWindowBytes: 2 * 1024 * 1024, 
 /** Options of a client channel. The defaults of grpc-js heal in minutes; these heal in about a second. */
 export function channelOptions(tuning: ChannelTuning): ChannelOptions {
   return {
-    // A peer that is stopped or cut off is noticed within two seconds (FOR_VALUES: eleven), on idle connections too.
+    // A peer that is stopped or cut off is noticed within a second and `silenceMsMax`, on idle connections too.
     'grpc.keepalive_time_ms': 1_000,
     'grpc.keepalive_timeout_ms': tuning.silenceMsMax ?? 1_000,
     'grpc.keepalive_permit_without_calls': 1,

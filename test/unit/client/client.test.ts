@@ -54,6 +54,32 @@ const failure = (promise: Promise<unknown>): Promise<ClientError> =>
   );
 const requests = () => [...one.requests, ...two.requests];
 
+describe('a burst of calls', () => {
+  test('sends 2 MiB of values of up to 64 KiB at once, and a small value does not wait for them', async () => {
+    const synod = client({ proposers: [one.address], attemptMs: 60_000 });
+    await synod.propose('a', 'first');
+    one.silent = true;
+    for (let i = 0; i < 40; i++) void failure(synod.propose('a', Buffer.alloc(64 * 1024)));
+    await until(() => one.requests.length > 32);
+    one.silent = false;
+    await synod.propose('a', 'small');
+    expect(one.requests).toHaveLength(1 + 32 + 1);
+  });
+
+  test('opens 64 sessions at once, and the others after them', async () => {
+    const synod = client({ proposers: [one.address], attemptMs: 60_000 });
+    await synod.propose('a', 'first');
+    const held: (() => void)[] = (one.heldOpenings = []);
+    const calls = Array.from({ length: 70 }, (_, i) => synod.propose(`log-${String(i)}`, 'x'));
+    await until(() => held.length >= 64);
+    await synod.propose('a', 'behind them on the connection');
+    expect(held).toHaveLength(64);
+    one.heldOpenings = undefined;
+    for (const open of held) open();
+    await Promise.all(calls);
+  });
+});
+
 describe('one proposal', () => {
   test('is answered with its slot and ballot', async () => {
     const answer = await client().propose('a', Buffer.from('hello'));
@@ -373,8 +399,9 @@ describe('a stream of proposals', () => {
     };
     expect(await sentAtOnce(12, 1, 1024 * 1024)).toBe(8);
     expect(await sentAtOnce(1, 12, 1024 * 1024)).toBe(4);
-    // The control: smaller values do not wait.
-    expect(await sentAtOnce(140, 1, 64 * 1024)).toBe(140);
+    expect(await sentAtOnce(40, 1, 64 * 1024)).toBe(32);
+    // The control: smaller values of one stream do not wait for each other.
+    expect(await sentAtOnce(1, 40, 64 * 1024)).toBe(40);
   });
 
   test('whose large values waited has them chosen in order, also in a new session, and gives their room back', async () => {

@@ -143,3 +143,25 @@ test('a call whose proposers are all gone from the list says what its earlier at
   await expect(call).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', outcome: 'unknown' });
   routes.close();
 });
+
+test('attempts get more time once every proposer was too late, so a slow cluster is not asked again and again', async () => {
+  const routes = new Routes('proposer', ['127.0.0.1:1', '127.0.0.1:2'], 0);
+  const given: number[] = [];
+  const after = (_ms: number, run: () => void): (() => void) => {
+    queueMicrotask(run);
+    return () => undefined;
+  };
+  await withRetries(
+    {
+      ...{ routes, log: 'a', timeoutMs: 60_000, attemptMs: 100, failFast: false, timeoutName: '--timeout' },
+      clock: { now: () => 0, after },
+      connect: () => Promise.resolve(),
+    },
+    ({ timeoutMs }) =>
+      given.push(timeoutMs) < 9
+        ? Promise.reject(new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown'))
+        : Promise.resolve(),
+  );
+  expect(given).toEqual([100, 100, 200, 200, 400, 400, 800, 800, 800]);
+  routes.close();
+});

@@ -94,3 +94,17 @@ test('a proposal, a stream of them, a subscription and a trace go past an addres
   }
   await expect(followTrace(gone.address).ready).rejects.toMatchObject({ code: 'UNAVAILABLE', unreachable: true });
 });
+
+test('the only address gets a new connection after silence, because another proposer may be behind it', async () => {
+  const one = await fakeProposer(new FakeLog());
+  const routes = new Routes('proposer', [one.address], 0);
+  cleanups.push(one.stop, () => {
+    routes.close();
+  });
+  const first = routes.pick('a');
+  await first.connects(60_000);
+  routes.failed('a', first, new ClientError('DEADLINE_EXCEEDED', 'no quorum', 'unknown'));
+  expect(routes.pick('a')).toBe(first);
+  routes.failed('a', first, new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { silent: true }));
+  expect(routes.pick('a')).not.toBe(first);
+});
