@@ -32,9 +32,11 @@ export interface ComparisonPorts {
 const LOGS_A_TICK = 1_000;
 /** Idle logs that are told of in each tick: those on which the others do not agree yet keep the acceptors' journals from being trimmed. */
 const IDLE_LOGS_A_TICK = { open: 100, agreed: 20 };
-/** Idle logs that are looked at for that. */
+/** Idle logs that are looked at for each kind. */
 const LOOKED_AT_A_TICK = 5_000;
 const DIGEST_BYTES = 32;
+
+type IdleKind = keyof typeof IDLE_LOGS_A_TICK;
 
 interface Gathered {
   readonly digests: Digest[];
@@ -45,7 +47,8 @@ export class Comparison {
   readonly #ports: ComparisonPorts;
   /** The learners that are connected, and the logs that each is to be told of. */
   readonly #changed = new Map<number, Set<string>>();
-  #idle: Iterator<{ readonly log: string; readonly held: number }> | undefined = undefined;
+  /** Each kind has its own turn: a search for the few of one kind would pass over the many of the other. */
+  readonly #idle = new Map<IdleKind, Iterator<{ readonly log: string; readonly held: number }>>();
   #isLoading = false;
   /** Logs that were loaded with pauses. If one does not stay in memory, it is loaded at once the next time, or it might never be compared. */
   readonly #loaded = new Set<string>();
@@ -79,7 +82,7 @@ export class Comparison {
   /** Call every `compare.interval`. */
   tick(): void {
     const { agreement, send } = this.#ports;
-    const idle = this.#someIdle();
+    const idle = [...this.#someIdle('open'), ...this.#someIdle('agreed')];
     for (const [learner, changed] of this.#changed) {
       const out: Gathered = { digests: [], learned: [] };
       const moved = new Set<string>();
@@ -183,21 +186,20 @@ export class Comparison {
     return digest === undefined ? this.#newest(log) : { log, slot, digest };
   }
 
-  /** The next few logs, in turn. */
-  #someIdle(): string[] {
+  /** The next few logs of a kind, in turn. */
+  #someIdle(kind: IdleKind): string[] {
     const { agreement, store } = this.#ports;
     const out: string[] = [];
-    const left = { ...IDLE_LOGS_A_TICK };
-    for (let looked = 0; looked < LOOKED_AT_A_TICK && left.open > 0; looked++) {
-      this.#idle ??= store.logs()[Symbol.iterator]();
-      const next = this.#idle.next();
+    const logs = this.#idle.get(kind) ?? store.logs()[Symbol.iterator]();
+    this.#idle.set(kind, logs);
+    for (let looked = 0; looked < LOOKED_AT_A_TICK && out.length < IDLE_LOGS_A_TICK[kind]; looked++) {
+      const next = logs.next();
       if (next.done === true) {
-        this.#idle = undefined;
+        this.#idle.delete(kind);
         break;
       }
       const { log, held } = next.value;
-      const kind = agreement.agreed(log, held) < held ? 'open' : 'agreed';
-      if (left[kind]-- > 0) out.push(log);
+      if (kind === (agreement.agreed(log, held) < held ? 'open' : 'agreed')) out.push(log);
     }
     return out;
   }

@@ -270,6 +270,24 @@ test('of many idle logs, those on which others do not agree yet are told of firs
   expect(told.length).toBeLessThan(50);
 });
 
+test('idle logs on which learners agree are all told of again, in turn', () => {
+  const logs = Array.from({ length: 100 }, (_, i) => ({ log: `log-${String(i)}`, next: 5, held: 5, first: 0 }));
+  const told = new Set<string>();
+  const comparison = new Comparison({
+    store: { checkpointSlots: 256, logs: () => logs, progress: () => logs[0] },
+    stopped: { of: () => undefined },
+    agreement: { agreed: () => 5, disputes: () => [] },
+    send: (_learner: number, { learned }: Comparisons) => {
+      for (const { log } of learned) told.add(log);
+    },
+  } as unknown as ComparisonPorts);
+  comparison.up(2);
+  comparison.tick();
+  told.clear();
+  for (let tick = 0; tick < 6; tick++) comparison.tick();
+  expect(told.size).toBe(100);
+});
+
 test('the digest at the end of a log is told once its session table is loaded, which takes turns with other work', () => {
   const turns: (() => void)[] = [];
   const comparison = new Comparison({
