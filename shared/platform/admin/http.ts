@@ -19,6 +19,7 @@ import { peerOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import { boundHandshakes } from '../../grpc-server/handshakes.ts';
+import { isShortage } from '../../ports/disk.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
@@ -76,7 +77,7 @@ interface Page {
   readonly body: string;
 }
 
-/** Serves the pages. Throws UNAVAILABLE when the address is in use, FAILED_PRECONDITION when it can never be bound. */
+/** Serves the pages. Throws UNAVAILABLE when the address is in use, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
 export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
   let stopping = false;
   const { metrics, checks } = options;
@@ -231,6 +232,11 @@ function text(code: number, body: string): Page {
 function listen(server: Server, { host, port }: HostPort): Promise<number> {
   return new Promise((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
+      if (isShortage(error)) {
+        const why = `cannot listen on ${hostPortText({ host, port })} (--http): ${error.message}`;
+        reject(new SynodError('RESOURCE_EXHAUSTED', why, 'none', error));
+        return;
+      }
       const inUse = error.code === 'EADDRINUSE';
       const why = inUse ? 'is in use by another process' : `cannot be bound (${error.message})`;
       const code = inUse ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';

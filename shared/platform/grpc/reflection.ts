@@ -6,6 +6,7 @@ import { loadFileDescriptorSetFromBuffer } from '@grpc/proto-loader';
 import { ReflectionService } from '@grpc/reflection';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import type { PacedStream } from '../../grpc-server/grpc-js.ts';
+import { isShortage } from '../../ports/disk.ts';
 import { Slices } from '../shared-work.ts';
 import type { Transport } from './transport.ts';
 
@@ -16,7 +17,7 @@ const REQUEST_BYTES_MAX = 1_024;
 
 type Stream = ServerDuplexStream<unknown, unknown> & PacedStream;
 
-/** `file` has a FileDescriptorSet. Throws FAILED_PRECONDITION if it cannot be read. */
+/** `file` has a FileDescriptorSet. Throws FAILED_PRECONDITION if it cannot be read, RESOURCE_EXHAUSTED if only not now. */
 export function addReflection(server: Transport, file: string): void {
   const streams = new Set<Stream>();
   const slices = new Slices();
@@ -60,6 +61,7 @@ function descriptorsIn(file: string): Buffer {
   try {
     return readFileSync(file);
   } catch (error) {
-    throw new SynodError('FAILED_PRECONDITION', `reflection: the descriptor file cannot be read: ${messageOf(error)}`);
+    const code = isShortage(error) ? 'RESOURCE_EXHAUSTED' : 'FAILED_PRECONDITION';
+    throw new SynodError(code, `reflection: the descriptor file cannot be read: ${messageOf(error)}`);
   }
 }

@@ -68,7 +68,7 @@ export interface RunningServer {
   close(graceMs: number): Promise<void>;
 }
 
-/** Binds and serves. Throws UNAVAILABLE when the address is in use, FAILED_PRECONDITION when it can never be bound. */
+/** Binds and serves. Throws UNAVAILABLE when the address is in use, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
 export async function serve(options: ServeOptions): Promise<RunningServer> {
   const ageMsMax = options.facing === 'clients' ? (options.connectionAgeMsMax ?? 3_600_000) : undefined;
   const guard = new Guard({
@@ -175,7 +175,9 @@ async function bind(server: Transport, address: string, setting: string): Promis
     const message = messageOf(error);
     if (message.includes('EADDRINUSE'))
       throw new SynodError('UNAVAILABLE', `${address} is in use by another process; choose another with ${setting}`);
-    throw new SynodError('FAILED_PRECONDITION', `cannot listen on ${address} (${setting}): ${message}`, 'none', error);
+    // By the text: grpc-js passes on no code.
+    const code = /\bE[MN]FILE\b/.test(message) ? 'RESOURCE_EXHAUSTED' : 'FAILED_PRECONDITION';
+    throw new SynodError(code, `cannot listen on ${address} (${setting}): ${message}`, 'none', error);
   }
 }
 

@@ -9,6 +9,7 @@ import type { PeerCertificate } from 'node:tls';
 import { experimental } from '@grpc/grpc-js';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { isShortage } from '../../ports/disk.ts';
 import { readWhole } from '../whole-file.ts';
 import { isValidNow, leadsToRoot } from './chain.ts';
 
@@ -56,7 +57,10 @@ export class Certificates {
   #trouble: string | undefined;
   #said: string | undefined;
 
-  /** Throws FAILED_PRECONDITION if the files cannot be used, and UNAVAILABLE if key and certificate do not fit together. */
+  /**
+   * Throws FAILED_PRECONDITION if the files cannot be used, UNAVAILABLE if one is empty or key and certificate do not fit together, and
+   * RESOURCE_EXHAUSTED if no more files can be opened.
+   */
   constructor(options: CertificatesOptions) {
     this.#options = options;
     // A shell may hand over a key in a pipe. Later, none is waited for.
@@ -162,7 +166,8 @@ export class Certificates {
       try {
         return readFile(file);
       } catch (error) {
-        throw refusal(`the file of ${setting} cannot be read: ${messageOf(error)}`);
+        const code = isShortage(error) ? 'RESOURCE_EXHAUSTED' : 'FAILED_PRECONDITION';
+        throw new SynodError(code, `the file of ${setting} cannot be read: ${messageOf(error)}`);
       }
     };
     const { files } = this.#options;
@@ -192,6 +197,8 @@ export class Certificates {
 }
 
 function certificateOf(pem: Buffer, file = ''): X509Certificate {
+  // Perhaps it is being written: then the next start finds it whole.
+  if (pem.length === 0) throw new SynodError('UNAVAILABLE', `${file} holds no certificate in PEM: it is empty`);
   let first: X509Certificate;
   try {
     first = new X509Certificate(pem);

@@ -89,6 +89,11 @@ test.each([
   expect(open).toThrow(why);
 });
 
+test.each(['ca', 'cert', 'key'])('an empty file %s may be in the writing, so another start may help', (name) => {
+  write(name, '');
+  expect(open).toThrow(expect.objectContaining({ code: 'UNAVAILABLE' }));
+});
+
 test('a certificate of another member keeps a process from starting', async () => {
   writePair(await issue(authority, { cluster: 'shop', name: 'acceptor/2', hosts: ['localhost'] }));
   expect(open).toThrow('is not for this process: it is of somebody else');
