@@ -10,6 +10,9 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
+import type { StoreClient } from '../../services/cli/store/client.ts';
+import { runCommand } from '../../services/cli/store/command.ts';
+import { HeldLease } from '../../services/cli/store/held.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { AuthService } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -254,6 +257,41 @@ describe('what is held', () => {
     holder.kill('SIGKILL');
     // It comes once no process has the output open any more.
     expect(await once(holder, 'close')).toEqual([null, 'SIGKILL']);
+  });
+
+  test('a command is killed at the end of the lease, also if its holder is stopped and does nothing', async () => {
+    const lease = { lost: new AbortController().signal, endsAt: performance.now(), onEndsAt: () => undefined };
+    const io = { env: process.env, piped: true, signal: new AbortController().signal };
+    expect(await runCommand('sleep', ['600'], io, lease)).toBe(137);
+  });
+
+  test('a lease that is not renewed counts as lost before it ends', async () => {
+    const client = { call: () => Promise.resolve({ ID: 1n, TTL: 10n }), using: () => new Promise(() => undefined) };
+    jest.useFakeTimers();
+    try {
+      const held = await HeldLease.take(client as unknown as StoreClient, 10);
+      jest.advanceTimersByTime(8_999);
+      expect(held.lost.aborted).toBe(false);
+      jest.advanceTimersByTime(1);
+      expect([held.lost.aborted, held.endsAt - performance.now()]).toEqual([true, 1_000]);
+    } finally {
+      jest.useRealTimers();
+    }
+  });
+
+  test.each(
+    [
+      ['lock', 'l'],
+      ['elect', 'e', 'ann', '--timeout', '600'],
+    ].map((args) => ({ args })),
+  )('$args waits on when its learner was away', async ({ args }) => {
+    const change = store.served.change.bind(store.served);
+    let failures = 1;
+    store.served.change = async (call, request) => {
+      if (request.$case === 'txn' && failures-- > 0) throw new SynodError('UNAVAILABLE', 'stopping', 'unknown');
+      return change(call, request);
+    };
+    expect(await untilSaid('kv', ...args, '--ttl', '600')).toMatchObject({ code: 0, err: [] });
   });
 
   test('a lock that somebody else has is waited for no longer than asked', async () => {

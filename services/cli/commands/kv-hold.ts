@@ -1,5 +1,7 @@
 /** `synodctl kv lock`, `kv elect` and `kv lease`: what ends with the process that holds it, or soon after. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { ClientError } from '../../../shared/client/index.ts';
+import type { Method } from '../../../shared/platform/grpc/methods.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../../shared/wire/gen-store/etcd/lock.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -7,7 +9,7 @@ import { OK, parseNumber } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { renewLeases, withStore } from '../store/client.ts';
-import type { StoreCall, StoreClient } from '../store/client.ts';
+import type { StoreClient } from '../store/client.ts';
 import { runCommand } from '../store/command.ts';
 import { HeldLease } from '../store/held.ts';
 import type { StoreContext } from '../store/place.ts';
@@ -27,6 +29,13 @@ const HELD_TTL_MAX = 3_600;
 const TTL_MAX = 9_000_000_000;
 /** One's turn may come after days; timers end at 24. Milliseconds. */
 const WAIT_MS = 20 * 24 * 3_600_000;
+/** Before a place in line is asked for again. Milliseconds. */
+const PAUSE_MS = 200;
+/** What a call hears if an earlier one of its lease, which was broken off, has given the place back. */
+const PLACE_GONE = ['mutex: session is expired', 'election: not leader'];
+
+/** Makes a call that waits for one's turn. */
+type Wait = <Req, Res>(method: Method<Req, Res>, request: Req) => Promise<Res>;
 
 export async function lock(
   name: string,
@@ -36,18 +45,18 @@ export async function lock(
 ): Promise<number> {
   const { io, json } = context;
   const request = { name: requireKey(name) };
-  return holding(options, context, async (client, held, call) => {
-    const { key, header } = await client
-      .call(LockService.lock, { ...request, lease: held.id }, call)
-      .catch(notMine(`somebody else holds the lock ${name}`, io));
+  return holding(options, context, async (held, wait) => {
+    const { key, header } = await wait(LockService.lock, { ...request, lease: held.id }).catch(
+      notMine(`somebody else holds the lock ${name}`, io),
+    );
     requireHeld(held);
     const revision = Number(header?.revision ?? 0n);
     const [program, ...args] = command;
     if (program !== undefined) {
       // Those that etcdctl sets.
       const env = { ...io.env, ETCD_LOCK_KEY: showBytes(key), ETCD_LOCK_REV: String(revision) };
-      const code = await runCommand(program, args, { ...io, env }, held.lost);
-      if (held.lost.aborted) throw lostError();
+      const code = await runCommand(program, args, { ...io, env }, held);
+      if (held.isLost) throw lostError();
       return code;
     }
     io.out(
@@ -82,10 +91,10 @@ export async function elect(
     return kv === undefined ? EXIT.refused : OK;
   }
   const value = readBytes(text, form);
-  return holding(options, context, async (client, held, call) => {
-    const { leader } = await client
-      .call(ElectionService.campaign, { name: election, value, lease: held.id }, call)
-      .catch(notMine(`somebody else leads ${name}`, io));
+  return holding(options, context, async (held, wait) => {
+    const { leader } = await wait(ElectionService.campaign, { name: election, value, lease: held.id }).catch(
+      notMine(`somebody else leads ${name}`, io),
+    );
     requireHeld(held);
     say(leader?.key ?? election, value, ', until Ctrl-C');
     return untilEnd(held, io);
@@ -96,7 +105,7 @@ export async function elect(
 async function holding(
   { ttl, timeout }: HoldOptions,
   { io, place }: StoreContext,
-  run: (client: StoreClient, held: HeldLease, call: StoreCall) => Promise<number>,
+  run: (held: HeldLease, wait: Wait) => Promise<number>,
 ): Promise<number> {
   const seconds = ttl === undefined ? TTL : parseNumber(ttl, '--ttl', 1, HELD_TTL_MAX);
   const timeoutMs = timeout === undefined ? WAIT_MS : place.timeoutMs;
@@ -104,12 +113,35 @@ async function holding(
     const held = await HeldLease.take(client, seconds);
     const done = io.undoing?.();
     try {
-      return await run(client, held, { timeoutMs, signal: io.signal, repeatable: timeout === undefined });
+      return await run(held, waiting(client, held, { timeoutMs, signal: io.signal }));
     } finally {
       await held.release();
       done?.();
     }
   });
+}
+
+/** Learners may restart many times in one wait. So the call is repeated while the lease lives: one lease has one place in line. */
+function waiting(
+  client: StoreClient,
+  held: HeldLease,
+  { timeoutMs, signal }: { readonly timeoutMs: number; readonly signal: AbortSignal },
+): Wait {
+  return async (method, request) => {
+    const end = performance.now() + timeoutMs;
+    const left = (): number => Math.max(1, Math.ceil(end - performance.now()));
+    for (;;) {
+      try {
+        return await client.call(method, request, { timeoutMs: left(), signal, repeatable: timeoutMs === WAIT_MS });
+      } catch (error) {
+        const passes =
+          error instanceof ClientError && (error.code === 'UNAVAILABLE' || PLACE_GONE.includes(error.message));
+        if (!passes || held.isLost || left() <= PAUSE_MS) throw error;
+      }
+      client.skip();
+      await sleep(PAUSE_MS, undefined, { signal });
+    }
+  };
 }
 
 /** Says why one's turn did not come. */
@@ -123,8 +155,8 @@ function notMine(why: string, { signal }: Io): (error: unknown) => never {
 }
 
 /** A lease that was taken for lost while it waited may still get its turn, but nobody would hear of its end. */
-function requireHeld({ lost }: HeldLease): void {
-  if (lost.aborted)
+function requireHeld({ isLost }: HeldLease): void {
+  if (isLost)
     throw new ClientError(
       'ABORTED',
       'the lease could not be renewed in time while it waited for its turn: try again',

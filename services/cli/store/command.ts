@@ -7,27 +7,37 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { UsageError } from '../exit.ts';
 import type { Io } from '../io.ts';
+import type { HeldLease } from './held.ts';
+
+type Lease = Pick<HeldLease, 'lost' | 'endsAt' | 'onEndsAt'>;
 
 /** How long a command may take to end once it was asked to, and how often it is looked for meanwhile. Milliseconds. */
 const END_MS = 10_000;
 const LOOK_MS = 20;
 
-/** Resolves to the exit code. After Ctrl-C or `lost`, it ends the command, and resolves once all of it has ended. */
+/** Resolves to the exit code. After Ctrl-C or the loss of the lease, it ends the command, and resolves once all of it has ended. */
 export async function runCommand(
   program: string,
   args: readonly string[],
   { env, piped, signal }: Pick<Io, 'env' | 'piped' | 'signal'>,
-  lost: AbortSignal,
+  lease: Lease,
 ): Promise<number> {
+  const { lost } = lease;
   // Node makes a process group only with a new session, which has no terminal: sudo or ssh could not ask for a password.
   const isGroup = piped && process.platform !== 'win32';
-  const guard = isGroup ? startGuard() : undefined;
+  const guard = process.platform === 'win32' ? undefined : startGuard();
   const child = spawn(program, args, { stdio: 'inherit', env, detached: isGroup });
-  const { pid } = child;
-  if (pid !== undefined) guard?.stdin?.write(`${String(pid)}\n`);
+  const target = isGroup && child.pid !== undefined ? -child.pid : child.pid;
+  const tellGuard = (): void => {
+    // This clock is the same in all processes, so a line may be read late.
+    const endsAt = Number(process.hrtime.bigint()) / 1e6 + lease.endsAt - performance.now();
+    if (target !== undefined) guard?.stdin?.write(`${String(target)} ${String(endsAt)}\n`);
+  };
+  tellGuard();
+  lease.onEndsAt(tellGuard);
   let ending: Promise<void> | undefined;
   const end = (): void => {
-    if (pid !== undefined) ending ??= endAll(isGroup ? -pid : pid);
+    if (target !== undefined) ending ??= endAll(target, lease);
   };
   for (const each of [signal, lost]) {
     if (each.aborted) end();
@@ -46,10 +56,10 @@ export async function runCommand(
 }
 
 /** `target`: a process, or a group as a negative number. */
-async function endAll(target: number): Promise<void> {
+async function endAll(target: number, lease: Lease): Promise<void> {
   const end = performance.now() + END_MS;
   for (let isLeft = send(target, 'SIGTERM'); isLeft; isLeft = send(target, 0)) {
-    if (performance.now() >= end) {
+    if (performance.now() >= Math.min(end, lease.endsAt)) {
       // No waiting after this: a dead process stays in its group for as long as nobody reaps it.
       send(target, 'SIGKILL');
       return;
@@ -68,11 +78,36 @@ function send(target: number, name: NodeJS.Signals | 0): boolean {
   }
 }
 
-/** Reads the id of a group, and kills the group if this process dies, which closes the pipe. A SIGKILL to the group of this process would not reach the other one. */
+/**
+ * Reads lines with a target and the end of the lease. Kills the target at that time, or when the pipe closes. The title keeps `killall node`
+ * from ending the guard together with synodctl.
+ */
+const GUARD = `
+process.title = 'kv-lock-guard';
+let target, endsAt, timer;
+const left = () => endsAt - Number(process.hrtime.bigint()) / 1e6;
+const kill = () => {
+  try {
+    if (target) process.kill(target, 'SIGKILL');
+  } finally {
+    process.exit();
+  }
+};
+const look = () => {
+  clearTimeout(timer);
+  // A line that waits is read first.
+  timer = setTimeout(() => setImmediate(() => (left() > 0 ? look() : kill())), Math.max(0, left()));
+};
+require('node:readline').createInterface({ input: process.stdin }).on('close', kill).on('line', (line) => {
+  [target, endsAt] = line.split(' ').map(Number);
+  look();
+});`;
+
+/** A process that acts when this one cannot: it is killed, or stopped (Ctrl-Z). In a session of its own, which such signals do not reach. */
 function startGuard(): ChildProcess {
-  const script = 'read group || exit; read end; kill -s KILL -- "-$group"';
-  const guard = spawn('/bin/sh', ['-c', script], { stdio: ['pipe', 'ignore', 'ignore'], detached: true });
-  // An image without a shell still runs the command.
+  const env = { ...process.env, NODE_OPTIONS: '' };
+  const guard = spawn(process.execPath, ['-e', GUARD], { stdio: ['pipe', 'ignore', 'ignore'], detached: true, env });
+  // The command runs without a guard as well.
   guard.stdin.on('error', () => undefined);
   return guard.on('error', () => undefined);
 }

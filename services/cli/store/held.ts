@@ -6,10 +6,12 @@ import type { StoreClient } from './client.ts';
 
 /** Renewals in the time that a lease lives: two may fail. */
 const RENEWALS = 3;
+/** The last part of its time, in which a lease counts as lost: what it protects must have ended before somebody else begins. */
+const NOTICE = 0.1;
 
 export class HeldLease {
   readonly id: bigint;
-  /** Comes when the lease may have ended: from then on, somebody else may hold what hung on it. */
+  /** Comes shortly before `endsAt`, or at once if the store says that the lease has ended. */
   readonly lost: AbortSignal;
   readonly #client: StoreClient;
   readonly #lost = new AbortController();
@@ -18,6 +20,7 @@ export class HeldLease {
   readonly #renewal: NodeJS.Timeout;
   #end: NodeJS.Timeout | undefined;
   #isReleased = false;
+  #onEndsAt: (() => void) | undefined;
 
   private constructor(client: StoreClient, id: bigint, ttlMs: number, grantedAt: number) {
     this.#client = client;
@@ -36,6 +39,21 @@ export class HeldLease {
     const grantedAt = performance.now();
     const { ID, TTL } = await client.call(LeaseService.leaseGrant, { ID: 0n, TTL: BigInt(ttl) });
     return new HeldLease(client, ID, 1_000 * Number(TTL), grantedAt);
+  }
+
+  /** From then on, somebody else may hold what hangs on the lease. By `performance.now()`. */
+  get endsAt(): number {
+    return this.#endsAt;
+  }
+
+  /** Also before `lost` has come: in a process that was stopped, timers are late. */
+  get isLost(): boolean {
+    return this.lost.aborted || performance.now() >= this.#endsAt;
+  }
+
+  /** Calls the listener whenever `endsAt` may have changed. */
+  onEndsAt(listener: () => void): void {
+    this.#onEndsAt = listener;
   }
 
   /** Ends the lease, and with it all that hangs on it. */
@@ -66,11 +84,12 @@ export class HeldLease {
   #watchOver(): void {
     clearTimeout(this.#end);
     if (this.#isReleased) return;
+    this.#onEndsAt?.();
     this.#end = setTimeout(
       () => {
         this.#lost.abort();
       },
-      Math.max(0, this.#endsAt - performance.now()),
+      Math.max(0, this.#endsAt - NOTICE * this.#ttlMs - performance.now()),
     );
   }
 }
