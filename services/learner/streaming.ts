@@ -15,7 +15,7 @@ export function writeTo<T>(stream: ServerWritableStream<unknown, T>, message: T)
   };
   stream.once('cancelled', gone);
   stream.once('close', gone);
-  // Not within a closure, which would keep the message, and all rows that it has views of, beside its encoded bytes.
+  // No closure may name `message`: it would keep the message, and all rows that it has views of, beside its encoded bytes.
   stream.write(message, (error?: Error | null) => {
     stream.off('cancelled', gone);
     stream.off('close', gone);

@@ -64,14 +64,10 @@ export class NewLogs {
     // R15: an earlier attempt may have taken effect.
     const outcome = retry ? 'unknown' : 'none';
     const isLate = (): boolean => origin.isCancelled || now() >= end;
-    // Without an answer it counts as new, or a flood of questions would get past the limit.
-    const isOld = await this.#turns.run(
-      origin.source,
-      async () => !isLate() && this.isInDoubt(log) && (await exists(log)) === true,
-    );
-    if (isLate()) {
-      const message = `not proposed within ${String(Math.round(timeoutMs))} ms: the acceptors did not say in time whether log "${log}" is new`;
-      throw new SynodError('DEADLINE_EXCEEDED', message, outcome);
+    const isOld = await this.#turns.run(origin.source, async () => !isLate() && this.isInDoubt(log) && exists(log));
+    if (isLate() || isOld === undefined) {
+      const message = `not proposed: the acceptors did not say in time whether log "${log}" is new; try again`;
+      throw new SynodError(isLate() ? 'DEADLINE_EXCEEDED' : 'UNAVAILABLE', message, outcome);
     }
     // Another proposal may have paid for it meanwhile.
     if (!isOld && this.isInDoubt(log)) {

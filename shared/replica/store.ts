@@ -207,8 +207,7 @@ export class LearnerStore {
   end(log: string): void {
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
-    if (entry === undefined) return;
-    this.#logs.delete(log);
+    if (entry === undefined || !this.#logs.delete(log)) return;
     this.#discard(entry);
     // The end is chosen, so it holds even if a crash comes before its command is saved here: the next start learns it again.
     this.#rows.giveUp?.(entry.number);

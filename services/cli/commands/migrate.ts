@@ -182,7 +182,9 @@ async function copy(records: AsyncIterable<Recorded>, writer: StoreWriter, { io,
 /** What a person must know of requests that may still arrive; undefined if there are none. */
 function lateText({ unanswered }: Target): string | undefined {
   if (unanswered.length === 0) return undefined;
-  return `No answer came to: ${[...new Set(unanswered)].slice(0, LINES_MAX).join(', ')}. That may still take effect, and undo later writes. Before clients write, restart the member that did not answer, and run the same again with --replace`;
+  const all = [...new Set(unanswered)];
+  const more = all.length > LINES_MAX ? ` and ${String(all.length - LINES_MAX)} more` : '';
+  return `No answer came to: ${all.slice(0, LINES_MAX).join(', ')}${more}. That may still take effect, and undo later writes. Before clients write, restart the member that did not answer, and run the same again with --replace`;
 }
 
 function report({ done, target }: StoreWriter, context: StoreContext): number {

@@ -98,7 +98,7 @@ async function writeLearner(
   { disks, remembered }: { readonly disks: Disks; readonly remembered: ReadonlyMap<number, Remembered> },
   source: Source,
 ): Promise<void> {
-  await writeTo(await openLearnerStore({ folder, identity }), async (store) => {
+  await fillAndClose(await openLearnerStore({ folder, identity }), async (store) => {
     store.keepRoster(disks);
     for (const [id, memory] of remembered) store.remember(id, memory);
     await store.save();
@@ -116,14 +116,17 @@ async function writeLearner(
       }
   });
   // The copies were compared without state machines, as the source is read.
-  await writeTo(await openLearnerStore({ folder, identity, machineOf: withStores(() => undefined) }), async (store) => {
-    skipRevisions(store, source.ends);
-    await store.save();
-  });
+  await fillAndClose(
+    await openLearnerStore({ folder, identity, machineOf: withStores(() => undefined) }),
+    async (store) => {
+      skipRevisions(store, source.ends);
+      await store.save();
+    },
+  );
 }
 
 /** Fills the store, and closes it. */
-async function writeTo(store: LearnerStore, fill: (store: LearnerStore) => Promise<void>): Promise<void> {
+async function fillAndClose(store: LearnerStore, fill: (store: LearnerStore) => Promise<void>): Promise<void> {
   // A commit that fails, as on a full disk, is heard of only so: what waits for it in LMDB may never end, nor does the closing then.
   let fail: (error: unknown) => void = () => undefined;
   const failed = new Promise<never>((_, reject) => (fail = reject));

@@ -260,7 +260,8 @@ export class StoreWriter {
       return;
     }
     if (revision === undefined) return this.#writeAgain(changes, tries + 1);
-    for (const change of changes) this.#count(change, revision);
+    this.target.own.add(revision);
+    for (const change of changes) this.#count(change);
   }
 
   /** Resolves to the revision of the changes; to undefined if a key is not as it was seen, and nothing was changed. */
@@ -281,14 +282,20 @@ export class StoreWriter {
   /** After a condition failed: an earlier attempt has arrived after all, or somebody else wrote. */
   async #writeAgain(changes: readonly Change[], tries: number): Promise<void> {
     const untouched: Change[] = [];
+    const equalAt: bigint[] = [];
     for (const change of changes) {
       const there = await this.#read(change.key);
       const seen = there?.modRevision ?? 0n;
-      if (isSame(change.put, there)) this.#count(change, seen);
-      else if (seen === change.seen) untouched.push(change);
+      if (isSame(change.put, there)) {
+        this.#count(change);
+        equalAt.push(seen);
+      } else if (seen === change.seen) untouched.push(change);
       // Alone, so that a key that changes all the time does not hold up the others.
       else await this.#write([{ ...change, seen }], tries);
     }
+    // An earlier attempt changed all its keys at once. A revision with only some of them is somebody else's.
+    const revisions = new Set(equalAt.filter((revision) => revision !== 0n));
+    if (equalAt.length === changes.length && revisions.size === 1) this.target.own.add([...revisions][0] ?? 0n);
     await this.#write(untouched, tries);
   }
 
@@ -298,10 +305,9 @@ export class StoreWriter {
     return kvs[0];
   }
 
-  #count({ key, put }: Change, revision: bigint): void {
+  #count({ key, put }: Change): void {
     if (put === undefined) this.done.deleted++;
     else {
-      this.target.own.add(revision);
       this.done.written++;
       this.done.bytes += key.length + put.value.length;
     }

@@ -7,7 +7,7 @@ import type { Outcome } from '../../../shared/base/errors.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StoresList } from '../../../shared/machine/stores.ts';
-import type { Waiter } from '../../../shared/node/learner/barrier.ts';
+import type { WaiterKind } from '../../../shared/node/learner/barrier.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import type { StorePorts } from './server.ts';
@@ -37,7 +37,7 @@ export function unlessDeleted(
     log: string,
     timeoutMs: number,
     outcome: Outcome,
-    waiter: Waiter | undefined,
+    waiter: WaiterKind | undefined,
     work: () => Promise<T>,
   ): Promise<T> => {
     const asked = barrier.linearizable(STORES_LOG, Infinity, timeoutMs, waiter).catch((error: unknown) => {

@@ -50,7 +50,7 @@ const TURN_MS = 10;
 const SPACE_MS = 100;
 const LARGE_LOG_BYTES = 1024 * 1024;
 
-/** What the log that ends logs may have beyond the limit of the queue. The last values of other logs exceed that limit, too. */
+/** What the log that ends logs may queue beyond the limit. It is ample, because other logs overshoot that limit by their last batches. */
 const RELIEF_BYTES = 16 * 1024 * 1024;
 
 /** A log with so many bytes waiting is far behind. It is the part of the journals that a stopped log gets. */

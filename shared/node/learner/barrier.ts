@@ -25,7 +25,7 @@ export interface BarrierPorts {
  * Who waits. A reader takes one of the limited places. A command that this learner has proposed takes none: it can no longer be refused, and
  * commands have limits of their own (R14).
  */
-export type Waiter = 'reader' | 'command';
+export type WaiterKind = 'reader' | 'command';
 
 export class Barrier {
   readonly #ports: BarrierPorts;
@@ -48,7 +48,7 @@ export class Barrier {
    * Resolves with the end of the log once everything below it, or below `to`, is applied here. Rejects like `end`, and with
    * DEADLINE_EXCEEDED or FAILED_PRECONDITION (a stopped log) when the slots are not applied.
    */
-  linearizable(log: string, to: number, timeoutMs: number, waiter: Waiter = 'reader'): Promise<number> {
+  linearizable(log: string, to: number, timeoutMs: number, waiter: WaiterKind = 'reader'): Promise<number> {
     const { tips, clock } = this.#ports;
     return this.#within(log, waiter, async () => {
       const until = clock.now() + beforeDeadline(timeoutMs);
@@ -59,17 +59,17 @@ export class Barrier {
   }
 
   /** Resolves once all slots of the log below `next` are applied here. Rejects like `linearizable`. */
-  applied(log: string, next: number, timeoutMs: number, waiter: Waiter = 'reader'): Promise<void> {
+  applied(log: string, next: number, timeoutMs: number, waiter: WaiterKind = 'reader'): Promise<void> {
     const until = this.#ports.clock.now() + beforeDeadline(timeoutMs);
     // `next` is the caller's claim, not a quorum's: missing slots are not asked for on the strength of it.
     return this.#within(log, waiter, () => this.#applied(log, next, until, false, waiter));
   }
 
-  #within<T>(log: string, waiter: Waiter, work: () => Promise<T>): Promise<T> {
+  #within<T>(log: string, waiter: WaiterKind, work: () => Promise<T>): Promise<T> {
     return waiter === 'reader' ? this.#ports.waiting.within(log, work) : work();
   }
 
-  async #applied(log: string, next: number, until: number, isKnown: boolean, waiter: Waiter): Promise<void> {
+  async #applied(log: string, next: number, until: number, isKnown: boolean, waiter: WaiterKind): Promise<void> {
     const { store, waiting, stopped, clock, waitsFor } = this.#ports;
     const applied = (): number => store.progress(log)?.next ?? 0;
     stopped.require(log, next);

@@ -31,7 +31,7 @@ const KEPT_MAX = 9 / 16;
 /** One log may keep so many times what is left of that, and this fraction of the journal in any case. */
 const PART_OF_REST = 4;
 const PART_MIN = 1 / 1024;
-/** These least parts add up. Once all logs keep the first fraction, each must earn its part; beyond the second, none can. */
+/** These least parts add up. Once all logs keep `KEPT_EARNED` of the journal, each must earn its part; beyond `KEPT_LAST`, none can. */
 const KEPT_EARNED = 19 / 32;
 const KEPT_LAST = 5 / 8;
 /** What a log may keep without having earned it. Thousands of these fit into a journal of the default size. */
@@ -180,7 +180,9 @@ export function hasUsedItsPart(
   if (all.bytes > journalBytes * KEPT_EARNED) {
     // Nobody knows whether learners will hold the next values. The best guess is that they go on as they did.
     const earned = all.bytes > journalBytes * KEPT_LAST ? 0 : 2 * log.trimmedMost;
-    if (bytesKept(log) + more > Math.max(UNEARNED_BYTES, earned)) return true;
+    // A leader keeps a refused batch, and all else waits behind it. So a log that learners have held takes one batch of any size.
+    const coming = log.floor > 0 ? 0 : more;
+    if (bytesKept(log) + coming > Math.max(UNEARNED_BYTES, earned)) return true;
   }
   return bytesKept(log) > Math.max(journalBytes * PART_MIN, PART_OF_REST * (journalBytes * KEPT_MAX - all.bytes));
 }

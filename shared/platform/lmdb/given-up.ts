@@ -12,10 +12,6 @@ export class GivenUp {
   /** By number. True: the disk may still have rows of it. */
   readonly #logs = new Map<number, boolean>();
 
-  get isEmpty(): boolean {
-    return this.#logs.size === 0;
-  }
-
   add(log: number): void {
     this.#logs.set(log, true);
     const [oldest = log] = this.#logs.keys();

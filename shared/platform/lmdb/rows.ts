@@ -51,6 +51,8 @@ export class LmdbRows implements Rows {
   #waiting: Promise<void> | undefined;
   #hasWritten = false;
   readonly #givenUp = new GivenUp();
+  /** Rows were removed for want of space, and the disk has not had its reserve since. */
+  #hasMadeSpace = false;
   /** While one is open, the pages that became free since it began cannot be used again. */
   readonly #snapshots = new Set<unknown>();
 
@@ -167,7 +169,7 @@ export class LmdbRows implements Rows {
   commit(changes: readonly Change[]): Promise<void> {
     // What an opening would tidy lies above the end of its log, where nothing is read.
     if (changes.length === 0 || this.#options.isReadOnly === true) return Promise.resolve();
-    if (this.#waiting === undefined && this.#hasSpace(changes)) return this.#write(changes);
+    if (this.#waiting === undefined && this.#fits(changes)) return this.#write(changes);
     const written = this.#written(this.#waiting, changes);
     const waiting: Promise<void> = written
       .catch(() => undefined)
@@ -202,13 +204,13 @@ export class LmdbRows implements Rows {
     await before;
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
-    if (!this.#hasSpace(changes)) {
+    if (!this.#fits(changes)) {
       if (onFull === undefined) throw new Error(fullText(folder));
       onFull(fullText(folder));
       do {
         if (!(await this.#makeSpace())) await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
         changes = this.#givenUp.without(all);
-      } while (!this.#hasSpace(changes));
+      } while (!this.#fits(changes));
       onFull(undefined);
     }
     await this.#write(changes);
@@ -220,27 +222,29 @@ export class LmdbRows implements Rows {
     if (next === undefined) return false;
     const { log, removals } = next;
     // This may use the reserve: nothing else gives space back.
-    while (removals.length > 0 && !this.#hasSpace(removals, 0)) removals.length >>= 1;
+    while (removals.length > 0 && !this.#fits(removals, 0)) removals.length >>= 1;
     if (removals.length === 0) return false;
     // LMDB uses pages again only after a later transaction is on disk, too.
     for (const changes of [removals, []]) {
       await this.#write([...discarding(log), ...changes]);
       await this.#db.flushed;
     }
+    this.#hasMadeSpace = true;
     return true;
   }
 
   /**
-   * Whether a transaction fits, and leaves the reserve: on the disk, and into pages of the file that are free. The file never shrinks, so
-   * these pages are all that a removal gives.
+   * Whether a transaction and the reserve fit into the free bytes of the disk and the free pages of the file together. The file never
+   * shrinks, so these pages are all that a removal gives.
    */
-  #hasSpace(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
+  #fits(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
     const { used, spare } = this.#file();
     // However many rows it changes, no page is written twice.
     const needed = Math.min(changes.length * CHANGE_BYTES, used) + 2 * bytesOf(changes);
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
-    // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was ended to free them.
-    if (free < reserve && (this.#snapshots.size > 0 || this.#givenUp.isEmpty)) return false;
+    if (free >= RESERVE_BYTES) this.#hasMadeSpace = false;
+    // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free them.
+    if (free < reserve && (this.#snapshots.size > 0 || !this.#hasMadeSpace)) return false;
     return free + spare >= Math.max(SMALL_BYTES, needed) + reserve;
   }
 

@@ -601,7 +601,7 @@ describe('a member', () => {
       const { slot, id } = await propose();
       comeOthers();
       results.applied('a', slot, id.client, Buffer.from('done'));
-      return String(results.take('a', slot));
+      return Buffer.from(results.take('a', slot) ?? []).toString();
     };
     for (const propose of [() => member.propose('a', 'x'), () => stream.propose('x')])
       expect([await resultOf(propose), await resultOf(propose)]).toEqual(['done', 'done']);

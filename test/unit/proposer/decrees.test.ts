@@ -84,9 +84,10 @@ test('with fewer logs nothing is asked, and the shares begin anew', async () => 
   await use('a', '3');
 });
 
-test('a log of which the acceptors say nothing counts as new', async () => {
-  const { use } = crowded({ callerMax: 0, exists: () => Promise.resolve(undefined) });
-  await expect(use('a', 'old')).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+test('a log of which the acceptors say nothing is to be tried again, and is not taken for a new one', async () => {
+  const { logs, use } = crowded({ exists: () => Promise.resolve(undefined) });
+  await expect(use('a', 'old')).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
+  expect(logs.isInDoubt('old')).toBe(true);
 });
 
 test('the question to the acceptors takes from the time of the proposal', async () => {

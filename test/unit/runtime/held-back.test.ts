@@ -235,16 +235,11 @@ describe('a log that no learner holds', () => {
     hold(a, 'new', 1);
     expect(vote(a, 'new', 1, larger)).toBe('accepted');
     hold(a, 'new', 2);
-    // Learners may cease to hold these logs, too.
-    expect(known.map((log) => vote(a, log, 1))).toEqual([
-      'accepted',
-      'accepted',
-      'accepted',
-      'space',
-      'space',
-      'space',
-    ]);
-    expect(vote(a, 'k5', 1, small)).toBe('accepted');
+    // A log that keeps nothing takes a batch of any size, however much the others keep. It takes the next when learners hold that one.
+    expect(known.map((log) => vote(a, log, 1))).toEqual(known.map(() => 'accepted'));
+    expect(vote(a, 'k5', 2, small)).toBe('space');
+    hold(a, 'k5', 2);
+    expect(vote(a, 'k5', 2)).toBe('accepted');
   });
 
   test('is named in the status, and goes on once learners hold it', () => {
