@@ -1,4 +1,5 @@
 /** Uses a store through etcd3, as judge.ts says. */
+import { setTimeout as sleep } from 'node:timers/promises';
 import { Etcd3 } from 'etcd3';
 
 const TTL = 30;
@@ -10,7 +11,7 @@ let isOver = false;
 process.stdin.resume().on('end', () => (isOver = true));
 
 const say = (line) => console.log(JSON.stringify(line));
-const pause = () => new Promise((resolve) => setTimeout(resolve, 20));
+const pause = () => sleep(20);
 
 /** Calls fail while a member dies; whoever asks again is answered. */
 async function persist(call) {
@@ -83,12 +84,21 @@ async function lock(who) {
   }
 }
 
+/**
+ * A campaign of etcd3 can miss the deletion that it waits for, and then waits for ever: it listens only after its watch is created, and
+ * resumes a broken watch at the revision of its creation. The watch below shows whether the store loses events.
+ */
+async function tooLate() {
+  await sleep(10_000, undefined, { ref: false });
+  throw new Error('the campaign is given up');
+}
+
 async function lead(who) {
   const election = client.election(`${prefix}election`, TTL);
   while (!isOver) {
     const campaign = election.campaign(who);
     try {
-      await campaign.wait();
+      await Promise.race([campaign.wait(), tooLate()]);
       say({ did: 'took', what: 'election', who });
       await pause();
       say({ did: 'gave', what: 'election', who });
