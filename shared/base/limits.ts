@@ -16,6 +16,8 @@ export const LIMITS = {
   inFlightMax: 10_000,
   /** An Accept ends at most this many slots above the watermark, because every slot below a vote must be filled eventually. */
   slotsAheadMax: 65_536,
+  /** The gap below a false watermark is filled up to this size. No-ops for a larger one would fill the disks that all logs share. */
+  gapSlotsMax: 2 ** 22,
   /** A fast Accept is at most this many slots above the greatest vote and watermark: there is no leader that would fill the gap. */
   fastSlotsAheadMax: 1_024,
   /**

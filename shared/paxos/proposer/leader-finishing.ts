@@ -1,11 +1,13 @@
 /**
  * Slots for which a learner could not count a quorum of votes, finished by the leader of the log: it reads them again at its own
- * ballot and sends again what it finds there, and nothing else (R10).
+ * ballot and sends again what it finds there. Where a quorum has no vote and it never sent a value, it sends a no-op (R10).
  */
-import { assert } from '../../base/assert.ts';
+import { Batch } from '../../base/batch.ts';
+import { LIMITS } from '../../base/limits.ts';
+import type { RangeMap } from '../../base/range-map.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { Accepted, Promised } from '../messages.ts';
-import { Phase1 } from '../phase1.ts';
+import { Phase1, type Found } from '../phase1.ts';
 import { countVote, newFlights, type Flight } from './flights.ts';
 import { note, type Context } from './types.ts';
 
@@ -15,6 +17,8 @@ export type FinishStep =
   | { readonly kind: 'too-long'; readonly to: number }
   /** Send these. */
   | { readonly kind: 'found'; readonly flights: readonly Flight[] }
+  /** It sent some of these slots when it finished them before, and finds no votes for that: only a new ballot may send them again. */
+  | { readonly kind: 'spent' }
   | { readonly kind: 'over' };
 
 const WAITS: FinishStep = { kind: 'waits' };
@@ -40,8 +44,8 @@ export class LeaderFinishing {
     this.#phase1 = new Phase1(ballot, ctx.quorum, from, false, to);
   }
 
-  /** `start` is the first slot that the leader sent itself. */
-  onPromised(acceptor: number, page: Promised, start: number): FinishStep {
+  /** The leader sent the slots from `start` on, and of those below, the ones in `finished`. What is to be sent now is added there. */
+  onPromised(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): FinishStep {
     if (this.#flights !== undefined) return WAITS;
     const heard = this.#phase1.onPromised(acceptor, page);
     if (heard.kind === 'more') return heard.from > this.from ? { kind: 'too-long', to: heard.from } : WAITS;
@@ -50,30 +54,31 @@ export class LeaderFinishing {
     if (from >= this.to) return OVER;
     const { ballot } = this.#phase1;
     const all = this.#phase1.choose(from, this.to);
-    // R2: what this leader sent has votes at its ballot. An answer that is older than those votes would bring back an older value.
-    // R10: where an answer has no vote, it is older than the votes, or a higher ballot has the log. Nothing is made up: a learner
-    // that still lacks the slots asks again.
-    const isOld = all.some((f) => f.ballot === undefined || (f.to > start && !sameBallot(f.ballot, ballot)));
-    if (isOld) {
+    // R2: what this leader sent has votes at its ballot. An answer without them would bring another value for the same slot: it is older
+    // than the votes, or the Accept was lost. Nothing is sent, and a learner that still lacks the slots asks again.
+    const others = all.filter((f) => f.ballot === undefined || !sameBallot(f.ballot, ballot));
+    const isSpent = others.some((f) => finished.within(f.from, Math.min(f.to, start)).length > 0);
+    const isTooFar = others.some((f) => f.batch === undefined && start - f.from > LIMITS.gapSlotsMax);
+    if (isSpent || isTooFar || others.some((f) => f.to > start)) {
       note(this.#ctx, { kind: 'unfound', log: this.#log, from, to: this.to });
-      return OVER;
+      return isSpent ? { kind: 'spent' } : OVER;
     }
+    // Joined with the range before it, so that a long gap takes one entry.
+    if (from < start) finished.set(finished.rangeAt(from - 1)?.from ?? from, Math.min(this.to, start), true);
     note(this.#ctx, { kind: 'reproposed', log: this.#log, first: from, count: this.to - from });
-    const flights = newFlights(
-      this.#ctx,
-      ballot,
-      from,
-      all.map(({ batch }) => {
-        assert(
-          batch !== undefined,
-          'R2',
-          () => `log "${this.#log}": a vote without its values cannot be proposed again`,
-        );
-        return batch;
-      }),
-    );
+    const batches = all.map((found) => found.batch ?? this.#fill(found));
+    const flights = newFlights(this.#ctx, ballot, from, batches);
     this.#flights = flights;
     return { kind: 'found', flights };
+  }
+
+  /**
+   * Free slots below the watermark that the leader began at. Either that was false, and nobody else fills them; or a higher ballot chose
+   * them since, and a quorum refuses this one. Phase 1 makes a no-op safe in both cases (R8).
+   */
+  #fill({ from, to }: Found): Batch {
+    note(this.#ctx, { kind: 'no-op', log: this.#log, first: from, count: to - from });
+    return Batch.of(new Array<Uint8Array>(to - from).fill(this.#ctx.noOp));
   }
 
   /** True when all slots have their quorum. */

@@ -223,7 +223,8 @@ export class Leader {
   }
 
   #onPromised(acceptor: number, page: Promised): void {
-    if (this.#leadership !== undefined) return this.#leadership.onPromised(acceptor, page);
+    this.#leadership?.onPromised(acceptor, page);
+    this.#endLeadership();
     const campaign = this.#campaign;
     if (campaign === undefined) return;
     if (campaign.onPromised(acceptor, page)) this.#watched.promised(campaign.ballot, acceptor);

@@ -7,6 +7,7 @@ import { assert, assertNever } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
 import type { Fifo } from '../../base/fifo.ts';
 import { LIMITS } from '../../base/limits.ts';
+import { RangeMap } from '../../base/range-map.ts';
 import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
 import { checkLog, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
@@ -62,6 +63,8 @@ export class Leadership {
   readonly #full = new FullAcceptors();
   #isResigning = false;
   #finishing: LeaderFinishing | undefined;
+  /** The slots below `#start` that it sent to finish them (R2). */
+  readonly #finished = new RangeMap<true>(() => true);
   /** The end of the slots that a learner last asked to be finished. */
   #wantedBelow = 0;
   #lostBecause: string | undefined;
@@ -284,8 +287,9 @@ export class Leadership {
     this.#watched.promised(this.ballot, acceptor);
     this.#fillUpTo(Math.min(page.highest + 1, this.#wantedBelow));
     if (this.#finishing === undefined) return;
-    const step = this.#finishing.onPromised(acceptor, page, this.#start);
+    const step = this.#finishing.onPromised(acceptor, page, this.#start, this.#finished);
     if (step.kind === 'over') this.#finishing = undefined;
+    else if (step.kind === 'spent') this.#lostBecause = 'slots that it sent to finish them have no votes at its ballot';
     else if (step.kind === 'too-long') this.#beginFinishing(this.#finishing.from, step.to);
     else if (step.kind === 'found')
       for (const { first, batch } of step.flights) this.#sendAccept(undefined, first, batch);
@@ -465,7 +469,7 @@ export class Leadership {
 
   /**
    * A learner cannot count the votes of [from, to). What is in flight is sent again anyway. Slots below the watermark are asked for
-   * at this ballot, and get the value that phase 1 finds there and no other (R10). Slots that this leader never sent are those of an
+   * at this ballot, and get the value that phase 1 finds there, or a no-op (R10). Slots that this leader never sent are those of an
    * earlier proposer (`#fillUpTo`) or of a later one: acceptors that promised it a higher ballot say so, and that deposes this leader.
    * Without that question a leader at rest would never hear that it was deposed, and the proposer that deposed it may be gone.
    */

@@ -57,6 +57,8 @@ export class Round implements Attempt {
   #to: number;
   #tries = 0;
   #watermark = 0;
+  /** The watermark as it was known before the present ballot was taken. */
+  #watermarkBefore = 0;
   readonly since: number;
   /** Set once, when the round is over. */
   result: AttemptResult | undefined;
@@ -90,6 +92,7 @@ export class Round implements Attempt {
     const ctx = this.#ctx;
     const ballot = freshBallot(ctx, this.log, this.#heardRounds);
     this.#tries++;
+    this.#watermarkBefore = this.#watermark;
     const phase1 = new Phase1(ballot, ctx.quorum, this.#from, false, this.#to);
     this.#phase = { kind: 'preparing', ballot, phase1, since: ctx.now, patience: new Patience(ctx), no: 0, full: 0 };
     sendTo(ctx, undefined, this.#message(ballot, this.#from));
@@ -147,8 +150,11 @@ export class Round implements Attempt {
     const batches: Batch[] = [];
     for (const found of phase1.choose(this.#from, this.#to)) {
       // The slot is chosen, and this quorum has no vote in it: a higher ballot chose it after some of these promises were made. So
-      // this ballot can choose nothing; the next one is above that.
-      if (found.batch === undefined && found.from < phase1.watermark) return this.#backOff('rejected');
+      // this ballot can choose nothing; the next one is above that. But what was chosen before this ballot was taken has a vote in
+      // every quorum: a watermark that old is false, and the slot is free like any other (R10).
+      const isChosen = found.from >= this.#watermarkBefore && found.from < phase1.watermark;
+      const isTooFar = phase1.watermark - found.from > LIMITS.gapSlotsMax;
+      if (found.batch === undefined && (isChosen || isTooFar)) return this.#backOff('rejected');
       const batch = found.batch ?? this.#fill(found.from, found.to, phase1);
       if (batch === undefined) break;
       batches.push(batch);

@@ -5,12 +5,14 @@ import { Sessions } from '../../../shared/machine/sessions.ts';
 import { Acceptor, type AcceptorEffect, type AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { CLASSIC, type Ballot } from '../../../shared/paxos/ballot.ts';
 import { Leader } from '../../../shared/paxos/proposer/leader.ts';
-import { Learner } from '../../../shared/paxos/learner.ts';
-import type { Accept, FromAcceptor, Prepare, Promised, VoteRange } from '../../../shared/paxos/messages.ts';
+import { Learner, type LearnerEvent } from '../../../shared/paxos/learner.ts';
+import type { Accept, FromAcceptor, Prepare, Promised, ToAcceptor, VoteRange } from '../../../shared/paxos/messages.ts';
 import { createContext, type Context, type ProposerEffect } from '../../../shared/paxos/proposer/types.ts';
 import { Proposer, type ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { createAdmission } from '../../../shared/node/proposer/admission.ts';
+import { ProposerRig, table } from './hearts.ts';
+import { accept, AcceptorRig, classic } from './support.ts';
 
 const NO_OP = encodeEntry({ kind: 'no-op' });
 /** What a proposal carries for people. */
@@ -781,4 +783,139 @@ test('two rounds of one start never share a ballot in a log (R2), and another lo
   propose(3, 'a', 'multi', 1_050);
   propose(4, 'b', 'basic', 1_050);
   expect(ballots.map((b) => b.round)).toEqual([1, 2, 3, 1]);
+});
+
+/** Three acceptors, a proposer and a learner, without loss and in order. */
+class Small {
+  readonly acceptors = [new AcceptorRig(), new AcceptorRig(), new AcceptorRig()];
+  readonly proposer = new ProposerRig();
+  readonly learner = new Learner(majority(3), 0);
+  readonly learned: string[] = [];
+  readonly answers: unknown[] = [];
+  /** Whether the proposer's message gets to this acceptor. */
+  reaches: (acceptor: number, message: ToAcceptor) => boolean = () => true;
+  /** What the proposer sent, by ballot and slot. */
+  readonly #sent = new Map<string, string>();
+
+  give(to: number, message: ToAcceptor): FromAcceptor | undefined {
+    const reply = this.acceptors[to]?.ask(message);
+    this.#toLearner(to, this.acceptors[to]?.effects);
+    return reply;
+  }
+
+  #toLearner(from: number, effects: readonly AcceptorEffect[] = []): void {
+    for (const e of effects) {
+      const message = e.kind === 'publish' ? e.votes : e.kind === 'reply-learner' ? e.message : undefined;
+      if (message !== undefined && message.kind !== 'ended') this.#learn({ kind: 'acceptor', from, message });
+    }
+  }
+
+  #learn(event: LearnerEvent): void {
+    for (const e of this.learner.step(event, { now: this.proposer.now, random: 0.5 })) {
+      if (e.kind === 'stopped') throw new Error(e.why);
+      if (e.kind === 'finish') this.proposer.step(e);
+      if (e.kind === 'fetch')
+        this.#toLearner(
+          e.to,
+          this.acceptors[e.to]?.step({ kind: 'learner', from: 'l', disk: 'l', message: e.message }),
+        );
+      if (e.kind !== 'chosen') continue;
+      this.learned.push(...text(e.batch));
+      this.#learn({ kind: 'applied', log: e.log, next: this.learned.length });
+    }
+  }
+
+  run(ms: number): void {
+    const { proposer } = this;
+    for (const end = proposer.now + ms; proposer.now < end;) {
+      proposer.tick(25);
+      this.#learn({ kind: 'tick' });
+      for (let e = proposer.out.shift(); e !== undefined; e = proposer.out.shift()) this.#perform(e);
+    }
+  }
+
+  #perform(e: ProposerEffect): void {
+    if (e.kind === 'answer') this.answers.push(e.answer);
+    if (e.kind === 'load-sessions' && this.learned.length >= e.slot)
+      this.proposer.step({ kind: 'sessions', log: e.log, next: this.learned.length, admission: table() });
+    if (e.kind !== 'to-acceptor') return;
+    if (e.message.kind === 'accept') this.#checkOneValue(e.message);
+    for (const to of e.to === undefined ? [0, 1, 2] : [e.to]) {
+      const reply = this.reaches(to, e.message) ? this.give(to, e.message) : undefined;
+      if (reply !== undefined) this.proposer.from(to, reply);
+    }
+  }
+
+  #checkOneValue({ ballot: { round }, first, batch }: Accept): void {
+    for (const [i, sent] of text(batch).entries()) {
+      const key = `slot ${String(first + i)} in round ${String(round)}`;
+      if ((this.#sent.get(key) ?? sent) !== sent) throw new Error(`R2: two values for ${key}`);
+      this.#sent.set(key, sent);
+    }
+  }
+}
+
+describe('a false watermark, from one Accept at one acceptor, does not last (R10)', () => {
+  const noOps = (count: number): string[] => new Array<string>(count).fill('no-op');
+
+  /** `a` is chosen in slot 0. Acceptor 0 is told that all below `watermark` is chosen, with a vote there. */
+  function misled(watermark: number): Small {
+    const small = new Small();
+    for (const to of [0, 1, 2]) small.give(to, accept(classic(1, 2), 0, 'a'));
+    small.give(0, accept(classic(1, 2), watermark, 'far', watermark));
+    return small;
+  }
+
+  test.each([3, 2_500])('rounds fill the gap up to slot %i where nobody leads', (watermark) => {
+    const small = misled(watermark);
+    small.run(3_000);
+    expect(small.learned).toEqual(['a', ...noOps(watermark - 1), 'far']);
+  });
+
+  test.each([3, 2_500])('a leader that began at slot %i fills the gap, and then takes values', (watermark) => {
+    const small = misled(watermark);
+    small.proposer.propose('b');
+    small.run(3_000);
+    expect(small.learned).toEqual(['a', ...noOps(watermark - 1), 'far', 'b']);
+    expect(small.answers).toMatchObject([{ kind: 'chosen', slot: watermark + 1 }]);
+  });
+
+  test.each(['nobody', 'a leader'])(
+    'a gap whose no-ops would fill the disks is left as it is, where %s leads',
+    (who) => {
+      const small = misled(1e9);
+      if (who === 'a leader') small.proposer.propose('b');
+      small.run(2_000);
+      expect(small.learned).toEqual(['a']);
+    },
+  );
+
+  test('a value that is chosen in the gap stays', () => {
+    const small = misled(4);
+    for (const to of [1, 2]) small.acceptors[to]?.ask(accept(classic(1, 2), 2, 'kept'));
+    small.proposer.propose('b');
+    small.run(3_000);
+    expect(small.learned).toEqual(['a', 'no-op', 'kept', 'no-op', 'far', 'b']);
+  });
+
+  test.each([
+    ['a no-op, then a vote', undefined, 'y'],
+    ['a vote, then a no-op', 'x', undefined],
+    ['a vote, then another', 'x', 'y'],
+  ])('a leader sends one value for a slot of the gap where its quorums find %s (R2)', (_, x, y) => {
+    const small = misled(2);
+    if (x !== undefined) small.give(0, accept(classic(1, 2), 1, x));
+    if (y !== undefined) small.give(2, accept(classic(1, 3), 1, y));
+    // Acceptors 0 and 1 answer first. What the leader then sends for slot 1 is lost, and so is acceptor 0.
+    let isLost = false;
+    small.reaches = (to, message) => {
+      if (isLost) return to !== 0;
+      if (message.kind !== 'accept' || message.first !== 1) return true;
+      isLost = to === 2;
+      return false;
+    };
+    small.proposer.propose('b', { timeoutMs: 20_000 });
+    small.run(10_000);
+    expect(small.learned).toEqual(['a', y ?? 'no-op', 'far', 'b']);
+  });
 });
