@@ -66,12 +66,14 @@ export interface RetentionList {
 
 /** The logs of state machines from modules. Those of Synod's own machines are never ended. */
 const MODULE_LOG = /^synod\.machine\.(?!(?:counters|retention|stores)$)./s;
+/** The names that Synod uses itself, for logs or in questions to acceptors. Only a faulty member makes a log of another reserved name. */
+const IN_USE = /^synod\.(?:|probe(?:\.[1-9]\d*)?|machine\.(?:counters|retention|stores))$/;
 const LIST_MAX = 1_000;
 const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
-  // Version 4 knows "seen", and version 5 ends the logs of machines from modules.
-  version: 5,
+  // Version 4 knows "seen", version 5 ends the logs of machines from modules, and version 6 those of reserved names that are not in use.
+  version: 6,
 
   check(bytes, version) {
     const command = readCommand(bytes);
@@ -128,7 +130,8 @@ export const retention: StateMachine = {
 /** The first version that ends such a log. */
 function versionToEnd(log: string): number {
   if (log.startsWith(STORE_LOG_PREFIX)) return 3;
-  return MODULE_LOG.test(log) ? 5 : 2;
+  if (MODULE_LOG.test(log)) return 5;
+  return log.startsWith(RESERVED_LOG_PREFIX) ? 6 : 2;
 }
 
 /** Whether a client's command also ends a log without values. `check` leaves that out: only the learner that proposes it needs to know. */
@@ -198,7 +201,7 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
   const seen = seenIn(given);
   // Learners end the log of a store that was deleted; they refuse that to clients.
   if (typeof end === 'string')
-    return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, MODULE_LOG.test(end)), ...seen };
+    return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, !IN_USE.test(end)), ...seen };
   if (typeof trim === 'string') {
     const slot = wholeNumber(below, 0);
     if (slot === undefined) throw refusal(bytes, '"trim" needs a slot in "below"');
@@ -227,7 +230,7 @@ function checkLog(log: string, mayBeOwn = false): string {
   if (!mayBeOwn && log.startsWith(RESERVED_LOG_PREFIX))
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `log "${log}" belongs to Synod itself: it cannot be trimmed, and ended only if it is that of a state machine from a module`,
+      `log "${log}" belongs to Synod itself: it cannot be trimmed, and ended only if it is that of a state machine from a module, or if Synod does not use its name`,
     );
   return log;
 }

@@ -6,7 +6,7 @@
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import type { Batch } from '../../base/batch.ts';
-import { LIMITS, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
+import { LIMITS } from '../../base/limits.ts';
 import type { RangeMap } from '../../base/range-map.ts';
 import { Tombstones } from './ended.ts';
 import {
@@ -44,6 +44,7 @@ import {
   type Vote,
   statusOf,
 } from './log.ts';
+import { Logs } from './logs.ts';
 import { movesOf } from './moving.ts';
 import { BALLOT_ZERO, compareBallots, isFast, maxBallot, sameBallot, type Ballot, type Owner } from '../ballot.ts';
 import { ENDED_TIP } from '../messages.ts';
@@ -78,7 +79,7 @@ interface PendingLoad {
 
 export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   readonly #options: AcceptorOptions;
-  readonly #logs = new Map<string, LogRecord>();
+  readonly #logs = new Logs();
   readonly #ended: Tombstones;
   /** When each start of a proposer was last heard from, and on which stream, by owner. */
   readonly #heard = new Map<string, { readonly at: number; readonly stream: string }>();
@@ -206,7 +207,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       this.#reject(event.from, prepare, undefined, reason, log);
     };
     const { ballot } = prepare;
-    const log = this.#logs.get(prepare.log) ?? this.#begin(prepare.log);
+    const log = this.#logs.get(prepare.log) ?? this.#logs.begin(prepare.log, this.#options, this.#hasRoom);
     if (typeof log === 'string') return refuse(log, undefined);
     if (prepare.to !== undefined && prepare.to <= log.floor) return refuse('floor', log);
 
@@ -232,14 +233,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       this.#promise(log, ballot, prepare);
     }
     this.#report(event, log, prepare, loaded);
-  }
-
-  /** A new log, or why there is no place for it. Without room it would get no vote, and its promise would take a place for ever. */
-  #begin(name: string): LogRecord | RejectReason {
-    // Synod's own logs are few and always have a place: without them, nobody could make room.
-    if (name.startsWith(RESERVED_LOG_PREFIX) || name === this.#options.relief) return newLog(name);
-    if (this.#logs.size >= this.#options.logsMax) return 'logs';
-    return this.#hasRoom ? newLog(name) : 'space';
   }
 
   #promise(log: LogRecord, ballot: Ballot, prepare: Prepare): void {
@@ -288,7 +281,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const refuse = (reason: RejectReason, log: LogRecord | undefined): void => {
       this.#reject(event.from, accept, first, reason, log);
     };
-    const log = this.#logs.get(accept.log) ?? this.#begin(accept.log);
+    const log = this.#logs.get(accept.log) ?? this.#logs.begin(accept.log, this.#options, this.#hasRoom);
     if (typeof log === 'string') return refuse(log, undefined);
     if (first < log.floor) return refuse('floor', log);
     // R2: a vote must be at or above the promise of the log …

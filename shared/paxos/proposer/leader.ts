@@ -5,6 +5,7 @@
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { Fifo } from '../../base/fifo.ts';
+import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor, Promised, Rejected } from '../messages.ts';
 import { Campaign, leadPrepare } from './campaign.ts';
@@ -17,6 +18,7 @@ import { freshBallot, note, sendTo, type Admission, type Context, type Proposal 
 
 const REFUSALS = {
   logs: 'the cluster has 100,000 logs (the limit) and takes no new one; use a log that exists',
+  own: 'the cluster has 5,000 logs whose names begin with "synod." (the limit) and takes no new one; synodctl logs --all lists them, and synodctl log end --empty ends those that Synod does not use',
   space:
     'the journals of too many acceptors are full (journal.bytes.max, or no space on the disk), or this log has used its part of them: learners hold too little of it, or it is stopped there (synodctl status says which)',
 };
@@ -180,8 +182,9 @@ export class Leader {
     else this.#leadership?.pump(this.#queue);
   }
 
-  #refuseAll(reason: keyof typeof REFUSALS): void {
-    for (const proposal of this.#queue.drain()) refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', REFUSALS[reason]);
+  #refuseAll(reason: 'logs' | 'space'): void {
+    const text = REFUSALS[reason === 'logs' && this.log.startsWith(RESERVED_LOG_PREFIX) ? 'own' : reason];
+    for (const proposal of this.#queue.drain()) refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', text);
   }
 
   /** All that waits here, for the proposer to send elsewhere. */

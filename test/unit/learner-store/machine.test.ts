@@ -406,6 +406,24 @@ describe('a log that was ended', () => {
     expect(check(2)).toBe('{"end":"x"}');
   });
 
+  test('a reserved name that Synod does not use can be ended, once all learners know that', () => {
+    const ending = (end: string, version: number) => () =>
+      retention.check(Buffer.from(JSON.stringify({ end })), version);
+    for (const log of ['synod.5.x', 'synod.probe.x', 'synod.probe.01', 'synod.machine.']) {
+      expect(ending(log, 5)).toThrow(/earlier version/);
+      expect(ending(log, 6)).not.toThrow();
+    }
+    for (const log of [
+      'synod.',
+      'synod.probe',
+      'synod.probe.12',
+      RETENTION_LOG,
+      'synod.machine.stores',
+      'synod.machine.counters',
+    ])
+      expect(ending(log, 6)).toThrow(/belongs to Synod itself/);
+  });
+
   test.each([
     [{ keep: 'x', slot: 5 }, '"slot" is not known here, only "keep", "slots", "bytes"'],
     [{ trim: 'x', below: 5, slots: 5 }, '"slots" is not known here, only "trim", "below"'],

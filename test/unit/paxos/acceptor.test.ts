@@ -737,6 +737,23 @@ describe('full journals and many logs', () => {
     expect(a.answer({ ...accept(classic(1), 0, 'x'), log: 'synod.machine.stores' }).kind).toBe('accepted');
     expect(refusal(a.answer({ ...prepare(classic(1)), log: 'other' })).reason).toBe('logs');
   });
+
+  test('logs of reserved names have a limit of their own, which keeps out neither clients nor the log that makes room', () => {
+    const junk = Array.from(
+      { length: LIMITS.ownLogsMax - 1 },
+      (_, i) => ({ kind: 'promise', log: `synod.${i}`, ballot: classic(1), lead: false }) as const,
+    );
+    const a = new AcceptorRig({ relief: 'synod.machine.retention' }, junk);
+    const answer = (log: string) => a.answer({ ...prepare(classic(1)), log });
+    expect(answer('synod.last').kind).toBe('promised');
+    expect(refusal(answer('synod.more')).reason).toBe('logs');
+    expect(refusal(a.answer({ ...accept(classic(1), 0, 'x'), log: 'synod.more' })).reason).toBe('logs');
+    expect([answer('orders').kind, answer('synod.machine.retention').kind]).toEqual(['promised', 'promised']);
+    for (const log of ['synod.0', 'synod.1'])
+      for (const disk of ['disk-1', 'disk-2'])
+        a.step({ kind: 'learner', from: disk, disk, message: { kind: 'ended', log } });
+    expect(answer('synod.more').kind).toBe('promised');
+  });
 });
 
 describe('learners and readers', () => {

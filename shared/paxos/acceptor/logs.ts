@@ -1,0 +1,33 @@
+/** The logs of an acceptor, by name, and whether one more has a place (R14). */
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
+import type { RejectReason } from '../messages.ts';
+import { newLog, type LogRecord } from './log.ts';
+import type { AcceptorOptions } from './types.ts';
+
+export class Logs extends Map<string, LogRecord> {
+  /** The names that have the reserved prefix. */
+  readonly #own = new Set<string>();
+
+  override set(name: string, log: LogRecord): this {
+    if (name.startsWith(RESERVED_LOG_PREFIX)) this.#own.add(name);
+    return super.set(name, log);
+  }
+
+  override delete(name: string): boolean {
+    this.#own.delete(name);
+    return super.delete(name);
+  }
+
+  /**
+   * A new log, which is not kept yet, or why there is no place for it. Without room it would get no vote, and its promise would take a
+   * place for ever.
+   */
+  begin(name: string, { relief, logsMax }: AcceptorOptions, hasRoom: boolean): LogRecord | RejectReason {
+    // Without this log, nobody could make room.
+    if (name === relief) return newLog(name);
+    // Synod's own logs have a limit of their own: clients cannot keep them out, and a faulty proposer cannot take all places with them.
+    if (name.startsWith(RESERVED_LOG_PREFIX)) return this.#own.size < LIMITS.ownLogsMax ? newLog(name) : 'logs';
+    if (this.size >= logsMax) return 'logs';
+    return hasRoom ? newLog(name) : 'space';
+  }
+}
