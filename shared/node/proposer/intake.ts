@@ -109,11 +109,12 @@ export class Intake {
     const { pacing } = this.#ports;
     const token = this.#next++;
     this.#callers.set(token, caller);
-    if (pacing?.holds(log, entry.length) === true)
+    const source = demand.origin?.source ?? '';
+    if (pacing?.holds(log, source, entry.length) === true)
       pacing.add({
         token,
         log,
-        caller: demand.origin?.source ?? '',
+        caller: source,
         bytes: entry.length,
         timeoutMs,
         start: (leftMs) => {

@@ -3,7 +3,7 @@
  *
  * The machine limits what is in flight for each log, but all logs share one stream to each acceptor. If many logs send large values at
  * once, no vote comes in time: every leader sends again and campaigns again, and the streams never empty. So the values wait here, where
- * no round is timed. The proposals of a log keep their order. Callers take turns, and so do the logs of each.
+ * no round is timed. The proposals of one caller in one log keep their order. Callers take turns, also within a log, and so do the logs of each.
  */
 import { Fifo } from '../../base/fifo.ts';
 import { isStoreLog } from '../../machine/stores.ts';
@@ -36,36 +36,48 @@ export interface Paced {
 class Lane {
   bytes = 0;
   overdueBytes = 0;
-  /** The logs whose next proposal waits for this lane, by the caller of that proposal. Both are in the order of their turns. */
-  readonly turns = new Map<string, Set<PacedLog>>();
+  /** The lines whose next proposal waits for this lane, by caller. Both are in the order of their turns. */
+  readonly turns = new Map<string, Set<Line>>();
 
-  join(caller: string, log: PacedLog): void {
-    this.turns.set(caller, (this.turns.get(caller) ?? new Set<PacedLog>()).add(log));
+  join(line: Line): void {
+    this.turns.set(line.caller, (this.turns.get(line.caller) ?? new Set<Line>()).add(line));
   }
 
-  leave(caller: string, log: PacedLog): void {
-    const logs = this.turns.get(caller);
-    logs?.delete(log);
-    if (logs?.size === 0) this.turns.delete(caller);
+  leave(line: Line): void {
+    const lines = this.turns.get(line.caller);
+    lines?.delete(line);
+    if (lines?.size === 0) this.turns.delete(line.caller);
   }
 
-  /** Takes the log whose turn it is. Its caller becomes the last. */
-  take(): PacedLog | undefined {
-    for (const [caller, logs] of this.turns)
-      for (const log of logs) {
-        logs.delete(log);
+  /** Takes the line whose turn it is. Its caller becomes the last. */
+  take(): Line | undefined {
+    for (const [caller, lines] of this.turns)
+      for (const line of lines) {
+        lines.delete(line);
         this.turns.delete(caller);
-        if (logs.size > 0) this.turns.set(caller, logs);
-        return log;
+        if (lines.size > 0) this.turns.set(caller, lines);
+        return line;
       }
     return undefined;
   }
 }
 
+/** The proposals of one caller that wait in one log. The first of them waits for room in the log, and then for its lane. */
+interface Line {
+  readonly log: PacedLog;
+  readonly caller: string;
+  readonly waiting: Fifo<{ readonly proposal: Paced; readonly deadline: number }>;
+  /** The first proposal, once it has its room in the log. */
+  admitted: Paced | undefined;
+}
+
 interface PacedLog {
   readonly name: string;
-  readonly waiting: Fifo<{ readonly proposal: Paced; readonly deadline: number }>;
-  /** Of its proposals that have started, overdue or not. */
+  /** By caller. */
+  readonly lines: Map<string, Line>;
+  /** The lines that wait for room in this log, in the order of their turns. */
+  readonly turns: Set<Line>;
+  /** Of its proposals that are admitted or have started, overdue or not. */
   bytes: number;
 }
 
@@ -100,16 +112,19 @@ export class Pacing {
   }
 
   /** Whether a proposal must go through `add`. */
-  holds(log: string, bytes: number): boolean {
-    return bytes > SMALL_BYTES || (this.#logs.get(log)?.waiting.length ?? 0) > 0;
+  holds(log: string, caller: string, bytes: number): boolean {
+    return bytes > SMALL_BYTES || this.#logs.get(log)?.lines.has(caller) === true;
   }
 
   /** Starts the proposal, now or later, or lets it expire in a later `tick`. */
   add(proposal: Paced): void {
-    const log = this.#logs.get(proposal.log) ?? { name: proposal.log, waiting: new Fifo(), bytes: 0 };
-    this.#logs.set(log.name, log);
-    log.waiting.push({ proposal, deadline: this.#clock.now() + proposal.timeoutMs });
-    this.#lineUp(log);
+    const { log: name, caller } = proposal;
+    const log: PacedLog = this.#logs.get(name) ?? { name, lines: new Map(), turns: new Set(), bytes: 0 };
+    const line: Line = log.lines.get(caller) ?? { log, caller, waiting: new Fifo(), admitted: undefined };
+    this.#logs.set(name, log);
+    log.lines.set(caller, line);
+    line.waiting.push({ proposal, deadline: this.#clock.now() + proposal.timeoutMs });
+    this.#advance(line);
     this.#pump();
   }
 
@@ -124,8 +139,11 @@ export class Pacing {
 
   /** Starts everything that waits, for a machine that is shutting down and refuses it with a reason. */
   flush(): void {
-    for (const lane of Object.values(this.#lanes)) lane.turns.clear();
-    for (const log of this.#logs.values()) while (log.waiting.length > 0) this.#startNext(log);
+    for (const line of this.#lines()) {
+      while (line.waiting.length > 0) this.#startNext(line);
+      this.#withdraw(line);
+      this.#advance(line);
+    }
   }
 
   /** To be called regularly. */
@@ -133,7 +151,7 @@ export class Pacing {
     this.#isOverloaded = isOverloaded;
     if (this.#logs.size === 0) return;
     const now = this.#clock.now();
-    const expired = [...this.#logs.values()].flatMap((log) => this.#takeExpired(log, now));
+    const expired = this.#lines().flatMap((line) => this.#takeExpired(line, now));
     for (const [token, started] of this.#started) {
       const { lane, bytes, at, state } = started;
       if (state === 'given-up' && now - at >= OVERDUE_MS) this.#release(token, started);
@@ -147,19 +165,31 @@ export class Pacing {
     for (const proposal of expired) proposal.expire();
   }
 
-  #takeExpired(log: PacedLog, now: number): Paced[] {
+  #lines(): Line[] {
+    return [...this.#logs.values()].flatMap(({ lines }) => [...lines.values()]);
+  }
+
+  #takeExpired(line: Line, now: number): Paced[] {
     const expired: Paced[] = [];
-    const first = log.waiting.peek();
-    for (let left = log.waiting.length; left > 0; left--) {
-      const each = log.waiting.shift();
+    const first = line.waiting.peek();
+    for (let left = line.waiting.length; left > 0; left--) {
+      const each = line.waiting.shift();
       if (each === undefined) break;
       if (each.deadline <= now || each.proposal.isAbandoned()) expired.push(each.proposal);
-      else log.waiting.push(each);
+      else line.waiting.push(each);
     }
-    if (first === undefined || first === log.waiting.peek()) return expired;
-    this.#laneOf(first.proposal).leave(first.proposal.caller, log);
-    this.#lineUp(log);
+    if (first === line.waiting.peek()) return expired;
+    this.#withdraw(line);
+    this.#advance(line);
     return expired;
+  }
+
+  /** The first proposal of the line is gone without its turn in the lane. */
+  #withdraw(line: Line): void {
+    if (line.admitted === undefined) return;
+    this.#laneOf(line.admitted).leave(line);
+    line.log.bytes -= line.admitted.bytes;
+    line.admitted = undefined;
   }
 
   #release(token: number, { log, lane, bytes, state }: Started): void {
@@ -167,29 +197,46 @@ export class Pacing {
     if (state === 'overdue') lane.overdueBytes -= bytes;
     else lane.bytes -= bytes;
     log.bytes -= bytes;
-    this.#lineUp(log);
+    this.#admit(log);
   }
 
-  /** Starts the small proposals that are next in the log, and lines the log up for the one after them. */
-  #lineUp(log: PacedLog): void {
-    let next = log.waiting.peek();
-    for (; next !== undefined && next.proposal.bytes <= SMALL_BYTES; next = log.waiting.peek()) this.#startNext(log);
-    if (next === undefined && log.bytes === 0) this.#logs.delete(log.name);
-    if (next !== undefined && log.bytes < this.#logBytes) this.#laneOf(next.proposal).join(next.proposal.caller, log);
+  /** Starts the small proposals that are next in the line, and asks for room for the one after them. */
+  #advance(line: Line): void {
+    const { log, waiting } = line;
+    while ((waiting.peek()?.proposal.bytes ?? Infinity) <= SMALL_BYTES) this.#startNext(line);
+    if (waiting.length === 0) {
+      log.lines.delete(line.caller);
+      log.turns.delete(line);
+    } else if (line.admitted === undefined) log.turns.add(line);
+    this.#admit(log);
+  }
+
+  /** Gives the room of a log to its callers in turn. It counts from now on, so that no caller loses it while it waits for its lane. */
+  #admit(log: PacedLog): void {
+    for (const line of log.turns) {
+      if (log.bytes >= this.#logBytes) break;
+      log.turns.delete(line);
+      line.admitted = line.waiting.peek()?.proposal;
+      if (line.admitted === undefined) continue;
+      log.bytes += line.admitted.bytes;
+      this.#laneOf(line.admitted).join(line);
+    }
+    if (log.lines.size === 0 && log.bytes === 0) this.#logs.delete(log.name);
   }
 
   #pump(): void {
     for (let lane = this.#readyLane(); lane !== undefined; lane = this.#readyLane()) {
-      const log = lane.take();
-      const next = log?.waiting.peek();
-      if (log === undefined || next === undefined) return;
+      const line = lane.take();
+      const next = line?.waiting.peek();
+      if (line === undefined || next === undefined) return;
+      const { log } = line;
       const { token, bytes, timeoutMs } = next.proposal;
       const at = this.#clock.now();
       lane.bytes += bytes;
-      log.bytes += bytes;
+      line.admitted = undefined;
       this.#started.set(token, { log, lane, bytes, at, hadTime: next.deadline - at >= timeoutMs / 2, state: 'open' });
-      this.#startNext(log);
-      this.#lineUp(log);
+      this.#startNext(line);
+      this.#advance(line);
     }
   }
 
@@ -198,8 +245,8 @@ export class Pacing {
     return Object.values(this.#lanes).find(({ turns, bytes }) => turns.size > 0 && bytes < bytesMax);
   }
 
-  #startNext(log: PacedLog): void {
-    const next = log.waiting.shift();
+  #startNext(line: Line): void {
+    const next = line.waiting.shift();
     next?.proposal.start(Math.max(1, next.deadline - this.#clock.now()));
   }
 

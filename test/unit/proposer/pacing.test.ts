@@ -101,6 +101,49 @@ describe('pacing', () => {
     expect([posted.length, posted.findIndex(({ token }) => token === tokens.at(-1))]).toEqual([21, place]);
   });
 
+  test.each([
+    ['a small value does not wait for another caller in its log', LARGE.length, 'bob', 5, 3],
+    ['a large value waits for one value of another caller in its log', LARGE.length, 'bob', LARGE.length, 4],
+    [
+      'a large value gets its turn in a log that another caller fills with smaller ones',
+      64 * 1024,
+      'bob',
+      LARGE.length,
+      65,
+    ],
+    ['control: a small value waits for all of its own caller in its log', LARGE.length, 'ann', 5, 80],
+  ])('%s', (_, size, last, lastSize, place) => {
+    const { intake, posted } = rig();
+    const propose = (source: string, bytes: number): number =>
+      intake.submit(
+        {
+          log: 'a',
+          entry: LARGE.subarray(0, bytes),
+          protocol: 'multi',
+          retry: false,
+          timeoutMs: DAY_MS,
+          origin: { source, isCancelled: false },
+        },
+        { onAnswer: () => undefined },
+      );
+    const backlog = Array.from({ length: 80 }, () => propose('ann', size));
+    const own = propose(last, lastSize);
+    for (const { token } of posted) intake.settle(token, CHOSEN);
+    expect(posted.map(({ token }) => token)).toEqual([...backlog.slice(0, place), own, ...backlog.slice(place)]);
+  });
+
+  test('many callers together have no more under way in a log than one, and those that leave give their room back', () => {
+    const { intake, posted, burst, pass } = rig();
+    const others = burst(4);
+    const origins = Array.from({ length: 20 }, (_, i) => ({ source: String(i), isCancelled: false }));
+    const demand = { log: 'a', entry: LARGE, protocol: 'multi', retry: false, timeoutMs: DAY_MS } as const;
+    for (const origin of origins) intake.submit({ ...demand, origin }, { onAnswer: () => undefined });
+    for (const origin of origins.slice(0, 5)) origin.isCancelled = true;
+    pass(100);
+    for (const token of others) intake.settle(token, CHOSEN);
+    expect(posted.slice(4)).toMatchObject([{ caller: '5' }, { caller: '6' }, { caller: '7' }]);
+  });
+
   test('smaller values and writes to a store do not wait behind a burst', () => {
     const { posted, propose, burst } = rig();
     burst(40);
