@@ -4,6 +4,7 @@
  */
 import { assert } from '../base/assert.ts';
 import { compareBytes, type Batch } from '../base/batch.ts';
+import { LIMITS } from '../base/limits.ts';
 import { RangeMap } from '../base/range-map.ts';
 import { compareBallots, formatBallot, isFast, type Ballot } from './ballot.ts';
 import { checkLog } from './broken-log.ts';
@@ -88,6 +89,8 @@ export class Phase1 {
 
   /** Handles a page from the acceptor at this position in the configuration. */
   onPromised(acceptor: number, page: Promised): Heard {
+    // No acceptor votes so far above its watermark. A leader would make a no-op for every slot up to there, all at once.
+    if (page.highest >= Math.max(page.watermark, page.floor) + LIMITS.slotsAheadMax) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
     // A repeated page, or one for another question at this ballot, is not the next one.

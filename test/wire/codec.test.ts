@@ -495,6 +495,28 @@ describe('refused at the door, with outcome none', () => {
         ),
       'promised.votes reach to 5, above promised.until, which is 4',
     ],
+    ...[Batch.of([new Uint8Array(2 << 20)]), Batch.of(Array<Uint8Array>(1_001).fill(new Uint8Array(1)))].map(
+      (large): [string, () => unknown, string] => [
+        `a range of ${large.count} votes that no Accept holds`,
+        () =>
+          acceptor.decodeSessionResponse(
+            acceptor.encodeFromAcceptor([
+              { kind: 'promised', ...common, from: 2, until: undefined, votes: [{ first: 2, ballot, batch: large }] },
+            ]),
+          ),
+        'no Accept holds that much',
+      ],
+    ),
+    [
+      'a vote for a value that no Accept holds',
+      () =>
+        acceptor.decodeSessionResponse(
+          acceptor.encodeFromAcceptor([
+            { kind: 'accepted', log, ballot, first: 0, count: 1, voted: new Uint8Array(2 << 20) },
+          ]),
+        ),
+      'accepted.voted has 2097152 bytes',
+    ],
     [
       'a disk that agrees on more than it holds',
       () => learner.decodeFollowRequest(learner.encodeFromLearner([{ kind: 'held', log, held: 1, agreed: 2 }])),

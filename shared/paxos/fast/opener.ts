@@ -132,8 +132,7 @@ export class Opener {
     if (sameBallot(message.ballot, successor(this.ballot))) return this.#onRecovered(acceptor, message);
     if (!sameBallot(message.ballot, this.ballot) || message.identity === undefined) return;
     this.#raiseWatermark(message.watermark ?? 0);
-    const slot = this.#slot(message.first);
-    this.#vote(message.first, slot, acceptor, message.identity, message.voted);
+    this.#vote(message.first, acceptor, message.identity, message.voted);
   }
 
   onRejected(acceptor: number, message: Rejected): void {
@@ -142,7 +141,7 @@ export class Opener {
     if (!mine || state.kind === 'closed') return;
     if (state.kind === 'open') this.#raiseWatermark(Math.max(message.watermark, message.floor));
     if (message.voted !== undefined && message.first !== undefined && state.kind === 'open')
-      this.#vote(message.first, this.#slot(message.first), acceptor, identityOf(message.voted), message.voted);
+      this.#vote(message.first, acceptor, identityOf(message.voted), message.voted);
     // A higher promise closes the log: the proposer that asked for it has the log now.
     if (message.reason === 'ballot' && compareBallots(message.promised, successor(this.ballot)) > 0)
       return this.#close('a higher ballot is promised');
@@ -176,7 +175,10 @@ export class Opener {
     if (this.#state.kind === 'open') this.#slot(first).votes.expect(identity, value);
   }
 
-  #vote(first: number, slot: OpenSlot, acceptor: number, identity: string, value: Uint8Array | undefined): void {
+  #vote(first: number, acceptor: number, identity: string, value: Uint8Array | undefined): void {
+    // No acceptor votes so far ahead, and the slot would be kept for as long as the log is open.
+    if (first >= this.#watermark + LIMITS.slotsAheadMax) return;
+    const slot = this.#slot(first);
     if (slot.isChosen) return;
     slot.votes.add(acceptor, identity, value);
     if (slot.votes.chosen !== undefined) return this.#chosen(first, slot);
@@ -233,10 +235,10 @@ export class Opener {
     sendTo(this.#ctx, to, { kind: 'accept', log: this.log, ballot, first, batch, watermark: this.#watermark });
   }
 
+  /** Acceptors join the votes for consecutive slots. The sender chooses how many it claims, so this walks through the known ones. */
   #onRecovered(acceptor: number, message: Accepted): void {
-    for (let first = message.first; first < message.first + message.count; first++) {
-      const slot = this.#slots.get(first);
-      if (slot?.sent === undefined) continue;
+    for (const [first, slot] of this.#slots) {
+      if (first < message.first || first >= message.first + message.count || slot.sent === undefined) continue;
       slot.voters |= 1 << acceptor;
       if (!this.#ctx.quorum.isPhase2(slot.voters) || slot.isChosen) continue;
       const { since } = slot;

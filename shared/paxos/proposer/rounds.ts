@@ -62,7 +62,8 @@ export class HeardRounds {
 
   /** The acceptor promised this ballot or voted at it. */
   hear(acceptor: number, { round }: Ballot): void {
-    if (round > NEAR) this.#named[acceptor] = Math.max(this.#named[acceptor] ?? 0, round);
+    // Above the limit all rounds are refused alike. The round after a far greater one would fit in no message.
+    if (round > NEAR) this.#named[acceptor] = Math.max(this.#named[acceptor] ?? 0, Math.min(round, LIMITS.roundMax));
     this.learn(round);
   }
 

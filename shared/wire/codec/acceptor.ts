@@ -5,6 +5,7 @@
  * frames that wait for a slow stream are joined without being encoded again.
  */
 import { assertNever } from '../../base/assert.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { formatBallot, isFast, type Ballot } from '../../paxos/ballot.ts';
 import type {
   Accept,
@@ -20,13 +21,14 @@ import type {
   VoteRange,
   WouldPromise,
 } from '../../paxos/messages.ts';
-import type { Batch } from '../../base/batch.ts';
+import { Batch } from '../../base/batch.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
 import { Accept as AcceptMessage, SessionRequest, SessionResponse } from '../gen/synod/v1/acceptor.ts';
 import type { AcceptResponse, PrepareResponse } from '../gen/synod/v1/acceptor_service.ts';
 import {
   asBuffer,
   checkBatchLimits,
+  FRAME_BYTES,
   logName,
   member,
   need,
@@ -328,6 +330,11 @@ function readVoteRanges(ranges: readonly wire.VoteRange[], from: number, until: 
   let next = from;
   return ranges.map((r) => {
     const batch: Batch = readBatch(r.first, r.count, r.values, 'promised.votes');
+    // The votes of one range came in one Accept. Proposers send them again, and all acceptors would refuse a frame with a larger value.
+    if (batch.count > LIMITS.batchValuesMax || batch.bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)
+      refuse(
+        `promised.votes has ${String(batch.count)} values of ${String(batch.bytes.length)} bytes in one range: no Accept holds that much`,
+      );
     notBelow(r.first, next, 'promised.votes.first', 'the end of what was reported before');
     next = r.first + r.count;
     if (until !== undefined && next > until)
@@ -398,8 +405,16 @@ function readRejected(m: wire.Rejected): Rejected {
     highest: readOrNone(m.highest, 'rejected.highest'),
     watermark: whole(m.watermark, 'rejected.watermark'),
     floor: whole(m.floor, 'rejected.floor'),
-    ...(m.voted === undefined ? {} : { voted: m.voted }),
+    ...readVoted(m.voted, 'rejected.voted'),
   };
+}
+
+/** A proposer may send this value again, to all acceptors. */
+function readVoted(voted: Uint8Array | undefined, field: string): { readonly voted?: Uint8Array } {
+  if (voted === undefined) return {};
+  if (Batch.of([voted]).bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)
+    refuse(`${field} has ${String(voted.length)} bytes: the limit of a value is ${String(LIMITS.valueBytesMax)}`);
+  return { voted };
 }
 
 function writeAccepted(m: Accepted): wire.Accepted {
@@ -416,7 +431,7 @@ function readAccepted(m: wire.Accepted): Accepted {
     first: whole(m.first, 'accepted.first'),
     count: slotCount(m.first, m.count, 'accepted.count'),
     ...readIdentity(ballot, m.count, m.identity === undefined ? [] : [m.identity], 'accepted'),
-    ...(m.voted === undefined ? {} : { voted: m.voted }),
+    ...readVoted(m.voted, 'accepted.voted'),
     ...(m.watermark === undefined ? {} : { watermark: whole(m.watermark, 'accepted.watermark') }),
   };
 }

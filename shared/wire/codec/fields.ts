@@ -180,7 +180,7 @@ export function checkBatchLimits(batch: Batch): void {
 }
 
 /** Overhead of one value in a batch: a tag and a length of up to four bytes. */
-const FRAME_BYTES = 5;
+export const FRAME_BYTES = 5;
 
 /** The domain uses −1 for "none"; on the wire, the field is absent. */
 export function writeOrNone(value: number): number | undefined {

@@ -208,6 +208,12 @@ describe('a log that breaks the rules', () => {
   });
 });
 
+test('the next round fits in a message, whatever round a quorum names', () => {
+  const heard = new HeardRounds(majority(3));
+  for (const acceptor of [0, 1]) heard.hear(acceptor, classic(2 ** 53 - 1));
+  expect(Number.isSafeInteger(new Rounds().next(LOG, heard.above(0)))).toBe(true);
+});
+
 test('control: with one counter for all logs a silly round in one takes the rounds of all others', () => {
   const shared = new Rounds();
   const next = (above: number): number => shared.next('every log', above);
