@@ -6,6 +6,7 @@ import { certificatesIn, factsOf } from '../../services/cli/cert/read.ts';
 import type { Pair } from '../../services/cli/cert/authority.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { HOST } from '../../services/cli/local-ports.ts';
+import { requireFile } from '../../shared/platform/whole-file.ts';
 import type { Member } from './layout.ts';
 
 /** The people and programs that use the cluster, each with other rights. */
@@ -24,11 +25,16 @@ export async function certify(
   // Loaded here, because it takes long, and most clusters have no TLS.
   const { issue, makeAuthority } = await import('../../services/cli/cert/authority.ts');
   const dir = join(folder, 'tls');
+  const names = [...members.map(nameOf), ...PEOPLE];
+  // Roles and `synodctl` wait for a pipe, since a shell may hand over a key in one.
+  if (existsSync(`${dir}/`))
+    for (const name of [AUTHORITY, ...names])
+      for (const kind of ['crt', 'key'] as const) requireFile(fileOf(dir, name, kind));
   if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))
     writeNew(dir, new Map([[AUTHORITY, await makeAuthority({ cluster })]]));
   const { authority } = authorityIn(dir);
   const pairs = new Map<string, Pair>();
-  for (const name of [...members.map(nameOf), ...PEOPLE]) {
+  for (const name of names) {
     const file = fileOf(dir, name, 'crt');
     const isGood = existsSync(file) && factsOf(certificatesIn(file)[0]).until.getTime() - Date.now() > LEFT_MS_MIN;
     const hosts = (PEOPLE as readonly string[]).includes(name) ? [] : [HOST, 'localhost'];

@@ -177,6 +177,8 @@ function isKept(value: unknown): value is Kept {
 function takeLock(lock: string, folder: string, portBase: number): void {
   const mine = `${lock}.${String(process.pid)}`;
   try {
+    // What has this name may be a pipe.
+    rmSync(mine, { force: true });
     writeFileSync(mine, `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)}\n`, { mode: 0o600 });
     for (let tries = 0; tries < 3; tries++) {
       try {

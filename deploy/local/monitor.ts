@@ -1,5 +1,5 @@
 /** `npm run monitor`: a Prometheus for the cluster of `npm start`, with our rules, while a person looks. */
-import { existsSync, writeFileSync } from 'node:fs';
+import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { z } from 'zod';
 import { findEndpoints } from '../../services/cli/endpoints.ts';
@@ -9,6 +9,7 @@ import type { TlsFiles } from '../../shared/client/index.ts';
 import { integer, text, yesNo } from '../../shared/platform/config/values.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
 import { makeFolder } from '../../shared/platform/make-folder.ts';
+import { writeWhole } from '../../shared/platform/whole-file.ts';
 import { prometheusConfig } from '../monitoring/prometheus/config.ts';
 import { filesFor } from './certificates.ts';
 import { stopRequest } from './cluster.ts';
@@ -109,7 +110,7 @@ export async function startMonitor(options: MonitorOptions, root: string): Promi
   let targets = await findTargets(options['port.base']);
   const write = (): void => {
     const { cluster, interval: intervalSeconds } = options;
-    writeFileSync(
+    writeWhole(
       configFile,
       prometheusConfig({ cluster, targets: targets.all, ruleFiles: join(root, RULES), intervalSeconds, tls }),
     );

@@ -3,7 +3,7 @@
  * back to version 1 when they restart. Only a version that all learners had is kept, because from that one none may go back.
  */
 import { lstatSync, readFileSync } from 'node:fs';
-import { rename, writeFile } from 'node:fs/promises';
+import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
@@ -57,6 +57,8 @@ export class KeptVersions {
   async #write(rows: readonly Row[]): Promise<void> {
     const draft = `${this.#file}.new`;
     try {
+      // What has this name may be a pipe.
+      await rm(draft, { force: true });
       await writeFile(draft, JSON.stringify(rows), { mode: 0o600, flush: true });
       await rename(draft, this.#file);
     } catch (error) {

@@ -2,7 +2,8 @@
  * Goal: what a learner says of all learners, and of its own logs, stays true while learners move and logs come and go.
  * Method: the lists of members and of logs by hand; no other learner runs.
  */
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { execFileSync } from 'node:child_process';
+import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
@@ -104,6 +105,16 @@ test('a version is not kept for a learner that may still go back, or that went b
 test.each(['', '{}', '[[2,"seats","2"],null]'])('a file of versions that holds %j says nothing', async (text) => {
   writeFileSync(join(folder, 'versions.json'), text);
   expect(await run({ 2: 0 })).toBe(1);
+});
+
+test('a pipe in the place of the draft of the versions is not written to', async () => {
+  const draft = join(folder, 'versions.json.new');
+  execFileSync('mkfifo', [draft]);
+  // Without a reader, a failure of this test would never end.
+  const reader = openSync(draft, 'r+');
+  await run({ 2: 2 });
+  closeSync(reader);
+  expect(await run({ 2: 0 })).toBe(2);
 });
 
 test('the disk of a learner that moved is remembered, so that another one ends the dispute with it (R11)', () => {

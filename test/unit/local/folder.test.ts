@@ -1,10 +1,20 @@
 /** Goal: a folder is whose it says it is, and what a system put there by itself says nothing. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, utimesSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  rmSync,
+  symlinkSync,
+  utimesSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { certify } from '../../../deploy/local/certificates.ts';
 import { claimFolder } from '../../../deploy/local/folder.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
@@ -104,4 +114,16 @@ test('another process that has the pid of the owner now does not hold its lock',
 
 test('a lock that a crash left empty is not held for long', () => {
   expect([isHeld(''), isHeld('', 60_000)]).toEqual([true, false]);
+});
+
+// A device stands for a pipe here: a failure of these tests would never end.
+test('what has the name of the draft of the lock is not written to', () => {
+  symlinkSync('/dev/full', join(folder, `supervisor.lock.${process.pid}`));
+  expect(() => claimFolder(folder, SHAPE, 7000).release()).not.toThrow();
+});
+
+test.each(['ca.crt', 'ca.key', 'learner-1.crt', 'learner-1.key'])('tls/%s must be a file', async (name) => {
+  mkdirSync(join(folder, 'tls'));
+  symlinkSync('/dev/null', join(folder, 'tls', name));
+  await expect(certify(folder, 'test', [{ role: 'learner', id: 1 }])).rejects.toThrow(`${name} is not a file`);
 });
