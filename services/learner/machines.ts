@@ -19,6 +19,7 @@ import { storeLog } from '../../shared/store/log.ts';
 import { stoppedError } from '../../shared/replica/damage.ts';
 import { BEHIND_BYTES, BEHIND_SLOTS } from '../../shared/node/learner/applier.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
+import { RESULT_BYTES_MAX } from '../../shared/node/learner/results.ts';
 import type {
   AskRequest,
   AskResponse,
@@ -106,7 +107,7 @@ export class Machines {
     if (result === undefined)
       throw new SynodError(
         'ABORTED',
-        `the command took effect in slot ${String(slot)} of log "${log}", but this learner copied the state after it from another one and does not know its result. Ask for the present state`,
+        `the command took effect in slot ${String(slot)} of log "${log}", but this learner does not know its result: it copied the state after it from another one, or too many results waited. Ask for the present state`,
         'unknown',
       );
     return { slot, result };
@@ -121,6 +122,11 @@ export class Machines {
     return this.#slices.get(caller, () => {
       stopped.require(log);
       const answer = ofMachine(request.machine, () => store.ask(log, request.question));
+      if (answer.length > RESULT_BYTES_MAX)
+        throw new SynodError(
+          'FAILED_PRECONDITION',
+          `the answer of the state machine "${request.machine}" has ${String(answer.length)} bytes; the limit is ${String(RESULT_BYTES_MAX)}. Ask for less, or let it answer in pages`,
+        );
       return { answer, applied: store.progress(log)?.next ?? 0 };
     });
   }

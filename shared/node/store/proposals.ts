@@ -230,7 +230,7 @@ export class Proposals {
     if (bytes === undefined)
       throw new SynodError(
         'ABORTED',
-        'the command took effect, but this learner copied the state after it from another one and does not know its results',
+        'the command took effect, but this learner does not know its results: it copied the state after it from another one, or too many results waited',
         'unknown',
       );
     const { results, clock: now } = Outcome.decode(bytes);

@@ -133,6 +133,17 @@ describe('a log with a state machine', () => {
     expect(results.take('counters', 1)?.buffer.byteLength).toBe(3);
   });
 
+  test('has results that do not take the place of those of other logs, however large they are', () => {
+    const results = new Results();
+    results.expect('client');
+    results.applied('other', 1, 'client', Uint8Array.of(1));
+    results.applied('large', 0, 'client', new Uint8Array(70_000_000));
+    const result = new Uint8Array(4_000_000);
+    for (let slot = 1; slot <= 17; slot++) results.applied('large', slot, 'client', result);
+    expect(results.take('other', 1)?.length).toBe(1);
+    expect([1, 2, 17].map((slot) => results.take('large', slot)?.length)).toEqual([undefined, 4e6, 4e6]);
+  });
+
   test('pauses in a long command, whose changes are seen together, and others go on meanwhile', async () => {
     const store = await openWith(new MemoryDisk(), 2);
     const names = Array.from({ length: 9 }, (_, i) => `x${String(i)}`);

@@ -2,6 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { Machines } from '../../../services/learner/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
 import type { SynodClient } from '../../../shared/client/client.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -11,12 +12,14 @@ import { Applier } from '../../../shared/node/learner/applier.ts';
 import { Barrier } from '../../../shared/node/learner/barrier.ts';
 import type { BarrierPorts } from '../../../shared/node/learner/barrier.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
+import { RESULT_BYTES_MAX, Results } from '../../../shared/node/learner/results.ts';
 import { StoppedLogs } from '../../../shared/node/learner/stopped.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
+import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { MemoryDisk, openMemoryStore } from '../../support/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../learner-store/support.ts';
@@ -251,6 +254,38 @@ test('on a disk that is nearly full, only commands that make room are proposed',
   await expect(execute('counters', { add: 'x' })).rejects.toMatchObject(refusal);
   await expect(execute('counters', { clear: 'x' })).rejects.toThrow('it is proposed');
   await expect(execute('retention', { keep: 'a', slots: 1 })).rejects.toThrow('it is proposed');
+});
+
+test('a result or an answer that fits into no message is an error that names its size and the limit', async () => {
+  let bytes = new Uint8Array(RESULT_BYTES_MAX);
+  const slot = LIMITS.slotsMax;
+  const results = new Results();
+  results.expect('client');
+  const node = {
+    results,
+    applier: { isFarBehind: () => false },
+    barrier: { applied: () => Promise.resolve(), linearizable: () => Promise.resolve() },
+    store: { ask: () => bytes, progress: () => ({ next: slot }) },
+    stopped: { of: () => undefined, require: () => undefined },
+  } as unknown as LearnerNode;
+  const propose = (log: string): Promise<unknown> => {
+    results.applied(log, slot, 'client', bytes);
+    return Promise.resolve({ slot });
+  };
+  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+  const machines = new Machines(MACHINES, node, { propose } as unknown as SynodClient, others, silentLog);
+  const request = { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') };
+  const execute = () => machines.execute(request, { timeoutMs: 1_000, peer: '' } as unknown as CallContext);
+  const ask = () => machines.ask({ ...request, question: request.command, linearizable: false }, 1_000);
+  expect(ExecuteResponse.encode(await execute()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
+  expect(AskResponse.encode(await ask()).finish().length).toBeLessThan(LIMITS.messageBytesMax);
+  bytes = new Uint8Array(RESULT_BYTES_MAX + 1);
+  const error = {
+    code: 'FAILED_PRECONDITION',
+    message: expect.stringContaining('4193281 bytes; the limit is 4193280'),
+  };
+  await expect(execute()).rejects.toMatchObject({ ...error, outcome: 'unknown' });
+  await expect(ask()).rejects.toMatchObject({ ...error, outcome: 'none' });
 });
 
 test.each([
