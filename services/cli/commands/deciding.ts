@@ -96,13 +96,16 @@ function judge(
     const rest = 'nothing can be read, and no new leader can begin';
     return isLed ? yes(`NO LEARNER: ${learners.text}; ${rest}`) : no(`NO LEARNER: ${learners.text}; ${rest}`);
   }
+  // One that lacks learners, or is not found yet, may still choose values.
+  const isNoneReady = awayOf('proposer', members, isReady).all;
   const lost = lostLogs(members);
   if (lost.length > 0)
-    return no(
-      `VALUES MISSING: no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
-    );
-  // One that lacks learners, or is not found yet, may still choose values.
-  if (awayOf('proposer', members, isReady).all)
+    return {
+      // Other logs go on.
+      canDecide: isNoneReady ? null : true,
+      summary: `VALUES MISSING: no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
+    };
+  if (isNoneReady)
     return { canDecide: null, summary: 'NOT READY: no proposer is ready, so proposals may fail; their notes say why' };
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
   return yes(`OK: values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);

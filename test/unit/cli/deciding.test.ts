@@ -125,7 +125,7 @@ describe('the first line of status', () => {
       false,
       'NO ROOM: 2 of 3 acceptors are full; nothing can be chosen',
     ],
-    ['no learner has what was dropped', { lost: ['x'] }, false, 'VALUES MISSING: no learner has'],
+    ['no learner has what was dropped', { lost: ['x'] }, true, 'VALUES MISSING: no learner has'],
     ['who may have it is away', { lost: ['x'], down: ['l2'] }, true, 'OK: values can be chosen, although'],
     ['proposers hear no acceptor', { cut: true }, false, 'NO QUORUM: no proposer is connected to enough acceptors'],
     [
