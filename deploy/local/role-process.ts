@@ -1,7 +1,7 @@
 /** One role as a process: starts it, asks whether it is ready, restarts it after a crash, and stops it. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { closeSync, constants, fstatSync, openSync, readFileSync, readSync, statSync } from 'node:fs';
+import { closeSync, constants, fstatSync, openSync, readSync, statSync } from 'node:fs';
 import { get } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
@@ -10,6 +10,7 @@ import { fileURLToPath } from 'node:url';
 import { messageOf } from '../../shared/base/errors.ts';
 import { fullText, spaceIn } from '../../shared/platform/disk-error.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
+import { readWhole } from '../../shared/platform/whole-file.ts';
 import type { Member, Role } from './layout.ts';
 
 /** The command of a member, and its first arguments. */
@@ -197,7 +198,7 @@ export class RoleProcess {
       const request =
         ca === undefined
           ? get(`http://${this.member.http}/readyz`, options, onResponse)
-          : getSecurely(`https://${this.member.http}/readyz`, { ...options, ca: readFileSync(ca) }, onResponse);
+          : getSecurely(`https://${this.member.http}/readyz`, { ...options, ca: readWhole(ca) }, onResponse);
       request.on('timeout', () => request.destroy(new Error('no answer within 2000 ms')));
       request.on('error', (error: NodeJS.ErrnoException) => {
         resolve(error.code === 'ECONNREFUSED' ? 'is starting' : messageOf(error));
@@ -236,8 +237,10 @@ function failedChecks(body: string): string {
  */
 function openLog(file: string): number | undefined {
   try {
-    const isElse = !(statSync(file, { throwIfNoEntry: false })?.isFile() ?? true);
-    return isElse ? undefined : openSync(file, 'a', 0o600);
+    const found = statSync(file, { throwIfNoEntry: false });
+    if (found === undefined) return openSync(file, 'a', 0o600);
+    // With O_CREAT, this would wait on a frozen file system, even for a file that is there.
+    return found.isFile() ? openSync(file, constants.O_WRONLY | constants.O_APPEND) : undefined;
   } catch {
     return undefined;
   }

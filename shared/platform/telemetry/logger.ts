@@ -11,7 +11,7 @@ export interface LoggerOptions {
   readonly role: string;
   readonly id: number;
   readonly level: string;
-  /** Where lines go. Default: standard output, which never holds up the process. */
+  /** Where lines go. Default: standard output, which holds up nothing but the exit. */
   readonly destination?: { write(line: string): void };
 }
 
@@ -44,7 +44,7 @@ export function createLogger(options: LoggerOptions): Log {
     standardOutput().onDropped = (lines) => {
       logger.warn(
         { lines },
-        'this log lacks lines that could not be written: its reader was too slow, or its disk full',
+        'this log lacks lines that could not be written: its reader or its disk was too slow, or the disk full',
       );
     };
   const period = new Period((of, lines) => {

@@ -1,16 +1,27 @@
 /**
  * Standard output and standard error of a process that must go on whoever reads them: a pipe that nobody reads, a terminal that is
- * held, a full disk or a reader that is gone hold up nothing and end nothing.
+ * held, a disk that is full or stalls, or a reader that is gone hold up nothing and end nothing.
  *
  * Lines wait in a bounded queue. What does not fit is dropped and counted. When the process exits, what still waits is tried for a
- * moment, the last line longest: it says why.
+ * moment, the last line longest: it says why. Only then a file whose disk stalls is waited for: Node cannot exit while a write is
+ * under way.
  */
-import { writeSync } from 'node:fs';
+import { fstat, fstatSync, write, writeSync } from 'node:fs';
 import { Fifo } from '../../base/fifo.ts';
 
+/** A write to a file waits for its disk in any mode, so it is done off the event loop. */
+export interface OutputFile {
+  /** Begins a write. `done` is told later how many bytes were written: 0 after an error. */
+  readonly begin: (bytes: Uint8Array, done: (written: number) => void) => void;
+  /** Whether that write has ended, for an exit, during which `done` cannot be called. */
+  readonly isWritten: () => boolean;
+}
+
 export interface OutputOptions {
-  /** Writes some of the bytes and returns how many. Never waits; throws, with any code, when it can write none now. */
+  /** Writes some of the bytes and returns how many. Never waits, except for a file; throws, with any code, when it can write none now. */
   readonly write: (bytes: Uint8Array) => number;
+  /** With it, `write` is used only by `finish`. */
+  readonly file?: OutputFile | undefined;
   /** Bytes of lines that may wait. Default 1 MiB. */
   readonly bytesMax?: number;
   /** Milliseconds that an exit may be held up. Default 1,000. */
@@ -34,13 +45,16 @@ export class Output {
   #current: Uint8Array | undefined;
   #isBegun = false;
   #bytes = 0;
+  /** So many of them are in a write to the file that is under way. */
+  #underWay = 0;
   #dropped = 0;
   #untold = 0;
   #againMs = AGAIN_MS_MIN;
   #timer: NodeJS.Timeout | undefined;
 
   constructor(options: OutputOptions) {
-    this.#options = { bytesMax: 1024 * 1024, lastMs: 1_000, now: () => performance.now(), pause, ...options };
+    const now = (): number => performance.now();
+    this.#options = { file: undefined, bytesMax: 1024 * 1024, lastMs: 1_000, now, pause, ...options };
   }
 
   /** Lines that were dropped since the start. */
@@ -57,7 +71,7 @@ export class Output {
     }
     this.#waiting.push(bytes);
     this.#bytes += bytes.length;
-    if (this.#timer === undefined) this.#pour();
+    if (this.#timer === undefined && this.#underWay === 0) this.#pour();
   }
 
   /**
@@ -66,8 +80,12 @@ export class Output {
    */
   finish(): void {
     clearTimeout(this.#timer);
-    const { lastMs, now } = this.#options;
+    const { file, lastMs, now, pause } = this.#options;
     const began = now();
+    // The thread pool does its work before the process ends, so this write is not repeated. But it must come first.
+    while (this.#underWay > 0 && file?.isWritten() === false && now() < began + lastMs / 2) pause(1);
+    this.#wrote(this.#underWay);
+    this.#underWay = 0;
     this.#pourUntil(began + lastMs / 2);
     this.#keepLast();
     this.#pourUntil(began + lastMs);
@@ -75,16 +93,33 @@ export class Output {
 
   #pour(): void {
     this.#timer = undefined;
-    if (!this.#pourSome()) {
-      this.#timer = setTimeout(() => {
-        this.#pour();
-      }, this.#againMs).unref();
-      this.#againMs = Math.min(2 * this.#againMs, AGAIN_MS_MAX);
-      return;
+    const { file } = this.#options;
+    if (file !== undefined && this.#bytes > 0) this.#begin(file);
+    else if (!this.#pourSome()) this.#pourLater();
+    else if (this.#untold > 0) {
+      const untold = this.#untold;
+      this.#untold = 0;
+      this.onDropped(untold);
     }
-    const untold = this.#untold;
-    this.#untold = 0;
-    if (untold > 0) this.onDropped(untold);
+  }
+
+  #pourLater(): void {
+    this.#timer = setTimeout(() => {
+      this.#pour();
+    }, this.#againMs).unref();
+    this.#againMs = Math.min(2 * this.#againMs, AGAIN_MS_MAX);
+  }
+
+  /** One write at a time, of all that waits: it takes one thread of the pool at most, which the journal needs, too. */
+  #begin(file: OutputFile): void {
+    const lines = this.#waiting.toArray();
+    this.#underWay = this.#bytes;
+    file.begin(Buffer.concat(this.#current === undefined ? lines : [this.#current, ...lines]), (written) => {
+      this.#underWay = 0;
+      this.#wrote(written);
+      if (written === 0) this.#pourLater();
+      else this.#pour();
+    });
   }
 
   #pourUntil(end: number): void {
@@ -104,10 +139,20 @@ export class Output {
         return false;
       }
       if (written === 0) return false;
+      this.#wrote(written);
+    }
+  }
+
+  /** Takes so many bytes out of the queue. */
+  #wrote(bytes: number): void {
+    for (let left = bytes; left > 0;) {
+      const line = this.#current ?? this.#waiting.shift();
+      if (line === undefined) return;
       this.#againMs = AGAIN_MS_MIN;
-      this.#bytes -= written;
-      this.#isBegun = written < line.length;
-      this.#current = this.#isBegun ? line.subarray(written) : undefined;
+      this.#isBegun = left < line.length;
+      this.#current = this.#isBegun ? line.subarray(left) : undefined;
+      this.#bytes -= Math.min(left, line.length);
+      left -= line.length;
     }
   }
 
@@ -136,6 +181,8 @@ function pause(ms: number): void {
 }
 
 const made = new Map<number, Output>();
+/** By device and inode. Where both go to one file, they have one queue, so that their lines stay in order. */
+const ofFiles = new Map<string, Output>();
 
 /** This process's standard output. Of both, what waits when the process exits is tried for up to a second. */
 export function standardOutput(): Output {
@@ -158,7 +205,15 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   // What a library writes to a reader that is gone must not end the process.
   stream().on('error', () => undefined);
   neverWait(stream());
+  const stat = fstatSync(fd, { bigint: true });
+  const name = `${String(stat.dev)} ${String(stat.ino)}`;
+  const same = ofFiles.get(name);
+  if (same !== undefined) {
+    made.set(fd, same);
+    return same;
+  }
   const output = new Output({
+    file: stat.isFile() ? fileOf(fd, Number(stat.size)) : undefined,
     write: (bytes) => {
       // The mode belongs to the pipe: another Node process that shares it sets it back when it ends.
       neverWait(stream());
@@ -166,10 +221,37 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
     },
   });
   made.set(fd, output);
+  if (stat.isFile()) ofFiles.set(name, output);
   process.once('exit', () => {
     output.finish();
   });
   return output;
+}
+
+/** Only the size of the file can tell an exit that a write has ended. It is asked after each write, since others may write or cut it. */
+function fileOf(fd: number, sizeAtStart: number): OutputFile {
+  let size = sizeAtStart;
+  let isWriting = false;
+  return {
+    begin: (bytes, done) => {
+      size += bytes.length;
+      isWriting = true;
+      write(fd, bytes, (error, written) => {
+        isWriting = false;
+        fstat(fd, (unknown, stat) => {
+          if (unknown === null) size = stat.size;
+          done(error === null ? written : 0);
+        });
+      });
+    },
+    isWritten: () => {
+      try {
+        return !isWriting || fstatSync(fd).size >= size;
+      } catch {
+        return false;
+      }
+    },
+  };
 }
 
 /** Node leaves a terminal as a descriptor on which a write waits; a pipe or a socket, it does not. A file has no handle. */

@@ -1,6 +1,6 @@
 /** Goal: whoever reads a process's lines, or does not, the process goes on, and what was lost is counted. Method: a reader that takes what the test says. */
-import { spawn } from 'node:child_process';
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { spawn, spawnSync } from 'node:child_process';
+import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -92,6 +92,66 @@ test('a reader that never goes on holds up the end for a bounded time', () => {
   expect([reader.read, now()]).toEqual(['', 100]);
 });
 
+/** A file on which a write ends when the test says so. */
+class SlowFile {
+  readonly reader = new Reader();
+  readonly #begun: { bytes: Uint8Array; done: (written: number) => void }[] = [];
+  #isWritten = false;
+  begin = (bytes: Uint8Array, done: (written: number) => void): void => {
+    expect(this.#begun.push({ bytes, done })).toBe(1);
+  };
+  isWritten = (): boolean => this.#isWritten;
+
+  /** The write ends, and the event loop hears of it. */
+  end(): void {
+    const { bytes, done } = this.#begun.pop()!;
+    done(this.reader.room === 0 ? 0 : this.reader.write(bytes));
+  }
+
+  /** The write ends while the process exits. */
+  endUnheard(): void {
+    this.reader.write(this.#begun.pop()!.bytes);
+    this.#isWritten = true;
+  }
+}
+
+test('a file that stalls holds up nothing: one write is under way, and lines wait in order or are dropped', () => {
+  const file = new SlowFile();
+  const output = new Output({ write: file.reader.write, file, bytesMax: 70 });
+  output.onDropped = (lines) => {
+    output.write(`${lines} lost\n`);
+  };
+  for (const line of numbered(15)) output.write(line);
+  expect([file.reader.read, output.dropped]).toEqual(['', 5]);
+  for (let i = 0; i < 3; i++) file.end();
+  expect(file.reader.read).toBe(`${numbered(10).join('')}5 lost\n`);
+});
+
+test('a file whose disk gets full within a line goes on there', () => {
+  const file = new SlowFile();
+  const output = new Output({ write: file.reader.write, file });
+  file.reader.room = 17;
+  for (const line of numbered(5)) output.write(line);
+  for (let i = 0; i < 3; i++) file.end();
+  expect(file.reader.read).toBe('line 0\nline 1\nlin');
+  file.reader.room = Infinity;
+  output.finish();
+  expect(file.reader.read).toBe(numbered(5).join(''));
+});
+
+test('at the end, the lines that wait follow the write that is under way, and none comes twice', () => {
+  const file = new SlowFile();
+  let time = 0;
+  const pause = (ms: number): void => {
+    time += ms;
+    if (time === 20) file.endUnheard();
+  };
+  const output = new Output({ write: file.reader.write, file, now: () => time, pause });
+  for (const line of numbered(5)) output.write(line);
+  output.finish();
+  expect([file.reader.read, time]).toEqual([numbered(5).join(''), 20]);
+});
+
 test.each([
   ['', ''],
   // The mode belongs to the pipe, and Node sets it back when a process ends.
@@ -138,6 +198,28 @@ test.each([
     }
   },
 );
+
+test('a file has all lines of both streams, once and in order, as soon as its process has exited', () => {
+  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+  const script = `
+    const { standardError, standardOutput } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/output.ts'))});
+    for (let i = 0; i < 99; i++) {
+      standardOutput().write('line ' + i + '\\n');
+      if (i % 10 === 0) await new Promise(setImmediate);
+    }
+    standardError().write('line 99\\n');
+    process.exit(78);
+  `;
+  const folder = mkdtempSync(join(tmpdir(), 'synod-output-'));
+  writeFileSync(join(folder, 'role.mjs'), script);
+  const log = openSync(join(folder, 'log'), 'a');
+  const args = ['--no-warnings', '--import', here('../learner-store/typescript.mjs'), join(folder, 'role.mjs')];
+  const { status } = spawnSync(process.execPath, args, { stdio: ['ignore', log, log] });
+  closeSync(log);
+  const read = readFileSync(join(folder, 'log'), 'utf8');
+  rmSync(folder, { recursive: true });
+  expect([status, read]).toEqual([78, numbered(100).join('')]);
+});
 
 test('the reason for an end is left as one sentence where somebody asks for it, and nowhere else', () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-reason-'));
