@@ -151,11 +151,19 @@ export class Peers {
     const own = this.#machines.get(machine)?.version ?? 1;
     const at = ({ id, machines }: PeerLink): number =>
       machines.size === 0 ? this.#kept.of(id, machine) : (machines.get(machine) ?? 1);
-    return Math.min(own, ...this.links.map(at));
+    // DNS does not list a learner that waits for a machine to run on.
+    const awaited = this.#directory.isSettled ? [] : this.#unlisted();
+    return Math.min(own, ...this.links.map(at), ...awaited.map((id) => this.#kept.of(id, machine)));
+  }
+
+  /** Learners that were heard once, and are not known now. */
+  #unlisted(): number[] {
+    return [...this.#kept.learners].filter((id) => !this.links.some((link) => link.id === id));
   }
 
   /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
   keepVersions(): void {
+    if (this.#directory.isSettled) for (const id of this.#unlisted()) this.#kept.forget(id);
     const heard = this.links.filter(({ machines }) => machines.size > 0);
     for (const machine of this.#machines.keys()) {
       const ofAll = this.#directory.isSettled ? this.versionOf(machine) : 1;

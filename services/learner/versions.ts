@@ -38,11 +38,25 @@ export class KeptVersions {
     return this.#rows.find((row) => row[0] === learner && row[1] === machine)?.[2] ?? 1;
   }
 
+  /** Those that were heard, and not forgotten since. */
+  get learners(): ReadonlySet<number> {
+    return new Set(this.#rows.map((row) => row[0]));
+  }
+
+  /** Also version 1 is kept: it says that there is such a learner. */
   keep(learner: number, machine: string, version: number): void {
-    if (this.#isClosed || (this.of(learner, machine) === version && !this.#hasFailed)) return;
+    const isIt = (row: Row): boolean => row[0] === learner && row[1] === machine;
+    if (this.#rows.find(isIt)?.[2] === version && !this.#hasFailed) return;
+    this.#change([...this.#rows.filter((row) => !isIt(row)), [learner, machine, version]]);
+  }
+
+  forget(learner: number): void {
+    this.#change(this.#rows.filter((row) => row[0] !== learner));
+  }
+
+  #change(rows: readonly Row[]): void {
+    if (this.#isClosed) return;
     this.#hasFailed = false;
-    const others = this.#rows.filter((row) => row[0] !== learner || row[1] !== machine);
-    const rows: readonly Row[] = [...others, [learner, machine, version]];
     this.#rows = rows;
     // Of several changes in a row, only the last one is written.
     this.#writing = this.#writing.then(() => (rows === this.#rows ? this.#write(rows) : undefined));

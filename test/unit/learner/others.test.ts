@@ -102,6 +102,18 @@ test('a version is not kept for a learner that may still go back, or that went b
   expect(await run({ 2: 2, 3: 0 })).toBe(1);
 });
 
+test('after a restart, a learner that DNS does not list holds the version back until it is forgotten', async () => {
+  const versionWithout3 = (): number => {
+    const { peers } = learner([2], false);
+    for (const link of peers.links) link.machines = new Map([['seats', 2]]);
+    return peers.versionOf('seats');
+  };
+  await run({ 2: 2, 3: 1 });
+  expect(versionWithout3()).toBe(1);
+  expect(await run({ 2: 2 })).toBe(2);
+  expect(versionWithout3()).toBe(2);
+});
+
 test.each(['', '{}', '[[2,"seats","2"],null]'])('a file of versions that holds %j says nothing', async (text) => {
   writeFileSync(join(folder, 'versions.json'), text);
   expect(await run({ 2: 0 })).toBe(1);
