@@ -266,7 +266,12 @@ export class LearnerLinks {
     member.connection
       .unary(LearnerServiceService.status, request, { timeoutMs: LOOK_MS })
       .then(
-        ({ stopped, lost }) => {
+        ({ header, stopped, lost }) => {
+          // The address of a learner that is gone may be given to another one.
+          if (header !== undefined && header.id !== member.id) {
+            member.fails(new SynodError('FAILED_PRECONDITION', `learner ${String(header.id)} answers at its address`));
+            return;
+          }
           member.heard();
           member.works();
           link.said = {

@@ -13,6 +13,7 @@ import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
+import { Header } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -58,9 +59,9 @@ afterEach(() => {
 async function learnerWith(
   stopped: readonly string[],
   lost: string[] = [],
-): Promise<{ readonly address: string; isAway: boolean }> {
+): Promise<{ readonly address: string; isAway: boolean; id?: number }> {
   const server = new Server();
-  const learner = { address: '', isAway: false };
+  const learner: { address: string; isAway: boolean; id?: number } = { address: '', isAway: false };
   const { status } = LearnerServiceService;
   const empty = status.responseDeserialize(Buffer.alloc(0));
   server.addService(
@@ -68,6 +69,8 @@ async function learnerWith(
     {
       status: (_call: unknown, answer: sendUnaryData<LearnerServiceStatusResponse>) => {
         if (learner.isAway) answer({ code: codes.UNAVAILABLE, details: 'it starts again' });
+        else if (learner.id !== undefined)
+          answer(null, { ...empty, header: { ...Header.decode(Buffer.alloc(0)), id: learner.id } });
         else
           answer(null, { ...empty, lost, stopped: stopped.map((log) => ({ log, slot: 0, reason: `${log} is bad` })) });
       },
@@ -95,6 +98,7 @@ test('a log takes no values once every learner has stopped or lost it; one that 
     id: 1,
     incarnation: '0'.repeat(16),
   } as const;
+  const errors: object[] = [];
   const links = new LearnerLinks(
     new Map([
       [1, one.address],
@@ -103,7 +107,7 @@ test('a log takes no values once every learner has stopped or lost it; one that 
     {
       header,
       clock,
-      log: silentLog,
+      log: { ...silentLog, error: (fields) => void errors.push(fields) },
       membership: new MembershipSecret(undefined),
       post: () => undefined,
       faults: new Faults({ on: false, self: header, log: silentLog }),
@@ -128,4 +132,9 @@ test('a log takes no values once every learner has stopped or lost it; one that 
   expect(await stoppedAfter(31_000, [1])).toEqual([true, true]);
   two.isAway = false;
   expect(await stoppedAfter(1_000, [1, 2])).toEqual([false, true]);
+  // Another learner that got its address does not answer for it.
+  one.id = 1;
+  links.place(3, one.address);
+  await until(() => JSON.stringify(errors).includes('learner 1 answers at its address'));
+  expect(links.answers(3)).toBe(false);
 });
