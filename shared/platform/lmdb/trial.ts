@@ -18,13 +18,19 @@ const ENDS = 2;
 /** A start must not take much longer: who watches it would end it, and the next one would begin again. */
 const READ_MS_MAX = 60_000;
 
-/** Reads every value, and writes one as it is: that needs the pages that are free. */
+/**
+ * Reads every value, and writes one as it is: that needs the pages that are free. It prints `<` before and `>` after: Node also aborts
+ * when it gets no thread or no memory, which says nothing about the store.
+ */
 const READ_ALL = `
 const { open } = require(process.argv[1]);
+const { writeSync } = require('node:fs');
+writeSync(1, '<');
 const db = open({ path: process.argv[2], noSubdir: false, encoding: 'binary', keyEncoding: 'binary' });
 let first;
 for (const row of db.getRange()) first ??= { key: Buffer.from(row.key), value: Buffer.from(row.value) };
 if (first !== undefined) db.putSync(first.key, first.value);
+writeSync(1, '>');
 `;
 const ENDED_BY_LMDB: ReadonlySet<string | null> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGILL', 'SIGTRAP']);
 
@@ -76,7 +82,9 @@ export function storeIsReadable(folder: string): void {
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */
 function readAll(folder: string): Promise<string | undefined> {
   const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder], { stdio: ['ignore', 'ignore', 'pipe'] });
+  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder], { stdio: ['ignore', 'pipe', 'pipe'] });
+  let marks = '';
+  child.stdout.on('data', (text: Buffer) => (marks += text.toString()));
   let said = '';
   child.stderr.on('data', (text: Buffer) => (said = `${said}${text.toString()}`.slice(-10_000)));
   const end = (): void => {
@@ -92,7 +100,8 @@ function readAll(folder: string): Promise<string | undefined> {
       clearTimeout(timer);
       process.off('exit', end);
       const line = said.split('\n').find((each) => /MDB_|Assertion/.test(each));
-      done(ENDED_BY_LMDB.has(signal) || line !== undefined ? (line ?? `LMDB ends with ${String(signal)}`) : undefined);
+      const isDamaged = marks.endsWith('<') && (ENDED_BY_LMDB.has(signal) || line !== undefined);
+      done(isDamaged ? (line ?? `LMDB ends with ${String(signal)}`) : undefined);
     });
   });
 }

@@ -18,6 +18,8 @@ import { certify } from '../../../deploy/local/certificates.ts';
 import { claimFolder } from '../../../deploy/local/folder.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
+import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
+import { silentLog } from '../../support/silent-log.ts';
 
 const SHAPE = { acceptors: 3, proposers: 2, learners: 2 };
 const OWNER = { cluster: 'test', configuration: '0', role: 'acceptor', id: 1 };
@@ -126,4 +128,14 @@ test.each(['ca.crt', 'ca.key', 'learner-1.crt', 'learner-1.key'])('tls/%s must b
   mkdirSync(join(folder, 'tls'));
   symlinkSync('/dev/null', join(folder, 'tls', name));
   await expect(certify(folder, 'test', [{ role: 'learner', id: 1 }])).rejects.toThrow(`${name} is not a file`);
+});
+
+test("a learner's folder is not taken for damaged if the process that tries it aborts before it reads", async () => {
+  writeFileSync(join(folder, 'unread'), '..');
+  const { execPath } = process;
+  process.execPath = join(folder, 'aborts');
+  writeFileSync(process.execPath, '#!/bin/sh\nulimit -c 0; echo Assertion failed >&2; kill -ABRT $$\n', {
+    mode: 0o700,
+  });
+  await expect(tryStore(folder, silentLog).finally(() => (process.execPath = execPath))).resolves.toBeDefined();
 });
