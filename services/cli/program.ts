@@ -286,7 +286,9 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     add(store, 'list', 'List the stores, and where their clients connect.', ['synodctl store list']),
   ).action(cluster((_args, _options, context) => listStores(context)));
   clusterOptions(
-    add(store, 'delete <name>', 'Delete a store with all its keys, for good.', ['synodctl store delete tests']),
+    add(store, 'delete <name>', 'Delete a store with all its keys, for good. The next new store gets its port.', [
+      'synodctl store delete tests',
+    ]),
   ).action(cluster(([name = ''], _options, context) => deleteStore(name, context)));
 }
 
