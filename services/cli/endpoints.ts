@@ -35,17 +35,17 @@ export class Endpoints {
   /** For messages: where these addresses come from. */
   readonly source: string;
   /** Why no member of a role was found by its name. */
-  readonly #notFound: ReadonlyMap<RoleName, ClientError>;
+  readonly notFound: ReadonlyMap<RoleName, ClientError>;
 
   constructor(places: readonly Place[], source: string, notFound: ReadonlyMap<RoleName, ClientError> = new Map()) {
     this.places = places;
     this.source = source;
-    this.#notFound = notFound;
+    this.notFound = notFound;
   }
 
   /** The roles that were asked for, whether members of them were found or not. */
   get roles(): readonly RoleName[] {
-    return ROLES.filter((role) => this.#notFound.has(role) || this.of(role).length > 0);
+    return ROLES.filter((role) => this.notFound.has(role) || this.of(role).length > 0);
   }
 
   of(role: RoleName): readonly Place[] {
@@ -60,7 +60,7 @@ export class Endpoints {
     const all = this.of(role);
     const found = all.filter((place) => place.listening).map((place) => place.address);
     if (found.length > 0) return found;
-    const notFound = this.#notFound.get(role);
+    const notFound = this.notFound.get(role);
     if (notFound !== undefined) throw notFound;
     if (all.length === 0) throw new UsageError(`no ${role} is named in ${this.source}: add ${role}=HOST:PORT`);
     const where = all.map((place) => place.address).join(', ');

@@ -13,11 +13,22 @@ export interface Deciding {
   readonly summary: string;
 }
 
-export function decidingOf(members: readonly Member[]): Deciding {
-  const { canDecide, summary } = verdictOf(members);
+/** `notFound`: why the name of a role led to no member. */
+export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error> = new Map()): Deciding {
+  const verdict = verdictOf(members);
+  const { canDecide, summary } = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
   const twice = sameIds(members).join(', ');
   if (twice === '') return { canDecide, summary };
   return { canDecide, summary: `SAME ID: ${twice}; stop the second, or give it its own --id. ${summary}` };
+}
+
+/** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
+function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Deciding | undefined {
+  const why = (role: RoleName): string | undefined =>
+    members.some(({ place }) => place.role === role) ? undefined : notFound.get(role)?.message;
+  const [proposers, learners] = [why('proposer'), why('learner')];
+  if (proposers !== undefined) return no(`NO PROPOSER: ${proposers}`);
+  return learners === undefined ? undefined : { canDecide: null, summary: `NO LEARNER: ${learners}` };
 }
 
 /** Ids under which several processes answer. One process that answers at two addresses counts once. */

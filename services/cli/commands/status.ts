@@ -45,7 +45,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const rows = members.map((member) => memberRow(member, options.all ?? false));
   const logs = logRows(members).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');
-  const deciding = decidingOf(members);
+  const deciding = decidingOf(members, context.endpoints.notFound);
   if (context.json) context.io.out(JSON.stringify({ ...deciding, members: rows, logs }));
   else if (!nobody) {
     context.io.out(showLine(deciding.summary));

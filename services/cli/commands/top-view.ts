@@ -1,5 +1,6 @@
 /** What `synodctl top` shows: what every member says now, and what happened since it was asked before. */
 import type { Activity } from '../../../shared/wire/gen/synod/v1/common.ts';
+import type { Endpoints } from '../endpoints.ts';
 import { decidingOf } from './deciding.ts';
 import type { Deciding } from './deciding.ts';
 import type { Member, Said } from './gather.ts';
@@ -11,6 +12,7 @@ export interface Sample {
   /** Monotonic milliseconds. */
   readonly at: number;
   readonly members: readonly Member[];
+  readonly notFound?: Endpoints['notFound'];
 }
 
 /** Milliseconds; null where nothing happened. */
@@ -68,7 +70,7 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   logs.sort((a, b) => (b.chosenPerSecond ?? 0) - (a.chosenPerSecond ?? 0) || b.queued - a.queued);
   return {
     overMs,
-    deciding: decidingOf(now.members),
+    deciding: decidingOf(now.members, now.notFound),
     logs,
     proposers: rows('proposer'),
     acceptors: rows('acceptor'),

@@ -222,3 +222,12 @@ test.each([
   });
   expect(decidingOf([...others, at('a:1', 1), at('b:1', 1)]).summary).toBe('OK: values can be chosen');
 });
+
+test.each([
+  ['proposer', false, 'NO PROPOSER: its name has no record'],
+  ['learner', null, 'NO LEARNER: its name has no record'],
+] as const)('all is not well if the name of the %ss leads to none', (role, canDecide, summary) => {
+  const members = cluster({}).filter(({ place }) => place.role !== role);
+  expect(decidingOf(members, new Map([[role, new Error('its name has no record')]]))).toEqual({ canDecide, summary });
+  expect(decidingOf(members).canDecide).toBe(true);
+});
