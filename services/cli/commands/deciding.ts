@@ -13,11 +13,22 @@ export interface Deciding {
   readonly summary: string;
 }
 
-export function decidingOf(members: readonly Member[]): Deciding {
-  const { canDecide, summary } = verdictOf(members);
+/** `notFound`: why the name of a role led to no member. */
+export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error> = new Map()): Deciding {
+  const verdict = verdictOf(members);
+  const { canDecide, summary } = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
   const twice = sameIds(members).join(', ');
   if (twice === '') return { canDecide, summary };
   return { canDecide, summary: `SAME ID: ${twice}; stop the second, or give it its own --id. ${summary}` };
+}
+
+/** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
+function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Deciding | undefined {
+  const why = (role: RoleName): string | undefined =>
+    members.some(({ place }) => place.role === role) ? undefined : notFound.get(role)?.message;
+  const [proposers, learners] = [why('proposer'), why('learner')];
+  if (proposers !== undefined) return no(`NO PROPOSER: ${proposers}`);
+  return learners === undefined ? undefined : { canDecide: null, summary: `NO LEARNER: ${learners}` };
 }
 
 /** Ids under which several processes answer. One process that answers at two addresses counts once. */
@@ -96,13 +107,16 @@ function judge(
     const rest = 'nothing can be read, and no new leader can begin';
     return isLed ? yes(`NO LEARNER: ${learners.text}; ${rest}`) : no(`NO LEARNER: ${learners.text}; ${rest}`);
   }
+  // One that lacks learners, or is not found yet, may still choose values.
+  const isNoneReady = awayOf('proposer', members, isReady).all;
   const lost = lostLogs(members);
   if (lost.length > 0)
-    return no(
-      `VALUES MISSING: no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
-    );
-  // One that lacks learners, or is not found yet, may still choose values.
-  if (awayOf('proposer', members, isReady).all)
+    return {
+      // Other logs go on.
+      canDecide: isNoneReady ? null : true,
+      summary: `VALUES MISSING: no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
+    };
+  if (isNoneReady)
     return { canDecide: null, summary: 'NOT READY: no proposer is ready, so proposals may fail; their notes say why' };
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
   return yes(`OK: values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);

@@ -125,7 +125,7 @@ describe('the first line of status', () => {
       false,
       'NO ROOM: 2 of 3 acceptors are full; nothing can be chosen',
     ],
-    ['no learner has what was dropped', { lost: ['x'] }, false, 'VALUES MISSING: no learner has'],
+    ['no learner has what was dropped', { lost: ['x'] }, true, 'VALUES MISSING: no learner has'],
     ['who may have it is away', { lost: ['x'], down: ['l2'] }, true, 'OK: values can be chosen, although'],
     ['proposers hear no acceptor', { cut: true }, false, 'NO QUORUM: no proposer is connected to enough acceptors'],
     [
@@ -221,4 +221,13 @@ test.each([
     summary: `SAME ID: ${role} 1 runs at a:1 and at b:1; stop the second, or give it its own --id. OK: values can be chosen`,
   });
   expect(decidingOf([...others, at('a:1', 1), at('b:1', 1)]).summary).toBe('OK: values can be chosen');
+});
+
+test.each([
+  ['proposer', false, 'NO PROPOSER: its name has no record'],
+  ['learner', null, 'NO LEARNER: its name has no record'],
+] as const)('all is not well if the name of the %ss leads to none', (role, canDecide, summary) => {
+  const members = cluster({}).filter(({ place }) => place.role !== role);
+  expect(decidingOf(members, new Map([[role, new Error('its name has no record')]]))).toEqual({ canDecide, summary });
+  expect(decidingOf(members).canDecide).toBe(true);
 });
