@@ -36,6 +36,13 @@ export class Fifo<T> {
     return items;
   }
 
+  /** Drops the items that meet the condition, wherever they stand. Returns how many. */
+  drop(isMet: (item: T) => boolean): number {
+    const { length } = this;
+    if (length > 0) this.#items = this.drain().filter((item) => !isMet(item));
+    return length - this.length;
+  }
+
   toArray(): T[] {
     return this.#items.slice(this.#head) as T[];
   }

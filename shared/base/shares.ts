@@ -83,6 +83,17 @@ export class FairQueue<T> {
     this.#length -= items.length;
     return items;
   }
+
+  /** Drops the items that meet the condition, wherever they stand. Returns how many. */
+  drop(isMet: (item: T) => boolean): number {
+    let count = 0;
+    for (const [caller, own] of this.#byCaller) {
+      count += own.drop(isMet);
+      if (own.length === 0) this.#byCaller.delete(caller);
+    }
+    this.#length -= count;
+    return count;
+  }
 }
 
 /** Lets so many pieces of work run at a time, half of them of one caller. Callers whose work waits have their turns one after the other. */

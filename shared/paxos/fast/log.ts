@@ -397,6 +397,8 @@ export class FastLog {
   }
 
   onTick(): void {
+    // R14: what is answered counts against no limit any more. Others may have waited behind it.
+    if (this.#queue.drop(({ done }) => done) > 0) this.#pump();
     const flight = this.#flight;
     const { now, options } = this.#ctx;
     if (flight === undefined) return this.#askAgain();

@@ -92,9 +92,9 @@ export class Decrees {
     const { now } = this.#ctx;
     for (const [log, { waiting }] of this.#decrees) {
       // R15: a proposal that was refused with outcome none must not be sent later, when the attempt goes on for others.
-      const left = waiting.filter((proposal) => proposal.deadline > now || proposal.sent);
+      const left = waiting.filter((proposal) => proposal.deadline > now);
       waiting.splice(0, waiting.length, ...left);
-      if (waiting.every((proposal) => proposal.deadline <= now)) this.#decrees.delete(log);
+      if (waiting.length === 0) this.#decrees.delete(log);
     }
     // A read for which nobody waits may never be answered.
     for (const [log, waiting] of this.#awaitingSlot) {

@@ -35,6 +35,8 @@ export class Leader {
   readonly #watched: Watched;
   /** Asks whether another proposer could be elected, before this one resigns. */
   #poll: { readonly ballot: Ballot; readonly since: number; willing: number } | undefined;
+  /** Proposals ran out of time here. Their retries are to find what its campaigns have shown, so it stays until the next may begin. */
+  #expectsRetries = false;
 
   constructor(ctx: Context, log: string) {
     this.#ctx = ctx;
@@ -87,7 +89,8 @@ export class Leader {
   /** Time matters to it: it campaigns, leads with something under way, or remembers what the next campaign needs to know. */
   get needsTick(): boolean {
     if (this.#leadership !== undefined) return this.#leadership.needsTick || this.#poll !== undefined;
-    const { isEager, ignoresGrace } = this.candidacy;
+    const { isEager, ignoresGrace, mayBegin } = this.candidacy;
+    if (this.#expectsRetries && !mayBegin) return true;
     return this.#campaign !== undefined || this.#queue.length > 0 || isEager || ignoresGrace;
   }
 
@@ -132,6 +135,7 @@ export class Leader {
     if (this.state !== 'idle') return;
     const ballot = freshBallot(this.#ctx, this.log, this.#heardRounds);
     const override = this.candidacy.begin();
+    this.#expectsRetries = false;
     note(this.#ctx, { kind: 'campaign', log: this.log, ballot, override, why });
     this.#campaign = new Campaign(this.#ctx, this.log, ballot, override, this.#heardRounds);
   }
@@ -252,6 +256,9 @@ export class Leader {
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   onTick(): void {
+    // R14: what is answered counts against no limit any more, and is no reason for a campaign.
+    if (this.#queue.drop(({ done }) => done) > 0) this.#expectsRetries = true;
+    this.#watched.dropDone();
     if (this.#poll !== undefined && this.#ctx.now - this.#poll.since >= this.#ctx.options.timeoutMs)
       this.#poll = undefined;
     this.#leadership?.onTick();

@@ -49,8 +49,12 @@ export class Watched {
     this.#slots.clear();
   }
 
-  #open(): Proposal[] {
+  dropDone(): void {
     for (const proposal of this.#slots.keys()) if (proposal.done) this.#slots.delete(proposal);
+  }
+
+  #open(): Proposal[] {
+    this.dropDone();
     return [...this.#slots.keys()];
   }
 }

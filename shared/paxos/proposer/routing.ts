@@ -174,7 +174,9 @@ export class Routing {
   /** Proposals come back from a leader that did not answer in two timeouts, and the next campaign may go past its grace. */
   onTick(): void {
     const { now, options } = this.#ctx;
-    for (const proposal of this.forwarding.takeBack(({ at }) => now - at >= 2 * options.timeoutMs)) {
+    // Those that are answered already are only forgotten (R14).
+    const isOver = ({ at, proposal }: Outgoing): boolean => proposal.done || now - at >= 2 * options.timeoutMs;
+    for (const proposal of this.forwarding.takeBack(isOver)) {
       this.#leaders.of(proposal.log).candidacy.ignoreGrace();
       this.#leaders.enqueue(proposal);
     }
