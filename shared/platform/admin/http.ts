@@ -81,11 +81,13 @@ interface Page {
 export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
   let stopping = false;
   const { metrics, checks } = options;
-  exposeProcess(metrics, () => Number(!stopping && ready(checks, false).code === 200));
+  exposeProcess(metrics, () => Number(!stopping && ready(resultsOf(checks), false).code === 200));
+  // Anybody may ask, and a check may walk all logs.
+  const results = oncePerTurn(() => resultsOf(checks));
   const pages: Readonly<Record<string, (verbose: boolean) => Promise<Page> | Page>> = {
     '/metrics': async () => ({ code: 200, type: metrics.contentType, body: await metrics.scrape() }),
     '/livez': () => live(options.eventLoop),
-    '/readyz': (verbose) => (stopping ? text(503, 'stopping\n') : ready(checks, verbose)),
+    '/readyz': async (verbose) => (stopping ? text(503, 'stopping\n') : ready(await results(), verbose)),
     '/status.json': oncePerTurn(() => ({
       code: 200,
       type: 'application/json',
@@ -217,8 +219,11 @@ function live(eventLoop: AdminOptions['eventLoop']): Page {
   return lag > LAG_MS_MAX ? text(503, `the event loop is ${lag.toFixed(0)} ms late\n`) : text(200, 'ok\n');
 }
 
-function ready(checks: Checks, verbose: boolean): Page {
-  const results = Object.entries(checks).map(([name, check]) => ({ name, result: check() }));
+function resultsOf(checks: Checks): { readonly name: string; readonly result: true | string }[] {
+  return Object.entries(checks).map(([name, check]) => ({ name, result: check() }));
+}
+
+function ready(results: ReturnType<typeof resultsOf>, verbose: boolean): Page {
   const failed = results.filter(({ result }) => result !== true);
   const shown = verbose ? results : failed;
   const lines = shown.map(({ name, result }) => (result === true ? `[+] ${name}` : `[-] ${name}: ${result}`));
