@@ -2,6 +2,7 @@
  * Where the proposals of a log go next: to the proposer that leads the log, or into a campaign of this one. It decides by what
  * heartbeats, acceptors and other proposers say about the leader (`Election`, `Candidacy`).
  */
+import type { Ballot } from '../ballot.ts';
 import type { Forwarded, LedLog, TakeOver } from '../peers.ts';
 import type { Election } from './election.ts';
 import { Forwarding, markSent, type Outgoing } from './forwarding.ts';
@@ -12,11 +13,20 @@ import { backoffMs, type Context, type Proposal } from './types.ts';
 
 export const SHUTTING_DOWN = 'this proposer is shutting down';
 
+/** Logs without proposals that are taken over at once. Campaigns and session tables of logs with proposals wait behind so many at most. */
+export const TAKE_OVERS_MAX = 256;
+/** For so many timeouts a proposer tries to take a log over. */
+const EAGER_TIMEOUTS = 4;
+
 export class Routing {
   readonly #ctx: Context;
   readonly #election: Election;
   readonly #leaders: Leaders;
   readonly forwarding: Forwarding;
+  /** Logs of peers that are gone, which wait for their turn to be taken over, or for a proposal. */
+  readonly #orphans = new Map<string, { readonly peer: number; readonly ballot: Ballot }>();
+  /** Logs that are being taken over, and when each makes room for the next at the latest. */
+  readonly #takeOvers = new Map<string, number>();
 
   constructor(ctx: Context, election: Election, leaders: Leaders) {
     this.#ctx = ctx;
@@ -38,6 +48,7 @@ export class Routing {
   route(leader: Leader): void {
     const { candidacy, log } = leader;
     const { self, isDraining } = this.#ctx;
+    if (leader.queued > 0) this.#adopt(log);
     if (leader.state !== 'idle' || !candidacy.mayBegin) return;
     if (candidacy.isEager && this.#election.ledBy(log) !== undefined) candidacy.onLeaderHeard();
     if (candidacy.isEager && !isDraining) return this.#campaign(leader, 'proposals wait');
@@ -151,11 +162,11 @@ export class Routing {
   onPeerGone(peer: number, led: readonly LedLog[]): void {
     for (const { log, ballot } of led) {
       const isNext = !this.#ctx.isDraining && this.#election.first(log) === this.#ctx.self.proposer;
-      const leader = isNext ? this.#leaders.of(log) : this.#leaders.find(log);
-      if (leader === undefined) continue;
-      leader.candidacy.unfollow(peer);
-      leader.learn(ballot);
-      if (isNext) this.takeOver(leader, `proposer ${String(peer)} is silent`, true);
+      const leader = this.#leaders.find(log);
+      leader?.candidacy.unfollow(peer);
+      leader?.learn(ballot);
+      if (isNext && this.#takeOvers.size < TAKE_OVERS_MAX) this.#succeed(log, peer, ballot);
+      else if (isNext) this.#orphans.set(log, { peer, ballot });
     }
     for (const proposal of this.forwarding.takeBack((outgoing) => outgoing.peer === peer)) {
       const { candidacy } = this.#leaders.of(proposal.log);
@@ -165,9 +176,35 @@ export class Routing {
     }
   }
 
+  #succeed(log: string, peer: number, ballot: Ballot): void {
+    const leader = this.#leaders.of(log);
+    leader.learn(ballot);
+    this.#takeOvers.set(log, this.#ctx.now + EAGER_TIMEOUTS * this.#ctx.options.timeoutMs);
+    this.takeOver(leader, `proposer ${String(peer)} is silent`, true);
+  }
+
+  /** Takes over a log that waits for that, unless it has found a leader meanwhile. */
+  #adopt(log: string): void {
+    const orphan = this.#orphans.get(log);
+    if (orphan === undefined) return;
+    this.#orphans.delete(log);
+    const isLed = this.#election.ledBy(log) !== undefined || this.#leaders.find(log)?.isLeading === true;
+    if (!isLed && !this.#ctx.isDraining) this.#succeed(log, orphan.peer, orphan.ballot);
+  }
+
+  /** A take-over has ended when the session table is there, or when it was given up. Others begin in its place. */
+  #adoptNext(): void {
+    for (const [log, until] of this.#takeOvers)
+      if (this.#ctx.now >= until || this.#leaders.find(log)?.hasTable !== false) this.#takeOvers.delete(log);
+    for (const log of this.#orphans.keys()) {
+      if (this.#takeOvers.size >= TAKE_OVERS_MAX) return;
+      this.#adopt(log);
+    }
+  }
+
   /** Campaigns for a log that has no leader any more, also when nothing waits for it. */
   takeOver(leader: Leader, why: string, suspectsDeath = false): void {
-    leader.candidacy.beEager(4 * this.#ctx.options.timeoutMs, suspectsDeath);
+    leader.candidacy.beEager(EAGER_TIMEOUTS * this.#ctx.options.timeoutMs, suspectsDeath);
     if (leader.state === 'idle') this.#campaign(leader, why);
   }
 
@@ -180,6 +217,7 @@ export class Routing {
       this.#leaders.of(proposal.log).candidacy.ignoreGrace();
       this.#leaders.enqueue(proposal);
     }
+    this.#adoptNext();
   }
 
   /** Why a proposal has no answer yet. */
