@@ -83,11 +83,14 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
   const { metrics, checks } = options;
   exposeProcess(metrics, () => Number(!stopping && ready(resultsOf(checks), false).code === 200));
   // Anybody may ask, and a check may walk all logs.
-  const results = oncePerTurn(() => resultsOf(checks));
+  const results = oncePerTurn(() => (stopping ? undefined : resultsOf(checks)));
   const pages: Readonly<Record<string, (verbose: boolean) => Promise<Page> | Page>> = {
     '/metrics': async () => ({ code: 200, type: metrics.contentType, body: await metrics.scrape() }),
     '/livez': () => live(options.eventLoop),
-    '/readyz': async (verbose) => (stopping ? text(503, 'stopping\n') : ready(await results(), verbose)),
+    '/readyz': async (verbose) => {
+      const now = await results();
+      return now === undefined ? text(503, 'stopping\n') : ready(now, verbose);
+    },
     '/status.json': oncePerTurn(() => ({
       code: 200,
       type: 'application/json',

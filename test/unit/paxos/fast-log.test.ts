@@ -735,6 +735,18 @@ describe('a proposer that is about to open a log', () => {
     expect(asked()).toBeGreaterThan(1);
   });
 
+  test('does not keep a peer’s proposal that waits for the session table beyond its time (R14)', () => {
+    const { rig } = opening();
+    rig.peer(2, { ...forwarded(2, 'b', true), timeoutMs: 25 } as PeerMessage);
+    rig.tick(25);
+    rig.out.length = 0;
+    for (let ticks = 0; ticks < 20; ticks++) {
+      rig.hear(2);
+      rig.tick(25);
+    }
+    expect(rig.out.filter(({ kind }) => kind === 'load-sessions')).toEqual([]);
+  });
+
   test('does so under a steady load of FAST proposals: what is in flight ends first, what waits takes the fast ballot', () => {
     const { rig, run } = underLoad(true);
     run();

@@ -109,6 +109,53 @@ test('a leader at rest forgets a session table that has no room, and has it load
   expect(sentBy(rig)).toEqual(['1 y']);
 });
 
+describe('proposals whose time is up (R14)', () => {
+  test.each([
+    ['without a quorum', (): ProposerRig => new ProposerRig()],
+    [
+      'without a session table',
+      (): ProposerRig => {
+        const rig = new ProposerRig();
+        rig.propose('first', { timeoutMs: 100 });
+        const ballot = campaign(rig);
+        for (const a of [0, 1]) rig.from(a, promised(ballot));
+        return rig;
+      },
+    ],
+  ])('leave the queue of a proposer %s, also behind one that still waits', (_, make) => {
+    const rig = make();
+    rig.propose('patient');
+    for (const value of ['a', 'b', 'c']) rig.propose(value, { timeoutMs: 100 });
+    rig.tick(100);
+    expect(rig.machine.statusOf(LOG)?.queued).toBe(1);
+  });
+
+  test('cause no further campaign, and their log is forgotten', () => {
+    const rig = new ProposerRig();
+    rig.propose('x', { timeoutMs: 100 });
+    only(rig.take('prepare'));
+    rig.tick(5_000);
+    expect(rig.take('prepare')).toEqual([]);
+    expect([...rig.machine.logs()]).toEqual([]);
+  });
+
+  test('leave to their retries what their campaigns have shown: the third asks past the grace', () => {
+    const rig = new ProposerRig(owner(1), [2]);
+    const asked: boolean[] = [];
+    for (let i = 0; i < 30 && asked.length < 3; i++) {
+      rig.propose('x', { timeoutMs: 100 });
+      rig.tick(100);
+      for (const { ballot, override } of rig.take('prepare')) {
+        asked.push(override);
+        rig.propose('x', { timeoutMs: 25 });
+        for (const a of [0, 1])
+          rig.from(a, rejected(ballot, classic(4, 2), { reason: 'led', state: 'led', leader: 2 }));
+      }
+    }
+    expect(asked).toEqual([false, false, true]);
+  });
+});
+
 describe('a new leader', () => {
   test('proposes what phase 1 found again, at its own ballot, and fills holes with no-ops', () => {
     const { rig, ballot } = led([

@@ -4,6 +4,7 @@ import { describe, expect, test } from '@jest/globals';
 import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import { firstLeader } from '../../../shared/paxos/hash.ts';
 import type { Answer, Forward, PeerMessage, Refused } from '../../../shared/paxos/peers.ts';
+import { TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
 import { Acceptors, converse, letResign, ProposerRig, table } from './hearts.ts';
 import { accepted, bytes, classic, LOG, owner, promised, rejected, vote, words } from './support.ts';
 
@@ -317,6 +318,33 @@ describe('failover', () => {
     expect(kindsToAcceptors(rig)).toEqual([]);
     rig.step({ kind: 'peer-down', peer: 2, refused: true });
     expect(rig.take('prepare').map((p) => [p.log, p.ask])).toEqual([['a', true]]);
+  });
+
+  test('idle logs of a peer that is gone are taken over a few at a time, and a log with a proposal at once', () => {
+    const rig = two();
+    const logs = Array.from({ length: TAKE_OVERS_MAX + 3 }, (_, i) => `idle-${i}`);
+    const [urgent = '', next = '', last = ''] = logs.slice(TAKE_OVERS_MAX);
+    const added = logs.map((log) => ({ log, ballot: classic(7, 2) }));
+    rig.peer(2, { kind: 'led-change', full: false, added, removed: [] });
+    rig.out.length = 0;
+    rig.step({ kind: 'peer-down', peer: 2, refused: true });
+    const asked = rig.take('prepare');
+    expect(asked.map(({ log }) => log)).toEqual(logs.slice(0, TAKE_OVERS_MAX));
+    rig.propose('x', { log: urgent });
+    expect(rig.take('prepare').map(({ log, ballot }) => [log, ballot.round])).toEqual([[urgent, 8]]);
+    // Two take-overs end, and one of the places is that of the urgent log.
+    for (const { log, ballot } of asked.slice(0, 2)) {
+      for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+      for (const a of [0, 1]) rig.from(a, promised(ballot, { log }));
+      rig.step({ kind: 'sessions', log, next: 0, admission: table() });
+    }
+    rig.out.length = 0;
+    rig.tick(25);
+    expect(rig.take('prepare').map(({ log }) => log)).toEqual([next]);
+    // Those that do not end make room in time.
+    rig.now += 4_000;
+    rig.tick(50);
+    expect(rig.take('prepare').map(({ log }) => log)).toContain(last);
   });
 
   test('silence makes a candidate of the next in line', () => {

@@ -242,6 +242,23 @@ describe('the admin pages', () => {
     expect((await ask('/metrics')).body).toContain('synod_acceptor_ready{role="acceptor",id="1"} 0');
   });
 
+  test('take a part of the time, however many ask whether the process is ready, and no answer is older than its question', async () => {
+    const looks: number[] = [];
+    let why: true | string = true;
+    await serve({
+      lag: () => {
+        const began = performance.now();
+        looks.push(began);
+        while (performance.now() < began + 10);
+        return why;
+      },
+    });
+    await Promise.all(Array.from({ length: 20 }, () => ask('/readyz')));
+    why = 'behind';
+    expect((await ask('/readyz')).code).toBe(503);
+    for (const [at, began] of looks.slice(1).entries()) expect(began - (looks[at] ?? 0)).toBeGreaterThan(35);
+  });
+
   test('a process that is stopping is alive and not ready', async () => {
     const admin = await serve({ journal: () => true });
     expect(await ask('/readyz')).toEqual({ code: 200, body: 'ok\n' });
