@@ -153,6 +153,8 @@ export class LearnerLinks {
       )
       .catch((error: unknown) => {
         this.#ports.log.error({ log, error: messageOf(error) }, 'the session table of a learner cannot be read');
+        // The next attempt begins with another learner.
+        this.#first++;
       })
       .finally(() => {
         if (this.#loads.get(log) !== load) return;
@@ -172,6 +174,8 @@ export class LearnerLinks {
       await nextTurn();
       if (this.#loads.get(log) !== load) return;
     }
+    if (step.value.next !== next)
+      throw new SynodError('DATA_LOSS', `it is at slot ${String(step.value.next)}, and not at ${String(next)} as said`);
     this.#ports.post({ kind: 'sessions', log, next, admission: createAdmission(step.value) });
   }
 

@@ -5,6 +5,7 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { LearnerLinks } from '../../services/proposer/learners.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
+import { Sessions } from '../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
@@ -72,6 +73,21 @@ test('a session table that did not come in time gets twice as long: every attemp
   });
   expect(timeouts()).toEqual([2_000, 4_000]);
   asking.mockRestore();
+});
+
+test('a session table that is not at the slot that its learner names is not used: the next value would end the proposer', async () => {
+  const steps = new Sessions().export();
+  let step = steps.next();
+  while (step.done !== true) step = steps.next();
+  const ofSlotZero = Sessions.importInSteps(step.value);
+  const importing = jest.spyOn(Sessions, 'importInSteps').mockReturnValueOnce(ofSlotZero);
+  cluster.vote('x', 0, [open()]);
+  await until(() => {
+    if (posted.length === 0) links.loadSessions('x', 1);
+    return posted.length > 0;
+  });
+  expect(importing).toHaveBeenCalledTimes(2);
+  importing.mockRestore();
 });
 
 test('a slot is read once for all who ask, a few for one caller, and not when nobody waits any more', async () => {
