@@ -129,6 +129,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         // It is here, so it counts again; a learner's disk before this one does not.
         this.#forgotten.delete(event.disk);
         if (event.before !== undefined) this.#discount(event.before);
+        this.#ended.forget(event.disk);
         for (const log of this.#logs.values()) {
           // It tells anew what its disk holds, which may be less than before: an older copy of a folder.
           log.holders.delete(event.disk);

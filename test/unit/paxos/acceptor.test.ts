@@ -591,6 +591,24 @@ describe('a log that was ended', () => {
     expect(a.restarted(2).machine.logs).toBe(1);
   });
 
+  test('is dropped although another learner has called very many logs ended that nobody else does', () => {
+    const a = new AcceptorRig();
+    for (let i = 0; i < 10_000; i++)
+      a.step({ kind: 'learner', from: 's', disk: 'disk-3', message: { kind: 'ended', log: `log-${String(i)}` } });
+    for (const disk of ['disk-1', 'disk-2']) a.step(told(disk));
+    expect(refusal(a.answer(prepare(classic(1)))).reason).toBe('ended');
+  });
+
+  test('is not dropped on what a learner said before it connected again', () => {
+    const a = new AcceptorRig();
+    a.step(told('disk-1'));
+    a.step({ kind: 'learner-joined', from: 'x', disk: 'disk-1' });
+    a.step(told('disk-2'));
+    expect(a.answer(prepare(classic(1))).kind).toBe('promised');
+    a.step(told('disk-1'));
+    expect(refusal(a.answer(prepare(classic(1)))).reason).toBe('ended');
+  });
+
   test('needs less than 100 bytes of a new segment, however long its name is', () => {
     const a = new AcceptorRig();
     const log = 'n'.repeat(256);
