@@ -28,7 +28,7 @@ import type {
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { codeNumber } from '../../shared/wire/status.ts';
 import type { Caller } from '../../shared/node/proposer/intake.ts';
-import { checkProposing, leaderElsewhere } from './propose.ts';
+import { audit, checkProposing, leaderElsewhere } from './propose.ts';
 import type { ClientPorts } from './propose.ts';
 
 export interface StreamPorts extends ClientPorts {
@@ -273,6 +273,7 @@ class OpenStream {
     };
     let sequence = firstSequence;
     for (const payload of payloads) {
+      audit(this.#ports, log, origin);
       const entry = encodeEntry({ kind: 'command', client, session, sequence, acknowledged, payload });
       const token = intake.submit({ log, entry, protocol: 'multi', retry, timeoutMs, progress, origin }, caller);
       if (sequence === firstSequence) firstToken = token;

@@ -6,9 +6,11 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { Turns } from '../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
 import type { Answer, Chosen } from '../../shared/paxos/peers.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import type { CallContext, StreamContext } from '../../shared/platform/grpc/context.ts';
+import type { Log } from '../../shared/ports/telemetry.ts';
 import { readClientLog, readOpenSessionRequest, readProposeRequest } from '../../shared/wire/codec/client.ts';
 import type { ProposeDemand } from '../../shared/wire/codec/client.ts';
 import { bytesOf, ID_BYTES, need, writeBallot } from '../../shared/wire/codec/fields.ts';
@@ -37,6 +39,7 @@ export interface ClientPorts {
   /** This proposer's number. */
   readonly self: number;
   readonly intake: Intake;
+  readonly log: Log;
   readonly roomFor: (log: string) => ProposalRoom;
   /** Default: every caller may make any number of logs. */
   readonly newLogs?: NewLogs;
@@ -79,6 +82,13 @@ export function checkClient(header: Header, expected: Expected, call: Pick<CallC
 /** For proposals. The codec has checked that a learner proposes to state machines only. */
 export function checkProposing(header: Header, expected: Expected, call: Pick<CallContext, 'caller'>): void {
   checkHeader(header, expected, ['client', 'learner'], call);
+}
+
+/** Learners propose these commands for operators. A proposer cannot tell whether an operator asked, so it records which learner did. */
+export function audit(ports: ClientPorts, log: string, call: Pick<CallContext, 'caller' | 'peer'>): void {
+  if (log !== RETENTION_LOG && log !== STORES_LOG) return;
+  const fields = { audit: true, log, by: call.caller?.name, peer: call.peer };
+  ports.log.info(fields, 'a learner proposes a command of operators');
 }
 
 export class Propose {
@@ -127,6 +137,7 @@ export class Propose {
         newLogs?.isInDoubt(demand.log) === true
           ? await newLogs.admit(demand.log, call, allowedMs, demand.retry)
           : allowedMs;
+      audit(this.#ports, demand.log, call);
       if (demand.decree) return await this.#inTurn(source, await this.#decree(demand, call, timeoutMs, onProgress));
       if (demand.place === undefined) return await this.#unnamed(demand, call, timeoutMs, onProgress);
       return await this.#named(demand, demand.place, call, timeoutMs, onProgress);

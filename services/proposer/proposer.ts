@@ -90,6 +90,7 @@ class ProposerProcess implements RunningProposer {
       expected: header,
       self: id,
       intake: this.node.intake,
+      log: this.host.log,
       roomFor: proposalRooms(config['proposals.in-flight.max']),
       newLogs: this.newLogs,
       addressOf: (proposer: number) => this.links.addressOf(proposer),

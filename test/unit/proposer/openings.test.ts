@@ -1,12 +1,17 @@
 /** Goal: opening a session counts for its caller, like any proposal (R14). Method: the handlers, before a machine that the test plays. */
+import { EventEmitter } from 'node:events';
 import { expect, test } from '@jest/globals';
+import { ProposeStreams } from '../../../services/proposer/propose-stream.ts';
 import { Propose } from '../../../services/proposer/propose.ts';
 import type { ProposePorts } from '../../../services/proposer/propose.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
+import { machineLog, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { Intake, proposalRooms } from '../../../shared/node/proposer/intake.ts';
 import type { Origin } from '../../../shared/node/proposer/intake.ts';
 import { OwnSessions } from '../../../shared/node/proposer/own-sessions.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
+import { writeHeader } from '../../../shared/wire/codec/header.ts';
+import { ProposeRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 const CLIENT = 'ab'.repeat(16);
@@ -96,3 +101,33 @@ test.each(['FAILED_PRECONDITION', 'ALREADY_EXISTS'] as const)(
     ]);
   },
 );
+
+test.each([
+  [RETENTION_LOG, 2],
+  [STORES_LOG, 2],
+  [machineLog('counters'), 0],
+])('of a call and a stream that propose to %s, %i leave an audit line', (log, count) => {
+  const lines: object[] = [];
+  const expected = { cluster: 'test', configuration: 'ab'.repeat(8) };
+  const header = writeHeader({ ...expected, role: 'learner', id: 3, incarnation: 'cd'.repeat(8) });
+  const ports = {
+    expected,
+    intake: rig().intake,
+    roomFor: proposalRooms(9),
+    leaderOf: () => undefined,
+    ownSessions: { propose: () => new Promise(() => undefined) },
+    log: { info: (line: object) => lines.push(line) },
+    queueBytesMax: 1e6,
+  };
+  const call = { ...from('learner'), peer: 'there', timeoutMs: 1_000 };
+  const payload = Uint8Array.of(1);
+  const request = { ...ProposeRequest.decode(new Uint8Array(0)), header, log, payload };
+  void new Propose(ports as never).propose(request, call as never);
+  const stream = Object.assign(new EventEmitter(), { write: () => true });
+  new ProposeStreams(ports as never).open(stream as never, call as never);
+  stream.emit('data', {
+    hello: { header, log, protocol: 0, client: new Uint8Array(32), session: 0 },
+    proposals: [{ firstSequence: 1, acknowledged: 0, payloads: [payload] }],
+  });
+  expect(lines).toMatchObject(Array.from({ length: count }, () => ({ audit: true, log, peer: 'there' })));
+});
