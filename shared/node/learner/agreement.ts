@@ -33,6 +33,8 @@ export class Agreement {
   #isAlone: boolean;
   readonly #checkpointSlots: number;
   readonly #agreed = new Map<string, number>();
+  /** The greatest slot at which another learner had the same digest, by learner and log. */
+  readonly #equal = new Map<number, Map<string, number>>();
   /** What other learners have on disk, by log and learner. */
   readonly #held = new Map<string, Map<number, number>>();
   readonly #disputes = new Map<string, Dispute>();
@@ -60,12 +62,14 @@ export class Agreement {
 
   /** The learner's digests no longer count: it is no longer a member, or it has a new disk. */
   forget(learner: number): void {
+    this.#equal.delete(learner);
     for (const held of this.#held.values()) held.delete(learner);
     for (const log of this.#disputes.keys()) this.withdraw(learner, log);
   }
 
   /** The learner's digest of a log no longer counts: it found damage there. */
   withdraw(learner: number, log: string): void {
+    this.#equal.get(learner)?.delete(log);
     const dispute = this.#disputes.get(log);
     if (dispute?.theirs.delete(learner) !== true) return;
     if ([...dispute.theirs.values()].every((other) => bytesEqual(other, dispute.mine))) this.#disputes.delete(log);
@@ -74,6 +78,7 @@ export class Agreement {
   /** The log was ended. */
   drop(log: string): void {
     this.#agreed.delete(log);
+    for (const equal of this.#equal.values()) equal.delete(log);
     this.#held.delete(log);
     this.#disputes.delete(log);
   }
@@ -87,13 +92,17 @@ export class Agreement {
   compare(learner: number, log: string, slot: number, mine: Uint8Array, theirs: Uint8Array): boolean {
     const isEqual = bytesEqual(mine, theirs);
     const dispute = this.#disputes.get(log);
+    const equal = this.#equal.get(learner) ?? new Map<string, number>();
+    this.#equal.set(learner, equal);
     if (!isEqual) {
       this.#mismatches++;
+      equal.delete(log);
       if (dispute === undefined || slot < dispute.slot || this.#isNews(dispute, learner, slot))
-        this.#disputes.set(log, { slot, mine, theirs: new Map([[learner, copyOf(theirs)]]) });
+        this.#disputes.set(log, { slot, mine, theirs: this.#equalAt(log, slot, mine).set(learner, copyOf(theirs)) });
       else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
       return false;
     }
+    equal.set(log, Math.max(slot, equal.get(log) ?? 0));
     // A digest covers all slots below it, so learners that are equal here are equal there.
     if (dispute !== undefined && dispute.slot <= slot) {
       dispute.theirs.set(learner, dispute.mine);
@@ -103,6 +112,13 @@ export class Agreement {
     if (slot <= (this.#agreed.get(log) ?? 0)) return false;
     this.#agreed.set(log, slot);
     return true;
+  }
+
+  /** Learners that were equal at this slot or above count from the start of a dispute. Otherwise one learner could stop the log again and again. */
+  #equalAt(log: string, slot: number, mine: Uint8Array): Dispute['theirs'] {
+    const theirs = new Map<number, Uint8Array>();
+    for (const [learner, equal] of this.#equal) if ((equal.get(log) ?? -1) >= slot) theirs.set(learner, mine);
+    return theirs;
   }
 
   /** Whether a difference at a higher slot must be judged anew. */

@@ -119,7 +119,9 @@ export class Comparison {
     const wasDisputed = agreement.isDisputed();
     for (const { log, watermark, held } of learned) {
       if (watermark === 0) agreement.withdraw(learner, log);
-      onKnown(logName(log), whole(watermark, 'learned.watermark'));
+      // This learner asks only about logs that it has. Acceptors name the others.
+      if (store.progress(logName(log)) === undefined) continue;
+      onKnown(log, whole(watermark, 'learned.watermark'));
       // Also without its module, so that this learner knows what it lacks.
       if (store.hasMachine(log) || store.missingMachine(log) !== undefined)
         agreement.holds(learner, log, whole(held, 'learned.held'));

@@ -98,6 +98,31 @@ describe('R11, among learners', () => {
     expect(verdictOf(agreement)).toBe('disputed');
   });
 
+  test('one that had the same digest before another differs counts for the majority, however often that one differs anew', () => {
+    const agreement = new Agreement(3);
+    agreement.compare(2, 'x', 300, A, A);
+    for (const slot of [300, 300, 256]) {
+      agreement.withdraw(3, 'x');
+      agreement.compare(3, 'x', slot, A, B);
+      expect(verdictOf(agreement)).toBe('upheld');
+    }
+    // The control: its latest word counts, for this learner's state may have been damaged since.
+    agreement.compare(2, 'x', 256, A, B);
+    expect(verdictOf(agreement)).toBe('outvoted');
+  });
+
+  test.each<[string, (agreement: Agreement) => unknown]>([
+    ['was forgotten', (agreement) => agreement.forget(2)],
+    ['found damage', (agreement) => agreement.withdraw(2, 'x')],
+    ['differed', (agreement) => agreement.compare(2, 'x', 300, A, C)],
+  ])('but not if it %s since', (_, change) => {
+    const agreement = new Agreement(3);
+    agreement.compare(2, 'x', 300, A, A);
+    change(agreement);
+    agreement.compare(3, 'x', 256, A, B);
+    expect(verdictOf(agreement)).toBe('disputed');
+  });
+
   test('who has not said its state yet may decide, and nobody is told to remove anything before', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 256, A, B);
@@ -240,6 +265,19 @@ test('a learner that says it has nothing of a log ends the dispute about it', ()
   comparison.hear(2, { digests: [], learned: learned(3) });
   comparison.hear(2, { digests: [], learned: learned(0) });
   expect(disputes).toEqual([true, true, false]);
+});
+
+test('what a learner says of a log that is not here is no answer to any question, and is not believed', () => {
+  const agreement = new Agreement(3);
+  const known: string[] = [];
+  const comparison = new Comparison({
+    store: { hasMachine: () => true, progress: (log: string) => (log === 'here' ? { next: 1 } : undefined) },
+    agreement,
+    onKnown: (log: string) => known.push(log),
+  } as unknown as ComparisonPorts);
+  const learned = ['here', 'nowhere'].map((log) => ({ log, watermark: 9, held: 9, first: 0 }));
+  comparison.hear(2, { digests: [], learned });
+  expect([known, agreement.heldBy(2, 'here'), agreement.heldBy(2, 'nowhere')]).toEqual([['here'], 9, 0]);
 });
 
 test('of many idle logs, those on which others do not agree yet are told of first', () => {
