@@ -105,6 +105,7 @@ class LearnerProcess implements RunningLearner {
   readonly #subscriptions: Subscriptions;
   readonly #status: StatusPages;
   readonly #stores: Stores;
+  readonly #stuck = new StuckLogs();
 
   constructor(
     config: LearnerConfig,
@@ -234,8 +235,11 @@ class LearnerProcess implements RunningLearner {
         lag: () => {
           // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
           const others = this.#peers.links.map(({ id }) => id);
-          const heldUp = this.#node.heldUpEverywhere(others.filter((id) => this.#peers.isUp(id)));
-          const lag = this.#node.lag([...this.#node.lost(others), ...heldUp]);
+          const { stalled, stuck } = this.#stuck.look(this.#node.machine.status(), this.#host.clock.now());
+          const connected = others.filter((id) => this.#peers.isUp(id));
+          const heldUp = this.#node.heldUpEverywhere(connected, stalled);
+          // That another learner holds more is only its claim, so a stuck log does not count whatever it says.
+          const lag = this.#node.missing([...this.#node.lost(others), ...heldUp, ...stuck]);
           return lag <= LAG_SLOTS_MAX || `catching up: ${String(lag)} slots are missing`;
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
@@ -371,14 +375,13 @@ class LearnerProcess implements RunningLearner {
     const { store } = this;
     const { machine, applier, agreement, waiting, stopped, acceptors } = this.#node;
     const sum = (of: 'next' | 'held'): number => [...store.logs()].reduce((total, progress) => total + progress[of], 0);
-    const stuck = new StuckLogs();
     return new LearnerMetrics(this.#host.metrics, [...this.#config.acceptors.keys()], {
       lag_slots: () => this.#node.lag(),
       applied_slots: () => sum('next'),
       held_slots: () => sum('held'),
       logs: () => [...store.logs()].length,
       behind_logs: () => machine.behind,
-      stuck_logs: () => stuck.count(machine.status(), this.#host.clock.now()),
+      stuck_logs: () => this.#stuck.look(machine.status(), this.#host.clock.now()).stuck.length,
       subscribers: () => this.#subscriptions.length,
       waiting_reads: () => waiting.length,
       apply_queue_bytes: () => applier.queuedBytes,

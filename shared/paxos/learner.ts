@@ -66,6 +66,8 @@ export type LearnerEffect =
 
 /** Limit for the slots that a proposer is asked to complete at once. */
 const FINISH_SLOTS = 1_000;
+/** After so many requests without progress, every source was asked twice. */
+const IN_VAIN_STEPS = 8;
 
 /** The votes for some slots at one ballot; at a fast ballot, the votes for one value in one slot. */
 interface Tally {
@@ -87,6 +89,12 @@ interface LearnerLog {
   bytes: number;
   /** The greatest slot with a known vote, −1 for none. */
   head: number;
+  /** The same without what other learners only claim to have. */
+  ownHead: number;
+  /** The greatest slot that an acceptor has named, the position of that acceptor, and the greatest slot that a second one has reached. */
+  named: number;
+  namedBy: number;
+  confirmed: number;
   floor: number;
   /** The time of the last progress or request. */
   progressAt: number;
@@ -174,7 +182,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         return this.#onChosen(event.log, event.first, event.batch, event.ballot);
       case 'known': {
         const log = this.#log(event.log);
-        this.#raiseHead(log, event.next - 1);
+        this.#reach(log, event.next - 1);
         return;
       }
       case 'applied':
@@ -213,6 +221,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         ),
         bytes: 0,
         head: -1,
+        ownHead: -1,
+        named: -1,
+        namedBy: -1,
+        confirmed: -1,
         floor: 0,
         progressAt: this.#now,
         step: 0,
@@ -232,10 +244,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
         return this.#onVotes(from, message);
       case 'head':
-        return this.#onHead(message);
+        return this.#onHead(from, message);
       case 'fetched':
         this.#fetches.onAnswer(message.log, from);
-        return this.#onFetched(message);
+        return this.#onFetched(from, message);
       default:
         return assertNever(message);
     }
@@ -244,7 +256,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #onVotes(acceptor: number, votes: Votes): void {
     const log = this.#log(votes.log);
     const end = votes.first + votes.count;
-    this.#raiseHead(log, end - 1);
+    this.#onNamed(log, acceptor, end - 1);
     const from = Math.max(votes.first, log.next);
     const limit = log.applied + this.#options.windowSlots;
     // Votes beyond the limits stay at the acceptors, and are fetched when their turn comes (R14).
@@ -361,7 +373,24 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (log.next > log.head) this.#behind.delete(log);
   }
 
+  /** An acceptor says that the log reaches this slot. */
+  #onNamed(log: LearnerLog, acceptor: number, slot: number): void {
+    if (acceptor !== log.namedBy) log.confirmed = Math.max(log.confirmed, Math.min(slot, log.named));
+    if (slot > log.named) {
+      log.named = slot;
+      log.namedBy = acceptor;
+      if (this.#quorum.isPhase2(1 << acceptor)) log.confirmed = slot;
+    }
+    this.#raiseHead(log, slot);
+  }
+
   #raiseHead(log: LearnerLog, head: number): void {
+    log.ownHead = Math.max(log.ownHead, head);
+    this.#reach(log, head);
+  }
+
+  /** The slots up to this one are asked for if they do not come. */
+  #reach(log: LearnerLog, head: number): void {
     log.head = Math.max(log.head, head);
     if (log.head < log.next || this.#behind.has(log)) return;
     this.#behind.add(log);
@@ -397,21 +426,21 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     log.next = Math.min(log.next, next);
     log.applied = Math.min(log.applied, next);
     this.#onApplied(name, next);
-    this.#raiseHead(log, log.head);
+    this.#reach(log, log.head);
   }
 
   // ── gaps ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #onHead(head: Head): void {
+  #onHead(acceptor: number, head: Head): void {
     const log = this.#log(head.log);
     log.floor = Math.max(log.floor, head.floor);
-    this.#raiseHead(log, Math.max(head.highest, head.watermark - 1));
+    this.#onNamed(log, acceptor, Math.max(head.highest, head.watermark - 1));
   }
 
-  #onFetched(fetched: Fetched): void {
+  #onFetched(acceptor: number, fetched: Fetched): void {
     const log = this.#log(fetched.log);
     log.floor = Math.max(log.floor, fetched.floor);
-    this.#raiseHead(log, Math.max(fetched.highest, fetched.watermark - 1));
+    this.#onNamed(log, acceptor, Math.max(fetched.highest, fetched.watermark - 1));
     // The whole reply was useful and more slots are missing: request the next part immediately, but only once.
     const isDone = log.next >= fetched.until && log.next > log.askedFrom && fetched.from === log.askedFrom;
     if (isDone && log.next <= log.head && log.next - log.applied < this.#options.windowSlots / 2) this.#ask(log);
@@ -423,6 +452,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     let left = this.#behind.size;
     for (const log of this.#behind) {
       if (left-- === 0 || active >= this.#options.catchUpLogs) break;
+      // Nobody gives what another learner claimed. If it does have more, it says so again.
+      if (log.step >= IN_VAIN_STEPS) log.head = log.ownHead;
       if (log.next > log.head) {
         this.#behind.delete(log);
         continue;
@@ -510,6 +541,12 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   /** One above the last slot that is known to have a vote or to be chosen. */
   seen(log: string): number {
     return (this.#logs.get(log)?.head ?? -1) + 1;
+  }
+
+  /** The same, as far as two acceptors say so, or one that is a quorum, or it is learned. No single member can raise it. */
+  confirmed(name: string): number {
+    const log = this.#logs.get(name);
+    return log === undefined ? 0 : Math.max(log.next, log.confirmed + 1);
   }
 
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */

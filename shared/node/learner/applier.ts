@@ -133,7 +133,7 @@ export class Applier {
   isFarBehind(log: string): boolean {
     const work = this.#work.get(log);
     if (work === undefined) return false;
-    const slots = this.#machine.seen(log) - this.#applied(log);
+    const slots = this.#machine.confirmed(log) - this.#applied(log);
     return slots >= BEHIND_SLOTS || work.bytes >= BEHIND_BYTES || this.#isFullFor(log);
   }
 

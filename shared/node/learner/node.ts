@@ -193,20 +193,27 @@ export class LearnerNode {
     return this.applier.waitsFor(log);
   }
 
-  /** Logs that are held up here, and of which none of these learners holds more: clients would be no better off there. */
-  heldUpEverywhere(others: readonly number[]): string[] {
+  /** Logs that are held up here, and of which none of these learners holds more: clients would be no better off there. `stalled`: more logs that count as held up. */
+  heldUpEverywhere(others: readonly number[], stalled: readonly string[] = []): string[] {
     const hasMore = (learner: number, log: string): boolean =>
       this.agreement.heldBy(learner, log) > (this.store.progress(log)?.next ?? 0);
-    return this.applier.heldUp().filter((log) => !others.some((learner) => hasMore(learner, log)));
+    return [...this.applier.heldUp(), ...stalled].filter((log) => !others.some((learner) => hasMore(learner, log)));
   }
 
-  /** Slots that are known to have votes and are not applied here, over all logs but those in `without`. */
-  lag(without: readonly string[] = []): number {
-    const left = new Set(without);
+  /** Slots that are known to have votes and are not applied here, over all logs. */
+  lag(): number {
     let lag = 0;
-    for (const { log, head, applied } of this.machine.status())
-      lag += left.has(log) ? 0 : Math.max(0, head + 1 - applied);
+    for (const { head, applied } of this.machine.status()) lag += Math.max(0, head + 1 - applied);
     return lag;
+  }
+
+  /** The part of the lag that counts for readiness: without these logs, and without slots that only one member claims. */
+  missing(without: readonly string[]): number {
+    const left = new Set(without);
+    let missing = 0;
+    for (const { log, applied } of this.machine.status())
+      if (!left.has(log)) missing += Math.max(0, this.machine.confirmed(log) - applied);
+    return missing;
   }
 
   /**

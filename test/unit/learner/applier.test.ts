@@ -282,7 +282,10 @@ test('a log is far behind with 20,000 commands behind a long one, however small 
   const machine = longWhile(() => true);
   const { applier, run } = await rigOf(100, 1e9, machine);
   const isFarBehindWith = (slots: number): boolean => {
-    applier.heard(0, { kind: 'head', log: 'a', highest: slots, watermark: slots + 1, floor: 0 });
+    for (const from of [0, 1])
+      applier.heard(from, { kind: 'head', log: 'a', highest: slots, watermark: slots + 1, floor: 0 });
+    // What one acceptor says alone refuses no commands.
+    applier.heard(2, { kind: 'head', log: 'a', highest: 1e9, watermark: 0, floor: 0 });
     run(10);
     return applier.isFarBehind('a');
   };

@@ -214,7 +214,28 @@ test('the slots of a log that no learner has can be left out of the lag', async 
   const learners = new Learners();
   const [, second] = [await learners.start(1), await learners.start(2)];
   await learners.copy(second, 100);
-  expect([second.lost([1]), second.lag(), second.lag(second.lost([1]))]).toEqual([[LOG], 100, 0]);
+  reaches(second, LOG, 100);
+  await learners.pass(1);
+  expect([second.lost([1]), second.lag(), second.missing([]), second.missing(second.lost([1]))]).toEqual([
+    [LOG],
+    100,
+    100,
+    0,
+  ]);
+});
+
+/** These acceptors say that the log has so many slots. */
+function reaches({ applier }: LearnerNode, log: string, slots: number, acceptors = [0, 1]): void {
+  for (const from of acceptors) applier.heard(from, { kind: 'head', log, highest: slots - 1, watermark: 0, floor: 0 });
+}
+
+test('slots that one acceptor or other learners claim alone are not missing for readiness', async () => {
+  const learners = new Learners();
+  const node = await learners.start(1);
+  reaches(node, 'a', 1e6, [0]);
+  node.applier.post({ kind: 'known', log: 'b', next: 1e6 });
+  await learners.pass(1);
+  expect([node.lag(), node.missing([])]).toEqual([2e6, 0]);
 });
 
 /** From now on, what the learners put off runs only when the returned function is called, so many turns at a time. */
@@ -241,15 +262,16 @@ test('slots behind a long command are not missing, and the command is named as w
   node.silence();
   const batch = Batch.of([open(1), command(1, 0, 1, 0)].map(encodeEntry));
   node.applier.post({ kind: 'chosen', log: LOG, first: 0, batch, ballot: BALLOT });
-  node.applier.post({ kind: 'known', log: LOG, next: 200_001 });
-  node.applier.post({ kind: 'known', log: 'other', next: 7 });
+  reaches(node, LOG, 200_001);
+  reaches(node, 'other', 7);
   run(3);
-  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
+  expect(node.missing(node.heldUpEverywhere([2]))).toBe(200_007);
   run(100);
-  expect([node.lag(), node.lag(node.heldUpEverywhere([2]))]).toEqual([200_007, 7]);
+  expect([node.lag(), node.missing(node.heldUpEverywhere([2]))]).toEqual([200_007, 7]);
   // The control: another learner has come further, so this one is behind.
   node.agreement.holds(2, LOG, 2);
-  expect(node.lag(node.heldUpEverywhere([2]))).toBe(200_007);
+  expect(node.missing(node.heldUpEverywhere([2]))).toBe(200_007);
+  expect(node.heldUpEverywhere([2], [LOG, 'other'])).toEqual(['other']);
   expect(node.waitsFor(LOG)).toMatch(/^applying slot 1 has taken \d\.\d s so far/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });

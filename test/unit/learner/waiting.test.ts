@@ -41,8 +41,8 @@ test('it keeps its place against a read of the same log, and while it has hardly
 
 test('a log that lacks slots and applies none is stuck while others go on; one that is idle or slow is not', () => {
   const stuck = new StuckLogs();
-  const countAt = (minute: number, applied = 5): number =>
-    stuck.count(
+  const lookAt = (minute: number, applied = 5): object =>
+    stuck.look(
       [
         { log: 'hangs', applied, head: 9 },
         { log: 'idle', applied: 5, head: 4 },
@@ -50,5 +50,10 @@ test('a log that lacks slots and applies none is stuck while others go on; one t
       ],
       minute * 60_000,
     );
-  expect([countAt(0), countAt(1), countAt(2), countAt(3, 6)]).toEqual([0, 0, 1, 0]);
+  expect([lookAt(0), lookAt(1), lookAt(2), lookAt(3, 6)]).toEqual([
+    { stalled: [], stuck: [] },
+    { stalled: ['hangs'], stuck: [] },
+    { stalled: ['hangs'], stuck: ['hangs'] },
+    { stalled: [], stuck: [] },
+  ]);
 });

@@ -398,3 +398,36 @@ describe('R14: while large values arrive', () => {
     expect(new Set(r.tick(2_000).flatMap((e) => (e.kind === 'fetch' ? [e.message.log] : []))).size).toBe(20);
   });
 });
+
+describe('how far a log reaches', () => {
+  const head = (from: number, highest: number): LearnerEvent => ({
+    kind: 'acceptor',
+    from,
+    message: { kind: 'head', log: LOG, highest, watermark: 0, floor: 0 },
+  });
+
+  test('is confirmed as far as two acceptors say so', () => {
+    const r = new Rig();
+    for (const event of [head(0, 1e9), head(0, 1e9), { kind: 'known', log: LOG, next: 1e9 } as const]) r.step(event);
+    expect(r.learner.confirmed(LOG)).toBe(0);
+    r.step(head(1, 6));
+    expect(r.learner.confirmed(LOG)).toBe(7);
+    r.vote(2, votes(classic(1), 8, 'x'));
+    expect(r.learner.confirmed(LOG)).toBe(9);
+  });
+
+  test('or one that is a quorum', () => {
+    const learner = new Learner({ ...majority(3), isPhase2: (voters) => voters !== 0 }, 0);
+    learner.step(head(0, 6), { now: 0, random: 0 });
+    expect(learner.confirmed(LOG)).toBe(7);
+  });
+
+  test.each([-1, 4])('falls back to the last vote (%i) when nobody gives what another learner claims', (highest) => {
+    const r = new Rig();
+    r.step(head(0, highest));
+    r.step({ kind: 'known', log: LOG, next: 1e9 });
+    const requests = Array.from({ length: 12 }, () => asked(r.tick(1_000))).flat();
+    expect(requests).toContain('catch-up 0');
+    expect([r.learner.seen(LOG), r.learner.behind]).toEqual([highest + 1, highest < 0 ? 0 : 1]);
+  });
+});
