@@ -13,6 +13,7 @@ import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { Fetch, Fetched, Head, ToLearner, Votes } from './messages.ts';
 import { bitCount, type QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment, NoteEffect } from './step.ts';
+import { bytesOf, differ, Named, type Tally } from './tally.ts';
 
 export type LearnerEvent =
   /** From the acceptor at this position in the configuration. */
@@ -69,15 +70,6 @@ const FINISH_SLOTS = 1_000;
 /** After so many requests without progress, every source was asked twice. */
 const IN_VAIN_STEPS = 8;
 
-/** The votes for some slots at one ballot; at a fast ballot, the votes for one value in one slot. */
-interface Tally {
-  readonly ballot: Ballot;
-  /** Identifies the value at a fast ballot; undefined at a classic one, where the ballot and the slot do (R9). */
-  readonly identity: string | undefined;
-  readonly voters: number;
-  readonly batch: Batch | undefined;
-}
-
 interface LearnerLog {
   readonly name: string;
   /** All slots below have been passed on as chosen. */
@@ -91,10 +83,7 @@ interface LearnerLog {
   head: number;
   /** The same without what other learners only claim to have. */
   ownHead: number;
-  /** The greatest slot that an acceptor has named, the position of that acceptor, and the greatest slot that a second one has reached. */
-  named: number;
-  namedBy: number;
-  confirmed: number;
+  readonly named: Named;
   floor: number;
   /** The time of the last progress or request. */
   progressAt: number;
@@ -222,9 +211,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         bytes: 0,
         head: -1,
         ownHead: -1,
-        named: -1,
-        namedBy: -1,
-        confirmed: -1,
+        named: new Named(),
         floor: 0,
         progressAt: this.#now,
         step: 0,
@@ -375,12 +362,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   /** An acceptor says that the log reaches this slot. */
   #onNamed(log: LearnerLog, acceptor: number, slot: number): void {
-    if (acceptor !== log.namedBy) log.confirmed = Math.max(log.confirmed, Math.min(slot, log.named));
-    if (slot > log.named) {
-      log.named = slot;
-      log.namedBy = acceptor;
-      if (this.#quorum.isPhase2(1 << acceptor)) log.confirmed = slot;
-    }
+    log.named.by(acceptor, slot, this.#quorum);
     this.#raiseHead(log, slot);
   }
 
@@ -546,7 +528,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   /** The same, as far as two acceptors say so, or one that is a quorum, or it is learned. No single member can raise it. */
   confirmed(name: string): number {
     const log = this.#logs.get(name);
-    return log === undefined ? 0 : Math.max(log.next, log.confirmed + 1);
+    return log === undefined ? 0 : Math.max(log.next, log.named.confirmed + 1);
   }
 
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */
@@ -568,18 +550,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 }
 
-function bytesOf(tallies: readonly Tally[]): number {
-  return tallies.reduce((sum, { batch }) => sum + (batch?.bytes.length ?? 0), 0);
-}
-
 /** The log of an event. */
 function logOf(event: LearnerEvent): string | undefined {
   if (event.kind === 'acceptor') return event.message.log;
   return 'log' in event ? event.log : undefined;
-}
-
-/** True if two tallies are certainly for different values. */
-function differ(a: Tally, b: Tally): boolean {
-  if (a.batch !== undefined && b.batch !== undefined) return !a.batch.equals(b.batch);
-  return a.identity !== undefined && b.identity !== undefined && a.identity !== b.identity;
 }

@@ -29,6 +29,7 @@ import { COPY_LIMITS, Copying, CopySource } from './copying.ts';
 import type { Copy, CopyLimits } from './copying.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
+import { lagOf, missingOf } from './lag.ts';
 import { Results } from './results.ts';
 import { StoppedLogs } from './stopped.ts';
 import { Tips } from './tips.ts';
@@ -202,18 +203,12 @@ export class LearnerNode {
 
   /** Slots that are known to have votes and are not applied here, over all logs. */
   lag(): number {
-    let lag = 0;
-    for (const { head, applied } of this.machine.status()) lag += Math.max(0, head + 1 - applied);
-    return lag;
+    return lagOf(this.machine);
   }
 
   /** The part of the lag that counts for readiness: without these logs, and without slots that only one member claims. */
   missing(without: readonly string[]): number {
-    const left = new Set(without);
-    let missing = 0;
-    for (const { log, applied } of this.machine.status())
-      if (!left.has(log)) missing += Math.max(0, this.machine.confirmed(log) - applied);
-    return missing;
+    return missingOf(this.machine, new Set(without));
   }
 
   /**

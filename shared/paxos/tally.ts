@@ -1,0 +1,40 @@
+/** What a learner counts of the messages of acceptors. */
+import type { Batch } from '../base/batch.ts';
+import type { Ballot } from './ballot.ts';
+import type { QuorumSystem } from './quorum/quorum.ts';
+
+/** The votes for some slots at one ballot; at a fast ballot, the votes for one value in one slot. */
+export interface Tally {
+  readonly ballot: Ballot;
+  /** Identifies the value at a fast ballot; undefined at a classic one, where the ballot and the slot do (R9). */
+  readonly identity: string | undefined;
+  readonly voters: number;
+  readonly batch: Batch | undefined;
+}
+
+export function bytesOf(tallies: readonly Tally[]): number {
+  return tallies.reduce((sum, { batch }) => sum + (batch?.bytes.length ?? 0), 0);
+}
+
+/** True if two tallies are certainly for different values. */
+export function differ(a: Tally, b: Tally): boolean {
+  if (a.batch !== undefined && b.batch !== undefined) return !a.batch.equals(b.batch);
+  return a.identity !== undefined && b.identity !== undefined && a.identity !== b.identity;
+}
+
+/** How far acceptors say that a log reaches. */
+export class Named {
+  /** The greatest slot that two acceptors have named or passed, or one that is a quorum; −1 for none. */
+  confirmed = -1;
+  #greatest = -1;
+  /** The position of the acceptor that named the greatest slot. */
+  #acceptor = -1;
+
+  by(acceptor: number, slot: number, quorum: QuorumSystem): void {
+    if (acceptor !== this.#acceptor) this.confirmed = Math.max(this.confirmed, Math.min(slot, this.#greatest));
+    if (slot <= this.#greatest) return;
+    this.#greatest = slot;
+    this.#acceptor = acceptor;
+    if (quorum.isPhase2(1 << acceptor)) this.confirmed = slot;
+  }
+}
