@@ -16,8 +16,8 @@ import type { Machine, Moment, NoteEffect } from './step.ts';
 import { bytesOf, differ, Named, type Tally } from './tally.ts';
 
 export type LearnerEvent =
-  /** From the acceptor at this position in the configuration. */
-  | { readonly kind: 'acceptor'; readonly from: number; readonly message: ToLearner }
+  /** From the acceptor at this position in the configuration. `isDropped`: the head stands for votes that had no room, and names no floor. */
+  | { readonly kind: 'acceptor'; readonly from: number; readonly message: ToLearner; readonly isDropped?: true }
   | { readonly kind: 'acceptor-down'; readonly acceptor: number }
   /** Another learner says that these slots are chosen. */
   | {
@@ -162,18 +162,15 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #handle(event: LearnerEvent): void {
     switch (event.kind) {
       case 'acceptor':
-        return this.#onAcceptor(event.from, event.message);
+        return this.#onAcceptor(event.from, event.message, event.isDropped !== true);
       case 'acceptor-down':
         this.#fetches.onDown(event.acceptor);
         if (event.acceptor === this.#source) this.#source = (this.#source + 1) % this.#quorum.size;
         return;
       case 'chosen':
         return this.#onChosen(event.log, event.first, event.batch, event.ballot);
-      case 'known': {
-        const log = this.#log(event.log);
-        this.#reach(log, event.next - 1);
-        return;
-      }
+      case 'known':
+        return this.#reach(this.#log(event.log), event.next - 1);
       case 'applied':
         return this.#onApplied(event.log, event.next);
       case 'replaced':
@@ -225,13 +222,13 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   // ── counting ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #onAcceptor(from: number, message: ToLearner): void {
+  #onAcceptor(from: number, message: ToLearner, hasFloor: boolean): void {
     switch (message.kind) {
       case 'votes':
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
         return this.#onVotes(from, message);
       case 'head':
-        return this.#onHead(from, message);
+        return this.#onHead(from, message, hasFloor);
       case 'fetched':
         this.#fetches.onAnswer(message.log, from);
         return this.#onFetched(from, message);
@@ -413,16 +410,15 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   // ── gaps ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #onHead(acceptor: number, head: Head): void {
+  #onHead(acceptor: number, head: Head | Fetched, hasFloor: boolean): void {
     const log = this.#log(head.log);
-    log.floor = Math.max(log.floor, head.floor);
+    if (hasFloor) log.floor = log.named.floor(acceptor, head.floor);
     this.#onNamed(log, acceptor, Math.max(head.highest, head.watermark - 1));
   }
 
   #onFetched(acceptor: number, fetched: Fetched): void {
     const log = this.#log(fetched.log);
-    log.floor = Math.max(log.floor, fetched.floor);
-    this.#onNamed(log, acceptor, Math.max(fetched.highest, fetched.watermark - 1));
+    this.#onHead(acceptor, fetched, true);
     // The whole reply was useful and more slots are missing: request the next part immediately, but only once.
     const isDone = log.next >= fetched.until && log.next > log.askedFrom && fetched.from === log.askedFrom;
     if (isDone && log.next <= log.head && log.next - log.applied < this.#options.windowSlots / 2) this.#ask(log);
@@ -529,6 +525,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   confirmed(name: string): number {
     const log = this.#logs.get(name);
     return log === undefined ? 0 : Math.max(log.next, log.named.confirmed + 1);
+  }
+
+  /** The greatest floor that an acceptor names now. */
+  floor(log: string): number {
+    return this.#logs.get(log)?.floor ?? 0;
   }
 
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */

@@ -22,13 +22,21 @@ export function differ(a: Tally, b: Tally): boolean {
   return a.identity !== undefined && b.identity !== undefined && a.identity !== b.identity;
 }
 
-/** How far acceptors say that a log reaches. */
+/** How far acceptors say that a log reaches, and where it begins. */
 export class Named {
   /** The greatest slot that two acceptors have named or passed, or one that is a quorum; −1 for none. */
   confirmed = -1;
   #greatest = -1;
   /** The position of the acceptor that named the greatest slot. */
   #acceptor = -1;
+  /** By the position of the acceptor. */
+  readonly #floors: number[] = [];
+
+  /** Returns the greatest floor of all. The latest word of each acceptor counts, so that a false one does not last. */
+  floor(acceptor: number, floor: number): number {
+    this.#floors[acceptor] = floor;
+    return this.#floors.reduce((a, b) => Math.max(a, b));
+  }
 
   by(acceptor: number, slot: number, quorum: QuorumSystem): void {
     if (acceptor !== this.#acceptor) this.confirmed = Math.max(this.confirmed, Math.min(slot, this.#greatest));

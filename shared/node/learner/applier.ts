@@ -208,7 +208,12 @@ export class Applier {
     this.#dropped++;
     const highest = message.first + message.count - 1;
     const { log, watermark } = message;
-    this.#inbox.post({ kind: 'acceptor', from, message: { kind: 'head', log, highest, watermark, floor: 0 } });
+    this.#inbox.post({
+      kind: 'acceptor',
+      from,
+      message: { kind: 'head', log, highest, watermark, floor: 0 },
+      isDropped: true,
+    });
   }
 
   /** Resolves when the queue has room for this log. */

@@ -246,7 +246,7 @@ export class LearnerNode {
     const lacking = this.stopped.list().flatMap(({ log, isDamaged }) => (isDamaged === true ? [log] : []));
     // What is not on disk yet is gone if this process dies, and then nobody may have it.
     for (const [log, floor] of this.#copied)
-      if ((this.store.progress(log)?.held ?? 0) >= floor) this.#copied.delete(log);
+      if ((this.store.progress(log)?.held ?? 0) >= Math.min(floor, this.machine.floor(log))) this.#copied.delete(log);
       else if (this.stopped.of(log) === undefined) lacking.push(log);
     if (this.machine.behind > 0)
       for (const { log, next, floor } of this.machine.status())

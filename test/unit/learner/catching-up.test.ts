@@ -214,7 +214,7 @@ test('the slots of a log that no learner has can be left out of the lag', async 
   const learners = new Learners();
   const [, second] = [await learners.start(1), await learners.start(2)];
   await learners.copy(second, 100);
-  reaches(second, LOG, 100);
+  reaches(second, LOG, 100, [1, 2]);
   await learners.pass(1);
   expect([second.lost([1]), second.lag(), second.missing([]), second.missing(second.lost([1]))]).toEqual([
     [LOG],
@@ -222,6 +222,19 @@ test('the slots of a log that no learner has can be left out of the lag', async 
     100,
     0,
   ]);
+});
+
+test('a log is no longer lost when the acceptor takes its floor back', async () => {
+  const learners = new Learners();
+  const [, second] = [await learners.start(1), await learners.start(2)];
+  await learners.copy(second, 100);
+  const lostAfter = async (acceptor: number): Promise<string[]> => {
+    reaches(second, LOG, 0, [acceptor]);
+    await learners.pass(1);
+    return second.lost([1]);
+  };
+  // The control: the others cannot take it back.
+  expect([await lostAfter(1), await lostAfter(0)]).toEqual([[LOG], []]);
 });
 
 /** These acceptors say that the log has so many slots. */
