@@ -13,10 +13,11 @@ import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { Fetch, Fetched, Head, ToLearner, Votes } from './messages.ts';
 import { bitCount, type QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment, NoteEffect } from './step.ts';
+import { bytesOf, differ, Named, type Tally } from './tally.ts';
 
 export type LearnerEvent =
-  /** From the acceptor at this position in the configuration. */
-  | { readonly kind: 'acceptor'; readonly from: number; readonly message: ToLearner }
+  /** From the acceptor at this position in the configuration. `isDropped`: the head stands for votes that had no room, and names no floor. */
+  | { readonly kind: 'acceptor'; readonly from: number; readonly message: ToLearner; readonly isDropped?: true }
   | { readonly kind: 'acceptor-down'; readonly acceptor: number }
   /** Another learner says that these slots are chosen. */
   | {
@@ -66,15 +67,8 @@ export type LearnerEffect =
 
 /** Limit for the slots that a proposer is asked to complete at once. */
 const FINISH_SLOTS = 1_000;
-
-/** The votes for some slots at one ballot; at a fast ballot, the votes for one value in one slot. */
-interface Tally {
-  readonly ballot: Ballot;
-  /** Identifies the value at a fast ballot; undefined at a classic one, where the ballot and the slot do (R9). */
-  readonly identity: string | undefined;
-  readonly voters: number;
-  readonly batch: Batch | undefined;
-}
+/** After so many requests without progress, every source was asked twice. */
+const IN_VAIN_STEPS = 8;
 
 interface LearnerLog {
   readonly name: string;
@@ -87,6 +81,9 @@ interface LearnerLog {
   bytes: number;
   /** The greatest slot with a known vote, −1 for none. */
   head: number;
+  /** The same without what other learners only claim to have. */
+  ownHead: number;
+  readonly named: Named;
   floor: number;
   /** The time of the last progress or request. */
   progressAt: number;
@@ -165,18 +162,15 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #handle(event: LearnerEvent): void {
     switch (event.kind) {
       case 'acceptor':
-        return this.#onAcceptor(event.from, event.message);
+        return this.#onAcceptor(event.from, event.message, event.isDropped !== true);
       case 'acceptor-down':
         this.#fetches.onDown(event.acceptor);
         if (event.acceptor === this.#source) this.#source = (this.#source + 1) % this.#quorum.size;
         return;
       case 'chosen':
         return this.#onChosen(event.log, event.first, event.batch, event.ballot);
-      case 'known': {
-        const log = this.#log(event.log);
-        this.#raiseHead(log, event.next - 1);
-        return;
-      }
+      case 'known':
+        return this.#reach(this.#log(event.log), event.next - 1);
       case 'applied':
         return this.#onApplied(event.log, event.next);
       case 'replaced':
@@ -213,6 +207,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         ),
         bytes: 0,
         head: -1,
+        ownHead: -1,
+        named: new Named(),
         floor: 0,
         progressAt: this.#now,
         step: 0,
@@ -226,16 +222,16 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   // ── counting ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #onAcceptor(from: number, message: ToLearner): void {
+  #onAcceptor(from: number, message: ToLearner, hasFloor: boolean): void {
     switch (message.kind) {
       case 'votes':
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
         return this.#onVotes(from, message);
       case 'head':
-        return this.#onHead(message);
+        return this.#onHead(from, message, hasFloor);
       case 'fetched':
         this.#fetches.onAnswer(message.log, from);
-        return this.#onFetched(message);
+        return this.#onFetched(from, message);
       default:
         return assertNever(message);
     }
@@ -244,7 +240,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #onVotes(acceptor: number, votes: Votes): void {
     const log = this.#log(votes.log);
     const end = votes.first + votes.count;
-    this.#raiseHead(log, end - 1);
+    this.#onNamed(log, acceptor, end - 1);
     const from = Math.max(votes.first, log.next);
     const limit = log.applied + this.#options.windowSlots;
     // Votes beyond the limits stay at the acceptors, and are fetched when their turn comes (R14).
@@ -361,7 +357,19 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (log.next > log.head) this.#behind.delete(log);
   }
 
+  /** An acceptor says that the log reaches this slot. */
+  #onNamed(log: LearnerLog, acceptor: number, slot: number): void {
+    log.named.by(acceptor, slot, this.#quorum);
+    this.#raiseHead(log, slot);
+  }
+
   #raiseHead(log: LearnerLog, head: number): void {
+    log.ownHead = Math.max(log.ownHead, head);
+    this.#reach(log, head);
+  }
+
+  /** The slots up to this one are asked for if they do not come. */
+  #reach(log: LearnerLog, head: number): void {
     log.head = Math.max(log.head, head);
     if (log.head < log.next || this.#behind.has(log)) return;
     this.#behind.add(log);
@@ -397,21 +405,20 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     log.next = Math.min(log.next, next);
     log.applied = Math.min(log.applied, next);
     this.#onApplied(name, next);
-    this.#raiseHead(log, log.head);
+    this.#reach(log, log.head);
   }
 
   // ── gaps ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  #onHead(head: Head): void {
+  #onHead(acceptor: number, head: Head | Fetched, hasFloor: boolean): void {
     const log = this.#log(head.log);
-    log.floor = Math.max(log.floor, head.floor);
-    this.#raiseHead(log, Math.max(head.highest, head.watermark - 1));
+    if (hasFloor) log.floor = log.named.floor(acceptor, head.floor);
+    this.#onNamed(log, acceptor, Math.max(head.highest, head.watermark - 1));
   }
 
-  #onFetched(fetched: Fetched): void {
+  #onFetched(acceptor: number, fetched: Fetched): void {
     const log = this.#log(fetched.log);
-    log.floor = Math.max(log.floor, fetched.floor);
-    this.#raiseHead(log, Math.max(fetched.highest, fetched.watermark - 1));
+    this.#onHead(acceptor, fetched, true);
     // The whole reply was useful and more slots are missing: request the next part immediately, but only once.
     const isDone = log.next >= fetched.until && log.next > log.askedFrom && fetched.from === log.askedFrom;
     if (isDone && log.next <= log.head && log.next - log.applied < this.#options.windowSlots / 2) this.#ask(log);
@@ -423,6 +430,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     let left = this.#behind.size;
     for (const log of this.#behind) {
       if (left-- === 0 || active >= this.#options.catchUpLogs) break;
+      // Nobody gives what another learner claimed. If it does have more, it says so again.
+      if (log.step >= IN_VAIN_STEPS) log.head = log.ownHead;
       if (log.next > log.head) {
         this.#behind.delete(log);
         continue;
@@ -512,6 +521,17 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return (this.#logs.get(log)?.head ?? -1) + 1;
   }
 
+  /** The same, as far as two acceptors say so, or one that is a quorum, or it is learned. No single member can raise it. */
+  confirmed(name: string): number {
+    const log = this.#logs.get(name);
+    return log === undefined ? 0 : Math.max(log.next, log.named.confirmed + 1);
+  }
+
+  /** The greatest floor that an acceptor names now. */
+  floor(log: string): number {
+    return this.#logs.get(log)?.floor ?? 0;
+  }
+
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */
   waitsFor(name: string): string {
     const log = this.#logs.get(name);
@@ -531,18 +551,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 }
 
-function bytesOf(tallies: readonly Tally[]): number {
-  return tallies.reduce((sum, { batch }) => sum + (batch?.bytes.length ?? 0), 0);
-}
-
 /** The log of an event. */
 function logOf(event: LearnerEvent): string | undefined {
   if (event.kind === 'acceptor') return event.message.log;
   return 'log' in event ? event.log : undefined;
-}
-
-/** True if two tallies are certainly for different values. */
-function differ(a: Tally, b: Tally): boolean {
-  if (a.batch !== undefined && b.batch !== undefined) return !a.batch.equals(b.batch);
-  return a.identity !== undefined && b.identity !== undefined && a.identity !== b.identity;
 }
