@@ -95,8 +95,6 @@ export class Phase1 {
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
     // A repeated page, or one for another question at this ballot, is not the next one.
     if (known?.complete === true || page.from !== Math.max(start, page.floor)) return { kind: 'ignored' };
-    // No acceptor votes that far ahead. A leader that believed it would make a no-op for every slot up to there.
-    if (page.highest > Math.max(page.watermark, page.floor) + LIMITS.slotsAheadMax) return { kind: 'ignored' };
     const report = known ?? { from: page.from, next: page.from, complete: false, votes: [] };
     for (const { first, ballot, batch } of page.votes) {
       if (compareBallots(ballot, this.ballot) > 0) return { kind: 'higher', ballot };
