@@ -133,7 +133,7 @@ export class Applier {
   isFarBehind(log: string): boolean {
     const work = this.#work.get(log);
     if (work === undefined) return false;
-    const slots = this.#machine.seen(log) - this.#applied(log);
+    const slots = this.#machine.confirmed(log) - this.#applied(log);
     return slots >= BEHIND_SLOTS || work.bytes >= BEHIND_BYTES || this.#isFullFor(log);
   }
 
@@ -208,7 +208,12 @@ export class Applier {
     this.#dropped++;
     const highest = message.first + message.count - 1;
     const { log, watermark } = message;
-    this.#inbox.post({ kind: 'acceptor', from, message: { kind: 'head', log, highest, watermark, floor: 0 } });
+    this.#inbox.post({
+      kind: 'acceptor',
+      from,
+      message: { kind: 'head', log, highest, watermark, floor: 0 },
+      isDropped: true,
+    });
   }
 
   /** Resolves when the queue has room for this log. */

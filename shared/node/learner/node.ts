@@ -29,6 +29,7 @@ import { COPY_LIMITS, Copying, CopySource } from './copying.ts';
 import type { Copy, CopyLimits } from './copying.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
+import { lagOf, missingOf } from './lag.ts';
 import { Results } from './results.ts';
 import { StoppedLogs } from './stopped.ts';
 import { Tips } from './tips.ts';
@@ -193,20 +194,21 @@ export class LearnerNode {
     return this.applier.waitsFor(log);
   }
 
-  /** Logs that are held up here, and of which none of these learners holds more: clients would be no better off there. */
-  heldUpEverywhere(others: readonly number[]): string[] {
+  /** Logs that are held up here, and of which none of these learners holds more: clients would be no better off there. `stalled`: more logs that count as held up. */
+  heldUpEverywhere(others: readonly number[], stalled: readonly string[] = []): string[] {
     const hasMore = (learner: number, log: string): boolean =>
       this.agreement.heldBy(learner, log) > (this.store.progress(log)?.next ?? 0);
-    return this.applier.heldUp().filter((log) => !others.some((learner) => hasMore(learner, log)));
+    return [...this.applier.heldUp(), ...stalled].filter((log) => !others.some((learner) => hasMore(learner, log)));
   }
 
-  /** Slots that are known to have votes and are not applied here, over all logs but those in `without`. */
-  lag(without: readonly string[] = []): number {
-    const left = new Set(without);
-    let lag = 0;
-    for (const { log, head, applied } of this.machine.status())
-      lag += left.has(log) ? 0 : Math.max(0, head + 1 - applied);
-    return lag;
+  /** Slots that are known to have votes and are not applied here, over all logs. */
+  lag(): number {
+    return lagOf(this.machine);
+  }
+
+  /** The part of the lag that counts for readiness: without these logs, and without slots that only one member claims. */
+  missing(without: readonly string[]): number {
+    return missingOf(this.machine, new Set(without));
   }
 
   /**
@@ -244,7 +246,7 @@ export class LearnerNode {
     const lacking = this.stopped.list().flatMap(({ log, isDamaged }) => (isDamaged === true ? [log] : []));
     // What is not on disk yet is gone if this process dies, and then nobody may have it.
     for (const [log, floor] of this.#copied)
-      if ((this.store.progress(log)?.held ?? 0) >= floor) this.#copied.delete(log);
+      if ((this.store.progress(log)?.held ?? 0) >= Math.min(floor, this.machine.floor(log))) this.#copied.delete(log);
       else if (this.stopped.of(log) === undefined) lacking.push(log);
     if (this.machine.behind > 0)
       for (const { log, next, floor } of this.machine.status())
