@@ -125,6 +125,14 @@ export class Phase1 {
   }
 
   /**
+   * True when every acceptor has reported all requested slots. Only then is a slot below a watermark taken for free (R10): if a disk
+   * went back unnoticed, a quorum may lack the vote for a chosen value.
+   */
+  get hasAll(): boolean {
+    return bitCount(this.#complete) === this.#quorum.size;
+  }
+
+  /**
    * The value of every slot in [from, to), by R8: that of the highest ballot with a vote; without votes, the slot is free. At a fast
    * ballot, it is the value that may be chosen there, otherwise any value with a vote. Every promise that counts must begin at `from` or
    * below.

@@ -338,7 +338,7 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
     replace: 'const mine = this.#digestAt(log, slot - (slot % this.#ports.store.checkpointSlots));',
   },
   {
-    name: 'a no-op is proposed below a watermark',
+    name: 'a leader begins below what its promises report',
     file: 'shared/paxos/proposer/leadership.ts',
     find: 'const start = phase1.watermark;',
     replace: 'const start = Math.max(0, phase1.watermark - 1);',

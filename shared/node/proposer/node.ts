@@ -229,7 +229,7 @@ export class ProposerNode {
       case 'unfound':
         log.warn(
           { log: note.log, from: note.from, to: note.to },
-          'slots are chosen, but their values are not found yet',
+          'no values are found for slots below a watermark: answers are late, an acceptor is away, or the watermark is false',
         );
         return;
       case 'stopped':

@@ -1,13 +1,13 @@
 /**
  * Slots for which a learner could not count a quorum of votes, finished by the leader of the log: it reads them again at its own
- * ballot and sends again what it finds there. Where a quorum has no vote and it never sent a value, it sends a no-op (R10).
+ * ballot and sends again what it finds there. Where no acceptor has a vote and it never sent a value, it sends a no-op (R10).
  */
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
-import type { RangeMap } from '../../base/range-map.ts';
+import { RangeMap } from '../../base/range-map.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { Accepted, Promised } from '../messages.ts';
-import { Phase1, type Found } from '../phase1.ts';
+import { Phase1 } from '../phase1.ts';
 import { countVote, newFlights, type Flight } from './flights.ts';
 import { note, type Context } from './types.ts';
 
@@ -17,12 +17,41 @@ export type FinishStep =
   | { readonly kind: 'too-long'; readonly to: number }
   /** Send these. */
   | { readonly kind: 'found'; readonly flights: readonly Flight[] }
-  /** It sent some of these slots when it finished them before, and finds no votes for that: only a new ballot may send them again. */
+  /** It sent some of these slots before, finds no votes for that and no longer has the values: only a new ballot may send them. */
   | { readonly kind: 'spent' }
   | { readonly kind: 'over' };
 
 const WAITS: FinishStep = { kind: 'waits' };
 const OVER: FinishStep = { kind: 'over' };
+
+/** Once a leader keeps more than this of what it finished, the next values replace it. */
+const KEPT_BYTES = 2 ** 20;
+
+const batchesBySlot = (): RangeMap<Batch> => new RangeMap((batch, from, to) => batch.slice(from, to));
+
+/**
+ * What a leader sent below its first slot. Where the watermark was false, two quorums may report different values there, and one
+ * ballot has one value for a slot (R2).
+ */
+export class Finished {
+  readonly slots = new RangeMap<true>(() => true);
+  /** The latest values, to be sent again if their Accepts were lost or refused. */
+  readonly values = batchesBySlot();
+  #bytes = 0;
+
+  add(from: number, batch: Batch): void {
+    const to = from + batch.count;
+    if (this.values.gaps(from, to).length === 0) return;
+    // Joined with the range before it, so that a long gap takes one entry.
+    this.slots.set(this.slots.rangeAt(from - 1)?.from ?? from, to, true);
+    if (this.#bytes > KEPT_BYTES) {
+      this.values.clear();
+      this.#bytes = 0;
+    }
+    this.values.set(from, to, batch);
+    this.#bytes += batch.bytes.length;
+  }
+}
 
 export class LeaderFinishing {
   readonly from: number;
@@ -31,7 +60,7 @@ export class LeaderFinishing {
   readonly #ctx: Context;
   readonly #log: string;
   readonly #phase1: Phase1;
-  /** What was found and sent again; undefined until a phase-1 quorum has answered. */
+  /** What was found and sent again; undefined until enough acceptors have answered. */
   #flights: readonly Flight[] | undefined;
 
   /** Finishes the slots [from, to) at the leader's ballot. */
@@ -45,7 +74,7 @@ export class LeaderFinishing {
   }
 
   /** The leader sent the slots from `start` on, and of those below, the ones in `finished`. What is to be sent now is added there. */
-  onPromised(acceptor: number, page: Promised, start: number, finished: RangeMap<true>): FinishStep {
+  onPromised(acceptor: number, page: Promised, start: number, finished: Finished): FinishStep {
     if (this.#flights !== undefined) return WAITS;
     const heard = this.#phase1.onPromised(acceptor, page);
     if (heard.kind === 'more') return heard.from > this.from ? { kind: 'too-long', to: heard.from } : WAITS;
@@ -55,28 +84,41 @@ export class LeaderFinishing {
     const { ballot } = this.#phase1;
     const all = this.#phase1.choose(from, this.to);
     // R2: what this leader sent has votes at its ballot. An answer without them would bring another value for the same slot: it is older
-    // than the votes, or the Accept was lost. Nothing is sent, and a learner that still lacks the slots asks again.
+    // than the votes, or the Accept was lost. Unless the leader kept the value, nothing is sent, and a learner asks again.
     const others = all.filter((f) => f.ballot === undefined || !sameBallot(f.ballot, ballot));
-    const isSpent = others.some((f) => finished.within(f.from, Math.min(f.to, start)).length > 0);
-    const isTooFar = others.some((f) => f.batch === undefined && start - f.from > LIMITS.gapSlotsMax);
-    if (isSpent || isTooFar || others.some((f) => f.to > start)) {
-      note(this.#ctx, { kind: 'unfound', log: this.#log, from, to: this.to });
-      return isSpent ? { kind: 'spent' } : OVER;
-    }
-    // Joined with the range before it, so that a long gap takes one entry.
-    if (from < start) finished.set(finished.rangeAt(from - 1)?.from ?? from, Math.min(this.to, start), true);
+    const unkept = others.flatMap((f) => finished.values.gaps(f.from, f.to));
+    if (unkept.some((gap) => finished.slots.within(gap.from, gap.to).length > 0))
+      return this.#unfound({ kind: 'spent' });
+    if (unkept.some((gap) => gap.to > start)) return this.#unfound(OVER);
+    const values = batchesBySlot();
+    for (const found of all) if (found.batch !== undefined) values.set(found.from, found.to, found.batch);
+    for (const kept of finished.values.within(from, this.to)) values.set(kept.from, kept.to, kept.value);
+    const free = values.gaps(from, this.to);
+    if (free.some((gap) => start - gap.from > LIMITS.gapSlotsMax)) return this.#unfound(OVER);
+    if (free.length > 0 && !this.#phase1.hasAll) return WAITS;
     note(this.#ctx, { kind: 'reproposed', log: this.#log, first: from, count: this.to - from });
-    const batches = all.map((found) => found.batch ?? this.#fill(found));
-    const flights = newFlights(this.#ctx, ballot, from, batches);
-    this.#flights = flights;
-    return { kind: 'found', flights };
+    for (const gap of free) values.set(gap.from, gap.to, this.#fill(gap.from, gap.to));
+    const batch = Batch.concat([...values].map(({ value }) => value));
+    if (from < start) finished.add(from, batch.slice(0, Math.min(this.to, start) - from));
+    this.#flights = newFlights(this.#ctx, ballot, from, [batch]);
+    return { kind: 'found', flights: this.#flights };
+  }
+
+  /** Says so if it waited in vain for the acceptors outside the quorum. */
+  onTimeout(): void {
+    if (this.#flights === undefined && this.#phase1.reached) this.#unfound(OVER);
+  }
+
+  #unfound(step: FinishStep): FinishStep {
+    note(this.#ctx, { kind: 'unfound', log: this.#log, from: Math.max(this.from, this.#phase1.floor), to: this.to });
+    return step;
   }
 
   /**
-   * Free slots below the watermark that the leader began at. Either that was false, and nobody else fills them; or a higher ballot chose
-   * them since, and a quorum refuses this one. Phase 1 makes a no-op safe in both cases (R8).
+   * Slots below the watermark that the leader began at, in which no acceptor has a vote. Either that was false, and nobody else fills them;
+   * or a higher ballot chose them since, and a quorum refuses this one. Phase 1 makes a no-op safe in both cases (R8).
    */
-  #fill({ from, to }: Found): Batch {
+  #fill(from: number, to: number): Batch {
     note(this.#ctx, { kind: 'no-op', log: this.#log, first: from, count: to - from });
     return Batch.of(new Array<Uint8Array>(to - from).fill(this.#ctx.noOp));
   }

@@ -7,7 +7,6 @@ import { assert, assertNever } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
 import type { Fifo } from '../../base/fifo.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { RangeMap } from '../../base/range-map.ts';
 import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
 import { checkLog, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
@@ -24,7 +23,7 @@ import {
   transferMs,
 } from './flights.ts';
 import { FullAcceptors } from './full-acceptors.ts';
-import { LeaderFinishing } from './leader-finishing.ts';
+import { Finished, LeaderFinishing } from './leader-finishing.ts';
 import type { Watched } from './progress.ts';
 import { answer, judged } from './proposals.ts';
 import { isReachable, note, sendTo, sentIn, type Admission, type Context, type Proposal } from './types.ts';
@@ -63,8 +62,8 @@ export class Leadership {
   readonly #full = new FullAcceptors();
   #isResigning = false;
   #finishing: LeaderFinishing | undefined;
-  /** The slots below `#start` that it sent to finish them (R2). */
-  readonly #finished = new RangeMap<true>(() => true);
+  /** What it sent below `#start` to finish those slots (R2). */
+  readonly #finished = new Finished();
   /** The end of the slots that a learner last asked to be finished. */
   #wantedBelow = 0;
   #lostBecause: string | undefined;
@@ -92,7 +91,7 @@ export class Leadership {
     ctx.out.push({ kind: 'load-sessions', log, slot: start });
   }
 
-  /** Why it is over: another proposer has the log. Undefined while it goes on. */
+  /** Why it is over: another proposer has the log, or this ballot gets no further. Undefined while it goes on. */
   get lostBecause(): string | undefined {
     return this.#lostBecause;
   }
@@ -497,6 +496,7 @@ export class Leadership {
 
   /** The slots could not be finished in time. */
   #endFinishing(): void {
+    this.#finishing?.onTimeout();
     this.#finishing = undefined;
     // Acceptors that promised a higher ballot never answer at this one. A new ballot is needed, if a quorum is there to promise it.
     const { quorum, down } = this.#ctx;

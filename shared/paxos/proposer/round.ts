@@ -57,8 +57,6 @@ export class Round implements Attempt {
   #to: number;
   #tries = 0;
   #watermark = 0;
-  /** The watermark as it was known before the present ballot was taken. */
-  #watermarkBefore = 0;
   readonly since: number;
   /** Set once, when the round is over. */
   result: AttemptResult | undefined;
@@ -92,7 +90,6 @@ export class Round implements Attempt {
     const ctx = this.#ctx;
     const ballot = freshBallot(ctx, this.log, this.#heardRounds);
     this.#tries++;
-    this.#watermarkBefore = this.#watermark;
     const phase1 = new Phase1(ballot, ctx.quorum, this.#from, false, this.#to);
     this.#phase = { kind: 'preparing', ballot, phase1, since: ctx.now, patience: new Patience(ctx), no: 0, full: 0 };
     sendTo(ctx, undefined, this.#message(ballot, this.#from));
@@ -116,30 +113,38 @@ export class Round implements Attempt {
     const phase = this.#phase;
     if (phase.kind !== 'preparing') return;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - phase.patience.sentAt });
+    const wasReached = phase.phase1.reached;
     const heard = phase.phase1.onPromised(acceptor, page);
     if (heard.kind === 'more' || heard.kind === 'counted') phase.patience.onProgress();
     if (heard.kind === 'more') return sendTo(this.#ctx, acceptor, this.#message(phase.ballot, heard.from));
     if (heard.kind === 'higher') {
       this.#heardRounds.hear(acceptor, heard.ballot);
       phase.no |= 1 << acceptor;
-      if (!this.#isReachable(phase.no)) this.#backOff('rejected');
+      if (this.#awaitsAll || !this.#isReachable(phase.no)) this.#backOff('rejected');
       return;
     }
-    if (heard.kind === 'counted' && phase.phase1.reached) this.#pick(phase.phase1, phase.ballot, phase.since);
+    if (heard.kind !== 'counted' || !phase.phase1.reached) return;
+    if (!wasReached)
+      note(this.#ctx, {
+        kind: 'quorum',
+        phase: 'prepare',
+        protocol: this.#protocol,
+        outcome: 'reached',
+        log: this.log,
+        ballot: phase.ballot,
+        ms: this.#ctx.now - phase.since,
+      });
+    this.#pick(phase.phase1, phase.ballot, phase.no | phase.full);
   }
 
-  /** Phase 1 is done: find the value of every slot, then ask for votes. */
-  #pick(phase1: Phase1, ballot: Ballot, since: number): void {
+  /** A quorum has promised, and `#pick` waits for the other acceptors. */
+  get #awaitsAll(): boolean {
+    return this.#phase.kind === 'preparing' && this.#phase.phase1.reached;
+  }
+
+  /** A quorum has promised: find the value of every slot, then ask for votes. `refused`: the acceptors that refused this ballot. */
+  #pick(phase1: Phase1, ballot: Ballot, refused: number): void {
     const ctx = this.#ctx;
-    note(ctx, {
-      kind: 'quorum',
-      phase: 'prepare',
-      protocol: this.#protocol,
-      outcome: 'reached',
-      log: this.log,
-      ballot,
-      ms: ctx.now - since,
-    });
     this.#watermark = Math.max(this.#watermark, phase1.watermark);
     if (this.task.kind === 'probe' && phase1.watermark > this.#from) return this.#moveTo(phase1.watermark);
     if (this.#from < phase1.floor) {
@@ -147,14 +152,17 @@ export class Round implements Attempt {
         return this.#end({ kind: 'trimmed', floor: phase1.floor });
       this.#from = phase1.floor;
     }
+    const all = phase1.choose(this.#from, this.#to);
+    const gap = all.find((found) => found.batch === undefined && found.from < phase1.watermark);
+    if (gap !== undefined) {
+      // No vote below the watermark: a higher ballot chose the slot after some of these promises, or a disk went back, or the
+      // watermark is false. It is free only if no acceptor has a vote (R10). Where one will not say, the next ballot asks again.
+      const isTooFar = phase1.watermark - gap.from > LIMITS.gapSlotsMax;
+      if (isTooFar || ((refused | ctx.down) & ~phase1.promised) !== 0) return this.#backOff('rejected');
+      if (!phase1.hasAll) return;
+    }
     const batches: Batch[] = [];
-    for (const found of phase1.choose(this.#from, this.#to)) {
-      // The slot is chosen, and this quorum has no vote in it: a higher ballot chose it after some of these promises were made. So
-      // this ballot can choose nothing; the next one is above that. But what was chosen before this ballot was taken has a vote in
-      // every quorum: a watermark that old is false, and the slot is free like any other (R10).
-      const isChosen = found.from >= this.#watermarkBefore && found.from < phase1.watermark;
-      const isTooFar = phase1.watermark - found.from > LIMITS.gapSlotsMax;
-      if (found.batch === undefined && (isChosen || isTooFar)) return this.#backOff('rejected');
+    for (const found of all) {
       const batch = found.batch ?? this.#fill(found.from, found.to, phase1);
       if (batch === undefined) break;
       batches.push(batch);
@@ -265,7 +273,7 @@ export class Round implements Attempt {
       case 'round':
         checkLog(phase.ballot.round <= LIMITS.roundMax, 'R1', roundsUsedUp);
         phase.no |= 1 << acceptor;
-        if (!this.#isReachable(phase.no | phase.full)) this.#backOff('rejected');
+        if (this.#awaitsAll || !this.#isReachable(phase.no | phase.full)) this.#backOff('rejected');
         return;
       case 'busy':
       case 'ahead':
@@ -275,7 +283,7 @@ export class Round implements Attempt {
       case 'ballot':
         if (compareBallots(message.promised, phase.ballot) <= 0) return;
         phase.no |= 1 << acceptor;
-        if (!this.#isReachable(phase.no | phase.full)) this.#backOff('rejected');
+        if (this.#awaitsAll || !this.#isReachable(phase.no | phase.full)) this.#backOff('rejected');
     }
   }
 

@@ -898,15 +898,26 @@ describe('a false watermark, from one Accept at one acceptor, does not last (R10
     expect(small.learned).toEqual(['a', 'no-op', 'kept', 'no-op', 'far', 'b']);
   });
 
+  test.each(['nobody', 'a leader'])('the gap is filled only once all acceptors answer, where %s leads', (who) => {
+    const small = misled(3);
+    small.reaches = (to) => to !== 2;
+    if (who === 'a leader') small.proposer.propose('b', { timeoutMs: 20_000 });
+    small.run(3_000);
+    expect(small.learned).toEqual(['a']);
+    small.reaches = () => true;
+    small.run(5_000);
+    expect(small.learned.slice(0, 4)).toEqual(['a', 'no-op', 'no-op', 'far']);
+  });
+
   test.each([
-    ['a no-op, then a vote', undefined, 'y'],
-    ['a vote, then a no-op', 'x', undefined],
+    ['no vote, then a vote', undefined, 'y'],
+    ['a vote, then none', 'x', undefined],
     ['a vote, then another', 'x', 'y'],
   ])('a leader sends one value for a slot of the gap where its quorums find %s (R2)', (_, x, y) => {
     const small = misled(2);
     if (x !== undefined) small.give(0, accept(classic(1, 2), 1, x));
     if (y !== undefined) small.give(2, accept(classic(1, 3), 1, y));
-    // Acceptors 0 and 1 answer first. What the leader then sends for slot 1 is lost, and so is acceptor 0.
+    // Acceptors 0 and 1 answer first. What the leader first sends for slot 1 is lost, and so is acceptor 0.
     let isLost = false;
     small.reaches = (to, message) => {
       if (isLost) return to !== 0;
@@ -916,6 +927,21 @@ describe('a false watermark, from one Accept at one acceptor, does not last (R10
     };
     small.proposer.propose('b', { timeoutMs: 20_000 });
     small.run(10_000);
-    expect(small.learned).toEqual(['a', y ?? 'no-op', 'far', 'b']);
+    expect(small.learned).toEqual(['a', x ?? y, 'far', 'b']);
   });
+});
+
+describe('below a true watermark (R10)', () => {
+  test.each(['nobody', 'a leader'])(
+    'a rolled-back disk and an acceptor that missed the vote do not replace a chosen value, where %s leads',
+    (who) => {
+      // Acceptors 0 and 2 chose `kept`; then the disk of 0 went back to before that vote. Acceptors 0 and 1 answer first.
+      const small = new Small();
+      small.give(2, accept(classic(1, 2), 0, 'kept'));
+      for (const to of [1, 2]) small.give(to, accept(classic(1, 2), 1, 'next', 1));
+      if (who === 'a leader') small.proposer.propose('b');
+      small.run(3_000);
+      expect(small.learned.slice(0, 2)).toEqual(['kept', 'next']);
+    },
+  );
 });

@@ -552,7 +552,7 @@ describe('R10: finishing below the watermark', () => {
     expect(sentBy(rig)).toEqual(['2 z']);
   });
 
-  test('sends nothing where the answers hold no vote, says so, and goes on: a no-op would be made up', () => {
+  test('sends nothing where the answers hold no vote for its own slots, says so, and goes on: a no-op would be a second value (R2)', () => {
     const { rig, ballot } = chosenTwo();
     rig.out.length = 0;
     // Copies of its own first promises, from before the votes, come late; a leader that stopped for them would stop for nothing.
@@ -596,6 +596,40 @@ describe('R10: finishing below the watermark', () => {
     rig.from(0, promised(ballot));
     rig.from(2, promised(ballot, { votes: [vote(0, classic(1, 0), 'old older')] }));
     expect(sentBy(rig)).toEqual([]);
+  });
+
+  /** A leader that began at slot 4. `finish` has it finish slots below, where a quorum reports these votes of an earlier leader. */
+  function beganAtFour(): { finish: (from: number, values: string) => string[]; isLost: () => boolean } {
+    const rig = new ProposerRig();
+    rig.propose('x');
+    const ballot = campaign(rig);
+    for (const a of [0, 1]) rig.from(a, promised(ballot, { from: 4, watermark: 4, highest: 3 }));
+    const finish = (from: number, values: string): string[] => {
+      // No vote comes for what it sent before, until that finishing has timed out.
+      rig.tick(1_100);
+      rig.step({ kind: 'finish', log: LOG, from, to: from + values.split(' ').length });
+      const votes = [vote(from, classic(0, 0), values)];
+      for (const a of [0, 1]) rig.from(a, promised(ballot, { from, votes, watermark: 4, highest: 3 }));
+      return sentBy(rig);
+    };
+    return { finish, isLost: () => rig.machine.leaderOf(LOG) !== 1 };
+  }
+
+  test('sends slots of an earlier leader again where no vote came for them, and keeps its ballot', () => {
+    const { finish, isLost } = beganAtFour();
+    expect(finish(0, 'a b')).toEqual(['0 a b']);
+    expect(finish(3, 'd')).toEqual(['3 d']);
+    expect(finish(1, 'b c d')).toEqual(['1 b c d']);
+    expect(finish(0, 'a b')).toEqual(['0 a b']);
+    expect(isLost()).toBe(false);
+  });
+
+  test('gives up its ballot where it finds no vote for what it sent and no longer has the value (R2)', () => {
+    const { finish, isLost } = beganAtFour();
+    expect(finish(0, 'a'.repeat(1_100_000))).toHaveLength(1);
+    expect(finish(1, 'b')).toEqual(['1 b']);
+    expect(finish(0, 'other')).toEqual([]);
+    expect(isLost()).toBe(true);
   });
 
   test('below a floor there is nothing to finish', () => {

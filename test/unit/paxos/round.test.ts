@@ -490,18 +490,29 @@ describe('finishing slots that nobody finishes', () => {
     expect(sentBy(rig)).toEqual(['0 a b']);
   });
 
-  test('below the watermark, sends neither a no-op nor a value of its own where a phase-1 quorum has no vote', () => {
+  test.each(['before', 'after'])(
+    'below the watermark, goes to a higher ballot where a quorum has no vote and the last acceptor refuses %s it',
+    (when) => {
+      const { rig, ballot } = finishing(0, 2);
+      if (when === 'before') rig.from(2, rejected(ballot, classic(4, 2)));
+      for (const a of [0, 1]) rig.from(a, promised(ballot, { watermark: 2, highest: 1 }));
+      if (when === 'after') rig.from(2, rejected(ballot, classic(4, 2)));
+      expect(rig.notes()).toContainEqual(
+        expect.objectContaining({ kind: 'quorum', protocol: 'finish', outcome: 'rejected' }),
+      );
+      expect(sentBy(rig)).toEqual([]);
+      rig.tick(200);
+      const [again] = rig.take('prepare');
+      expect(compareBallots(again?.ballot ?? ballot, ballot)).toBeGreaterThan(0);
+    },
+  );
+
+  test('below the watermark, waits for the last acceptor where a quorum has no vote, and sends its vote', () => {
     const { rig, ballot } = finishing(0, 2);
-    rig.from(0, promised(ballot, { watermark: 2, highest: 1 }));
-    rig.from(1, promised(ballot, { watermark: 2, highest: 1 }));
-    // A higher ballot chose it: this one can choose nothing, and the next is above it.
-    expect(rig.notes()).toContainEqual(
-      expect.objectContaining({ kind: 'quorum', protocol: 'finish', outcome: 'rejected' }),
-    );
+    for (const a of [0, 1]) rig.from(a, promised(ballot, { watermark: 2, highest: 1 }));
     expect(sentBy(rig)).toEqual([]);
-    rig.tick(200);
-    const [again] = rig.take('prepare');
-    expect(compareBallots(again?.ballot ?? ballot, ballot)).toBeGreaterThan(0);
+    rig.from(2, promised(ballot, { votes: [vote(0, classic(1, 0), 'a b')] }));
+    expect(sentBy(rig)).toEqual(['0 a b']);
   });
 
   test('begins at the floor where it straddles one', () => {
