@@ -269,7 +269,9 @@ export class LearnerLinks {
         ({ header, stopped, lost }) => {
           // The address of a learner that is gone may be given to another one.
           if (header !== undefined && header.id !== member.id) {
-            member.fails(new SynodError('FAILED_PRECONDITION', `learner ${String(header.id)} answers at its address`));
+            const wrong = member.wrongAddress({ role: 'learner', id: header.id });
+            member.fails(wrong);
+            member.lookAgain(wrong);
             return;
           }
           member.heard();

@@ -1,5 +1,5 @@
 // Goal: a log that cannot go on takes no new values, and does not end the proposer that leads it.
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { Server, ServerCredentials, status as codes } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { createAdmission } from '../../../shared/node/proposer/admission.ts';
@@ -13,6 +13,7 @@ import type { ProposerEvent } from '../../../shared/paxos/proposer/proposer.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
+import { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { Header } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -134,7 +135,10 @@ test('a log takes no values once every learner has stopped or lost it; one that 
   expect(await stoppedAfter(1_000, [1, 2])).toEqual([false, true]);
   // Another learner that got its address does not answer for it.
   one.id = 1;
+  const renew = jest.spyOn(Connection.prototype, 'renew');
+  cleanups.push(() => renew.mockRestore());
   links.place(3, one.address);
-  await until(() => JSON.stringify(errors).includes('learner 1 answers at its address'));
+  await until(() => JSON.stringify(errors).includes(`learner 1 answers at ${one.address}`));
+  expect(renew).toHaveBeenCalledTimes(1);
   expect(links.answers(3)).toBe(false);
 });
