@@ -62,6 +62,7 @@ export function createLogger(options: LoggerOptions): Log {
         used.leftOut++;
         return;
       }
+      if (level === 'fatal' && options.destination === undefined) standardOutput().expectEnd();
       const before = written;
       logger[level](cut(fields), text);
       used.bytes += written - before;

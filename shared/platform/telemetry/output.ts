@@ -74,6 +74,11 @@ export class Output {
     if (this.#timer === undefined && this.#underWay === 0) this.#pour();
   }
 
+  /** The process is about to exit: the next lines wait for `finish`. The thread pool, which a stalled journal may block, would lose them. */
+  expectEnd(): void {
+    if (this.#options.file !== undefined && this.#timer === undefined && this.#underWay === 0) this.#pourLater();
+  }
+
   /**
    * For the end of the process: waits, while nothing else runs, until all is written or the time is over. After half of it only
    * the last line is tried.

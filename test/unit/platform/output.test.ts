@@ -139,6 +139,15 @@ test('a file whose disk gets full within a line goes on there', () => {
   expect(file.reader.read).toBe(numbered(5).join(''));
 });
 
+test('the last words do not go to the thread pool, which may be blocked', () => {
+  const file = new SlowFile();
+  const output = new Output({ write: file.reader.write, file, lastMs: 0 });
+  output.expectEnd();
+  output.write('why\n');
+  output.finish();
+  expect(file.reader.read).toBe('why\n');
+});
+
 test('at the end, the lines that wait follow the write that is under way, and none comes twice', () => {
   const file = new SlowFile();
   let time = 0;
