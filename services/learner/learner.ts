@@ -235,11 +235,11 @@ class LearnerProcess implements RunningLearner {
         lag: () => {
           // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
           const others = this.#peers.links.map(({ id }) => id);
-          const { stalled, stuck } = this.#stuck.look(this.#node.machine.status(), this.#host.clock.now());
+          const { stalled } = this.#stuck.look(this.#node.machine.status(), this.#host.clock.now());
           const connected = others.filter((id) => this.#peers.isUp(id));
-          const heldUp = this.#node.heldUpEverywhere(connected, stalled);
-          // That another learner holds more is only its claim, so a stuck log does not count whatever it says.
-          const lag = this.#node.missing([...this.#node.lost(others), ...heldUp, ...stuck]);
+          const heldUp = this.#node.heldUpEverywhere(connected);
+          const noFurther = this.#node.comparison.noFurtherElsewhere(stalled, connected);
+          const lag = this.#node.missing([...this.#node.lost(others), ...heldUp, ...noFurther]);
           return lag <= LAG_SLOTS_MAX || `catching up: ${String(lag)} slots are missing`;
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.

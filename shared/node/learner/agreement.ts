@@ -28,13 +28,18 @@ interface Dispute {
   readonly theirs: Map<number, Uint8Array>;
 }
 
+interface Equal {
+  readonly slot: number;
+  readonly digest: Uint8Array;
+}
+
 export class Agreement {
   #learners: number;
   #isAlone: boolean;
   readonly #checkpointSlots: number;
   readonly #agreed = new Map<string, number>();
-  /** The greatest slot at which another learner had the same digest, by learner and log. */
-  readonly #equal = new Map<number, Map<string, number>>();
+  /** The greatest slot at which another learner had the same digest, and that digest, by learner and log. */
+  readonly #equal = new Map<number, Map<string, Equal>>();
   /** What other learners have on disk, by log and learner. */
   readonly #held = new Map<string, Map<number, number>>();
   readonly #disputes = new Map<string, Dispute>();
@@ -75,10 +80,15 @@ export class Agreement {
     if ([...dispute.theirs.values()].every((other) => bytesEqual(other, dispute.mine))) this.#disputes.delete(log);
   }
 
+  /** The log has stopped here, or a copy has replaced it: who was equal to the state before says nothing about the state now. */
+  doubt(log: string): void {
+    for (const equal of this.#equal.values()) equal.delete(log);
+  }
+
   /** The log was ended. */
   drop(log: string): void {
     this.#agreed.delete(log);
-    for (const equal of this.#equal.values()) equal.delete(log);
+    this.doubt(log);
     this.#held.delete(log);
     this.#disputes.delete(log);
   }
@@ -92,7 +102,7 @@ export class Agreement {
   compare(learner: number, log: string, slot: number, mine: Uint8Array, theirs: Uint8Array): boolean {
     const isEqual = bytesEqual(mine, theirs);
     const dispute = this.#disputes.get(log);
-    const equal = this.#equal.get(learner) ?? new Map<string, number>();
+    const equal = this.#equal.get(learner) ?? new Map<string, Equal>();
     this.#equal.set(learner, equal);
     if (!isEqual) {
       this.#mismatches++;
@@ -102,7 +112,7 @@ export class Agreement {
       else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
       return false;
     }
-    equal.set(log, Math.max(slot, equal.get(log) ?? 0));
+    if (slot >= (equal.get(log)?.slot ?? 0)) equal.set(log, { slot, digest: copyOf(mine) });
     // A digest covers all slots below it, so learners that are equal here are equal there.
     if (dispute !== undefined && dispute.slot <= slot) {
       dispute.theirs.set(learner, dispute.mine);
@@ -117,7 +127,11 @@ export class Agreement {
   /** Learners that were equal at this slot or above count from the start of a dispute. Otherwise one learner could stop the log again and again. */
   #equalAt(log: string, slot: number, mine: Uint8Array): Dispute['theirs'] {
     const theirs = new Map<number, Uint8Array>();
-    for (const [learner, equal] of this.#equal) if ((equal.get(log) ?? -1) >= slot) theirs.set(learner, mine);
+    for (const [learner, logs] of this.#equal) {
+      const equal = logs.get(log);
+      if (equal === undefined) continue;
+      if (equal.slot > slot || (equal.slot === slot && bytesEqual(equal.digest, mine))) theirs.set(learner, mine);
+    }
     return theirs;
   }
 

@@ -49,6 +49,8 @@ export class Comparison {
   readonly #changed = new Map<number, Set<string>>();
   /** Each kind has its own turn: a search for the few of one kind would pass over the many of the other. */
   readonly #idle = new Map<IdleKind, Iterator<{ readonly log: string; readonly held: number }>>();
+  /** Logs that do not go on here, and the watermarks that connected learners have answered since. */
+  #stalled = new Map<string, Map<number, number>>();
   #isLoading = false;
   /** Logs that were loaded with pauses. If one does not stay in memory, it is loaded at once the next time, or it might never be compared. */
   readonly #loaded = new Set<string>();
@@ -64,6 +66,7 @@ export class Comparison {
 
   down(learner: number): void {
     this.#changed.delete(learner);
+    for (const said of this.#stalled.values()) said.delete(learner);
   }
 
   /** A learner is no longer a member, or began again on an empty disk: its earlier digests count no more. */
@@ -77,6 +80,24 @@ export class Comparison {
   /** More of a log can be read here. */
   changed(log: string): void {
     for (const logs of this.#changed.values()) logs.add(log);
+  }
+
+  /**
+   * Those of the `stalled` logs of which all `connected` learners have answered that they have no more. Silence does not count: a learner
+   * that is far behind has many logs that only wait for their turn. Each call asks again, for the next one.
+   */
+  noFurtherElsewhere(stalled: readonly string[], connected: readonly number[]): string[] {
+    const { store, agreement } = this.#ports;
+    this.#stalled = new Map(stalled.map((log) => [log, this.#stalled.get(log) ?? new Map<number, number>()]));
+    if (connected.length === 0) return agreement.isAlone ? [...stalled] : [];
+    const logs: string[] = [];
+    for (const [log, said] of this.#stalled) {
+      const next = store.progress(log)?.next ?? 0;
+      if (connected.some((learner) => (said.get(learner) ?? 0) > next)) continue;
+      this.changed(log);
+      if (connected.every((learner) => said.has(learner))) logs.push(log);
+    }
+    return logs;
   }
 
   /** Call every `compare.interval`. */
@@ -119,7 +140,8 @@ export class Comparison {
     const wasDisputed = agreement.isDisputed();
     for (const { log, watermark, held } of learned) {
       if (watermark === 0) agreement.withdraw(learner, log);
-      // This learner asks only about logs that it has. Acceptors name the others.
+      this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
+      // Only acceptors name logs that are not here.
       if (store.progress(logName(log)) === undefined) continue;
       onKnown(log, whole(watermark, 'learned.watermark'));
       // Also without its module, so that this learner knows what it lacks.
@@ -144,10 +166,9 @@ export class Comparison {
 
   #addLearned(out: Gathered, log: string): void {
     const { store, stopped } = this.#ports;
-    const progress = store.progress(log);
-    if (progress === undefined) return;
     // What is damaged counts as nothing until a copy has replaced it, also if digests of it were sent before.
-    const { next, held, first } = stopped.of(log)?.isDamaged === true ? { next: 0, held: 0, first: 0 } : progress;
+    const progress = stopped.of(log)?.isDamaged === true ? undefined : store.progress(log);
+    const { next, held, first } = progress ?? { next: 0, held: 0, first: 0 };
     out.learned.push({ log, watermark: next, held, first });
   }
 

@@ -194,11 +194,11 @@ export class LearnerNode {
     return this.applier.waitsFor(log);
   }
 
-  /** Logs that are held up here, and of which none of these learners holds more: clients would be no better off there. `stalled`: more logs that count as held up. */
-  heldUpEverywhere(others: readonly number[], stalled: readonly string[] = []): string[] {
-    const hasMore = (learner: number, log: string): boolean =>
-      this.agreement.heldBy(learner, log) > (this.store.progress(log)?.next ?? 0);
-    return [...this.applier.heldUp(), ...stalled].filter((log) => !others.some((learner) => hasMore(learner, log)));
+  /** Logs that are held up here, and of which none of these learners holds more: clients would be no better off there. */
+  heldUpEverywhere(others: readonly number[]): string[] {
+    return this.applier
+      .heldUp()
+      .filter((log) => others.every((id) => this.agreement.heldBy(id, log) <= (this.store.progress(log)?.next ?? 0)));
   }
 
   /** Slots that are known to have votes and are not applied here, over all logs. */
@@ -450,6 +450,7 @@ export class LearnerNode {
 
   /** R9, R11: a fault in one log stops only that log at this learner. */
   #halt(stopped: Stopped): void {
+    this.agreement.doubt(stopped.log);
     if (!this.stopped.halt(stopped)) return;
     this.applier.post({ kind: 'stopped', log: stopped.log });
     // This learner may hold less of the log than it reported.
@@ -468,6 +469,7 @@ export class LearnerNode {
       this.onCommand(log);
     };
     store.onAdopted = (log) => {
+      this.agreement.doubt(log);
       // At once: from now on the barrier lets `#keepLatest` pass, and the copy may have lifted a limit.
       if (log === RETENTION_LOG) this.#retention = undefined;
     };

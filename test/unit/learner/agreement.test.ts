@@ -114,12 +114,20 @@ describe('R11, among learners', () => {
   test.each<[string, (agreement: Agreement) => unknown]>([
     ['was forgotten', (agreement) => agreement.forget(2)],
     ['found damage', (agreement) => agreement.withdraw(2, 'x')],
+    ['was compared with a state that is gone', (agreement) => agreement.doubt('x')],
     ['differed', (agreement) => agreement.compare(2, 'x', 300, A, C)],
   ])('but not if it %s since', (_, change) => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 300, A, A);
     change(agreement);
     agreement.compare(3, 'x', 256, A, B);
+    expect(verdictOf(agreement)).toBe('disputed');
+  });
+
+  test('nor if this learner has another digest at that slot now', () => {
+    const agreement = new Agreement(3);
+    agreement.compare(2, 'x', 300, A, A);
+    agreement.compare(3, 'x', 300, B, A);
     expect(verdictOf(agreement)).toBe('disputed');
   });
 

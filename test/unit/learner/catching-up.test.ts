@@ -71,7 +71,9 @@ class Learners {
           if (message.kind === 'held') this.isToldStopped = message.isStopped === true;
           return true;
         },
-        toLearner: () => undefined,
+        toLearner: (other, told) => {
+          node.comparison.hear(other, this.#nodes.get(other)!.comparison.answer(told));
+        },
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
         copy: (other, log, from, whole) => this.#copy(other, log, from, whole),
         finish: () => undefined,
@@ -251,6 +253,34 @@ test('slots that one acceptor or other learners claim alone are not missing for 
   expect([node.lag(), node.missing([])]).toEqual([2e6, 0]);
 });
 
+test('a stalled log is excused only once all connected learners have answered that they have no more of it', async () => {
+  const learners = new Learners();
+  const [node, empty, full] = [await learners.start(1), await learners.start(2), await learners.start(3)];
+  await learners.choose([node, empty, full], 3, 'equal');
+  await learners.choose([full], 3, 'not-here');
+  const stalled = ['equal', 'not-here', 'nowhere'];
+  const { comparison, agreement } = node;
+  const excused = (connected: number[]): string[] => {
+    const logs = comparison.noFurtherElsewhere(stalled, connected);
+    comparison.tick();
+    return logs;
+  };
+  // The only learner has nobody to ask.
+  expect(excused([])).toEqual(stalled);
+  agreement.setLearners(3, true);
+  expect(excused([])).toEqual([]);
+  comparison.up(2);
+  expect([excused([2, 3]), excused([2, 3])]).toEqual([[], []]);
+  comparison.up(3);
+  expect([excused([2, 3]), excused([2, 3])]).toEqual([[], ['equal', 'nowhere']]);
+  // Another learner goes on, and this one does not.
+  await learners.choose([full], 4, 'equal');
+  excused([2, 3]);
+  expect(excused([2, 3])).toEqual(['nowhere']);
+  comparison.down(3);
+  expect(excused([2, 3])).toEqual([]);
+});
+
 /** From now on, what the learners put off runs only when the returned function is called, so many turns at a time. */
 function turnByTurn(learners: Learners): (turns: number) => void {
   const later: (() => void)[] = [];
@@ -284,7 +314,6 @@ test('slots behind a long command are not missing, and the command is named as w
   // The control: another learner has come further, so this one is behind.
   node.agreement.holds(2, LOG, 2);
   expect(node.missing(node.heldUpEverywhere([2]))).toBe(200_007);
-  expect(node.heldUpEverywhere([2], [LOG, 'other'])).toEqual(['other']);
   expect(node.waitsFor(LOG)).toMatch(/^applying slot 1 has taken \d\.\d s so far/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
