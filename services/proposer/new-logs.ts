@@ -52,7 +52,7 @@ export class NewLogs {
 
   /** Whether `admit` must come before a proposal to this log. */
   isInDoubt(log: string): boolean {
-    // Synod's own logs always have a place: without them, nobody could end a log.
+    // Synod's own logs have a limit of their own (`ownLogsMax`): without them, nobody could end a log.
     if (this.#logs < CROWDED_LOGS || log.startsWith(RESERVED_LOG_PREFIX)) return false;
     return !this.#known.has(log) && !this.#ports.isLed(log);
   }

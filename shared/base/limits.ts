@@ -6,7 +6,7 @@ export const LIMITS = {
   logNameBytesMax: 256,
   /** Logs of one cluster. */
   logsMax: 100_000,
-  /** How many of them may have the reserved prefix: the logs of probes, state machines and stores. They have a place also above `logsMax`. */
+  /** Logs with the reserved prefix: those of probes, state machines and stores. Up to this number, `logsMax` does not refuse them. */
   ownLogsMax: 5_000,
   /** Logs that were ended. A few bytes of each stay at every acceptor and learner, for ever. */
   endedLogsMax: 1_000_000,

@@ -32,7 +32,7 @@ export class Named {
   /** By the position of the acceptor. */
   readonly #floors: number[] = [];
 
-  /** Returns the greatest floor of all. The latest word of each acceptor counts, so that a false one does not last. */
+  /** Returns the greatest floor of all. The latest word of each acceptor counts: a false one lasts until that acceptor sends a head again. */
   floor(acceptor: number, floor: number): number {
     this.#floors[acceptor] = floor;
     return this.#floors.reduce((a, b) => Math.max(a, b));

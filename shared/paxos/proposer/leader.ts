@@ -5,7 +5,7 @@
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import { Fifo } from '../../base/fifo.ts';
-import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { sameBallot, type Ballot } from '../ballot.ts';
 import type { FromAcceptor, Promised, Rejected } from '../messages.ts';
 import { Campaign, leadPrepare } from './campaign.ts';
@@ -18,7 +18,7 @@ import { freshBallot, note, sendTo, type Admission, type Context, type Proposal 
 
 const REFUSALS = {
   logs: 'the cluster has 100,000 logs (the limit) and takes no new one; use a log that exists',
-  own: 'the cluster has 5,000 logs whose names begin with "synod." (the limit) and takes no new one; synodctl logs --all lists them, and synodctl log end --empty ends those that Synod does not use',
+  own: `the cluster has ${String(LIMITS.ownLogsMax)} logs whose names begin with "${RESERVED_LOG_PREFIX}" (the limit) and takes no new one; synodctl logs --all lists them. Once all learners are updated, synodctl log end --empty ends those whose names Synod could not have made`,
   space:
     'the journals of too many acceptors are full (journal.bytes.max, or no space on the disk), or this log has used its part of them: learners hold too little of it, or it is stopped there (synodctl status says which)',
 };

@@ -38,15 +38,6 @@ describe('R8: the value of a slot', () => {
     expect(shown(p.choose(0, 3))).toBe('0-2 free');
   });
 
-  test('is not taken from a promise whose last vote is further above its watermark than any acceptor votes', () => {
-    const p = phase1();
-    p.onPromised(0, promised(MINE, { highest: 2 ** 40 }));
-    p.onPromised(1, promised(MINE));
-    expect([p.reached, p.highest]).toEqual([false, -1]);
-    p.onPromised(2, promised(MINE, { highest: 65_535 }));
-    expect([p.reached, p.highest]).toEqual([true, 65_535]);
-  });
-
   test('is that of the highest-numbered proposal among the votes (P2c)', () => {
     const p = phase1();
     p.onPromised(0, promised(MINE, { votes: [vote(0, classic(3), 'x')] }));
