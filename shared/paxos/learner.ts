@@ -106,6 +106,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #now = 0;
   /** The acceptor that is asked for values. Rotates if that does not help. */
   #source: number;
+  /** The acceptors that have said something since their connections last ended. */
+  #heard = 0;
 
   constructor(quorum: QuorumSystem, source: number, options: Partial<LearnerOptions> = {}) {
     this.#quorum = quorum;
@@ -164,6 +166,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'acceptor':
         return this.#onAcceptor(event.from, event.message, event.isDropped !== true);
       case 'acceptor-down':
+        this.#heard &= ~(1 << event.acceptor);
         this.#fetches.onDown(event.acceptor);
         if (event.acceptor === this.#source) this.#source = (this.#source + 1) % this.#quorum.size;
         return;
@@ -223,6 +226,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   // ── counting ─────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   #onAcceptor(from: number, message: ToLearner, hasFloor: boolean): void {
+    this.#heard |= 1 << from;
     switch (message.kind) {
       case 'votes':
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);
@@ -303,9 +307,17 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     return isFast(ballot) ? this.#quorum.isFast(voters) : this.#quorum.isPhase2(voters);
   }
 
+  /**
+   * Other learners are believed about the slots below this one. Every chosen slot is known to some acceptor of a quorum, and each request
+   * asks them again. A learner that hears no quorum has only the other learners to follow.
+   */
+  #believedBelow(log: LearnerLog): number {
+    return this.#quorum.isPhase1(this.#heard) ? Math.max(log.named.greatest + 1, log.floor) : Infinity;
+  }
+
   #onChosen(name: string, first: number, batch: Batch, ballot: Ballot): void {
     const log = this.#log(name);
-    const end = first + batch.count;
+    const end = Math.min(first + batch.count, this.#believedBelow(log));
     this.#raiseHead(log, end - 1);
     const from = Math.max(first, log.next);
     if (from >= end || from > log.applied + this.#options.windowSlots) return;
@@ -359,6 +371,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   /** An acceptor says that the log reaches this slot. */
   #onNamed(log: LearnerLog, acceptor: number, slot: number): void {
+    // Requests for what only others claimed do not count: the acceptors get their turn before a learner is asked.
+    if (log.named.greatest < log.next && slot >= log.next) this.#behind.delete(log);
     log.named.by(acceptor, slot, this.#quorum);
     this.#raiseHead(log, slot);
   }
@@ -460,7 +474,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const step = log.step++;
     const from = log.next;
     const to = Math.min(log.head + 1, from + this.#options.fetchSlots);
-    if (from < log.floor || step % 4 === 2) {
+    if (from < log.floor || (step % 4 === 2 && from < this.#believedBelow(log))) {
       this.#out.push({ kind: 'catch-up', log: log.name, from, floor: log.floor });
       this.#gap(log, to, 'learners');
       if (from < log.floor) return;

@@ -32,6 +32,11 @@ export class Named {
   /** By the position of the acceptor. */
   readonly #floors: number[] = [];
 
+  /** The greatest slot that any acceptor has named; −1 for none. */
+  get greatest(): number {
+    return this.#greatest;
+  }
+
   /** Returns the greatest floor of all. The latest word of each acceptor counts: a false one lasts until that acceptor sends a head again. */
   floor(acceptor: number, floor: number): number {
     this.#floors[acceptor] = floor;

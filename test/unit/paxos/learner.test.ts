@@ -320,6 +320,7 @@ describe('what another learner has as chosen', () => {
   test('is handed over from the first slot that is missing, once, and not across a gap (R11)', () => {
     const r = new Rig();
     for (const a of [0, 1]) r.vote(a, votes(classic(1), 0, 'a'));
+    r.step({ kind: 'acceptor', from: 0, message: { kind: 'head', log: LOG, highest: 3, watermark: 0, floor: 0 } });
     expect(told(r, 3, 'd')).toEqual([]);
     expect(told(r, 0, 'a b')).toEqual(['1@7 b']);
     expect(told(r, 0, 'a b')).toEqual([]);
@@ -429,5 +430,45 @@ describe('how far a log reaches', () => {
     const requests = Array.from({ length: 12 }, () => asked(r.tick(1_000))).flat();
     expect(requests).toContain('catch-up 0');
     expect([r.learner.seen(LOG), r.learner.behind]).toEqual([highest + 1, highest < 0 ? 0 : 1]);
+  });
+});
+
+describe('slots of another learner', () => {
+  /** These acceptors have said that the log ends with slot `highest`. Another learner claims three slots. */
+  function claimed(acceptors: readonly number[], highest: number): Rig {
+    const r = new Rig();
+    for (const from of acceptors)
+      r.step({ kind: 'acceptor', from, message: { kind: 'head', log: LOG, highest, watermark: 0, floor: 0 } });
+    r.step({ kind: 'known', log: LOG, next: 3 });
+    return r;
+  }
+  const requests = (r: Rig, count: number): string[] => Array.from({ length: count }, () => asked(r.tick(1e3))).flat();
+  const given = (r: Rig): string[] =>
+    chosenIn(r.step({ kind: 'chosen', log: LOG, first: 0, batch: batch('a b c'), ballot: classic(1) }));
+
+  test('are neither asked for nor taken where a quorum of acceptors has no vote', () => {
+    const r = claimed([0, 1], -1);
+    expect(requests(r, 12)).not.toContain('catch-up 0');
+    expect([given(r), r.learner.seen(LOG)]).toEqual([[], 0]);
+  });
+
+  test('are taken as far as an acceptor has named them', () => {
+    const r = claimed([0, 1], 1);
+    expect(requests(r, 3)).toContain('catch-up 0');
+    expect(given(r)).toEqual(['0@1 a b']);
+  });
+
+  test('are not asked for while the votes are on their way, however long ago it claimed them', () => {
+    const r = claimed([0, 1], -1);
+    requests(r, 2);
+    r.vote(0, votes(classic(1), 0, 'x'));
+    expect(requests(r, 2)).not.toContain('catch-up 0');
+  });
+
+  test('are all taken by a learner that has lost its quorum of acceptors', () => {
+    const r = claimed([0, 1], -1);
+    r.step({ kind: 'acceptor-down', acceptor: 1 });
+    expect(requests(r, 3)).toContain('catch-up 0');
+    expect(given(r)).toEqual(['0@1 a b c']);
   });
 });
