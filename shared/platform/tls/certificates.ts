@@ -33,7 +33,7 @@ export interface CertificatesOptions {
   readonly files: CertificateFiles;
   /** Why a certificate is not for this process. Default: every one is. */
   readonly check?: (certificate: X509Certificate) => string | undefined;
-  /** Whether `ca` signs the certificate of this process, too. Not so for clients, which may have an authority of their own. */
+  /** A member is both server and client, and `ca` signs its certificate, too. Clients may have an authority of their own. */
   readonly isMember?: boolean;
   /** New files are in use. */
   readonly onRenewed?: () => void;
@@ -43,6 +43,7 @@ export interface CertificatesOptions {
 
 /** How often the files are read. Milliseconds. */
 const READ_MS = 5_000;
+const MEMBER_USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' };
 
 type Identity = Parameters<Parameters<experimental.CertificateProvider['addIdentityCertificateListener']>[0]>[0];
 type Authorities = Parameters<Parameters<experimental.CertificateProvider['addCaCertificateListener']>[0]>[0];
@@ -183,6 +184,7 @@ export class Certificates {
     const wrong = this.#options.check?.(x509);
     if (wrong !== undefined)
       throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
+    if (this.#options.isMember === true) requireMemberUsages(x509, files.cert);
     try {
       createSecureContext({ cert, key });
     } catch (error) {
@@ -207,6 +209,16 @@ function certificateOf(pem: Buffer, file = ''): X509Certificate {
   }
   if (pem.includes('-----BEGIN ')) return first;
   throw refusal(`${file} holds no certificate in PEM, but one in DER: convert it with openssl x509 -inform der`);
+}
+
+function requireMemberUsages(x509: X509Certificate, file: string): void {
+  // A certificate that names no usages is good for all.
+  const usages = x509.keyUsage as readonly string[] | undefined;
+  for (const [name, oid] of Object.entries(MEMBER_USAGES))
+    if (usages?.includes(oid) === false)
+      throw refusal(
+        `the certificate in ${file} (tls.cert) lacks the extended key usage ${name}: other members would refuse it; issue one with both serverAuth and clientAuth`,
+      );
 }
 
 function refusal(message: string): SynodError {

@@ -134,6 +134,21 @@ test.each([
   expect(news(member)).toEqual(['renewed']);
 });
 
+test.each([
+  ['serverAuth', 1],
+  ['clientAuth', 2],
+])('a certificate without %s is refused for a member, at a renewal and at a start', (usage, arc) => {
+  const member = open();
+  // The usage becomes that for signing code. The signature is looked at only later.
+  const raw = Buffer.from(new X509Certificate(second!.certificate).raw);
+  raw[raw.indexOf(Buffer.of(0x2b, 6, 1, 5, 5, 7, 3, arc)) + 7] = 3;
+  writePair({ ...second!, certificate: new X509Certificate(raw).toString() });
+  expect(news(member)).toEqual([expect.stringContaining(`lacks the extended key usage ${usage}:`)]);
+  expect(member.certificates.own?.cert.toString()).toBe(first!.certificate);
+  expect(open).toThrow(`lacks the extended key usage ${usage}:`);
+  expect(() => open(false)).not.toThrow();
+});
+
 test('a certificate of another authority of the same name is taken only once that authority is trusted', async () => {
   const [member, other] = [open(), await makeAuthority({ cluster: 'shop' })];
   writePair(await issue(other, MEMBER));
