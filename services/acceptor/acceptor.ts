@@ -115,7 +115,7 @@ class AcceptorProcess implements RunningAcceptor {
       clock: this.#host.clock,
     };
     this.sessions = new Sessions(streams);
-    this.followers = new Followers(streams);
+    this.followers = new Followers(streams, config.learners);
   }
 
   get address(): string {

@@ -13,7 +13,7 @@ export const acceptorSettings = z
   .object({
     ...commonSettings,
     acceptors: addressBook.acceptors,
-    // Every role is started with the same list of addresses; an acceptor calls nobody but acceptors.
+    // Every role is started with the same list of addresses; an acceptor calls nobody but acceptors, and counts only these learners.
     proposers: optional(addressBook.proposers),
     learners: optional(addressBook.learners),
     data: dataFolder,

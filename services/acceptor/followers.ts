@@ -12,6 +12,8 @@ import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
+import { isFixed } from '../../shared/platform/config/values.ts';
+import type { MemberList } from '../../shared/platform/config/values.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
 import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
 import { checkHeader } from '../../shared/wire/codec/header.ts';
@@ -67,6 +69,7 @@ const HEARD_MS = 3_000;
 
 export class Followers {
   readonly #ports: StreamPorts;
+  readonly #learners: MemberList | undefined;
   readonly #byToken = new Map<string, Follower>();
   readonly #diskOf = new Map<number, string>();
   #next = 0;
@@ -78,8 +81,9 @@ export class Followers {
   #flushedAt = -Infinity;
   #timer: NodeJS.Timeout | undefined;
 
-  constructor(ports: StreamPorts) {
+  constructor(ports: StreamPorts, learners: MemberList | undefined) {
     this.#ports = ports;
+    this.#learners = learners;
   }
 
   get size(): number {
@@ -276,7 +280,17 @@ export class Followers {
       { learner: id, disk: learnerDisk, values, peer: follower.context.peer },
       'a learner connected',
     );
+    if (!this.#counts(id))
+      this.#ports.log.warn(
+        { learner: id },
+        'a learner is not among --learners, so its disk does not count for trim.holders: add it there and restart this acceptor',
+      );
     return greeted;
+  }
+
+  /** With the secret, or a certificate for the whole role, a caller chooses its number. Invented learners must not make votes go. */
+  #counts(learner: number): boolean {
+    return this.#learners === undefined || !isFixed(this.#learners) || this.#learners.has(learner);
   }
 
   /** A learner has one disk, the latest that it came with: it must not count for several. Returns the one before, if it was another. */
@@ -310,7 +324,7 @@ export class Followers {
     }
   }
 
-  #onMessage(follower: Follower, { disk }: Greeted, message: FromLearner): void {
+  #onMessage(follower: Follower, { learner, disk }: Greeted, message: FromLearner): void {
     const from = FOLLOW + follower.token;
     switch (message.kind) {
       case 'wish':
@@ -324,6 +338,7 @@ export class Followers {
         return this.#ports.core().post({ kind: 'learner', from, disk, message });
       case 'held':
       case 'ended':
+        if (!this.#counts(learner)) return;
         return this.#ports.core().post({ kind: 'learner', from, disk, message });
       default:
         return assertNever(message);
