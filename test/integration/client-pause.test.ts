@@ -1,12 +1,11 @@
 /**
  * Goal: a client keeps its connection to a proposer that stands still for a while.
- * Method: a relay that passes nothing for longer than two pings take.
+ * Method: a relay that passes nothing for longer than two pings take, on timers that the test moves.
  */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
 import { once } from 'node:events';
 import { createConnection, createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
-import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from '../../shared/client/index.ts';
 import { FakeLog, fakeProposer } from '../unit/client/fakes.ts';
 
@@ -20,19 +19,24 @@ test('a proposer that stands still for 2.5 s gets a value once, over the same co
   });
   await once(relay.listen(0, '127.0.0.1'), 'listening');
   const address = `127.0.0.1:${String((relay.address() as AddressInfo).port)}`;
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'queueMicrotask', 'setImmediate', 'clearImmediate'] });
   const synod = connect({ proposers: [address], timeoutMs: 60_000, attemptMs: 60_000 });
   try {
     await synod.propose('a', 'before');
     for (const each of sockets) each.pause();
     const during = synod.propose('a', 'during');
-    await sleep(2_500);
+    for (let ms = 0; ms < 2_500; ms += 100) {
+      await new Promise(setImmediate);
+      jest.advanceTimersByTime(100);
+    }
     for (const each of sockets) each.resume();
     await during;
     expect([sockets.length, proposer.requests.length]).toEqual([2, 2]);
   } finally {
     synod.close();
+    jest.useRealTimers();
     relay.close();
     for (const each of sockets) each.destroy();
     proposer.stop();
   }
-}, 120_000);
+});

@@ -309,11 +309,11 @@ describe('a stream', () => {
     await until(() => stream.up);
     make('the caller', { kind: 'delay', ms: 100, jitterMs: 0 }, 'out');
     make('the one who answers', { kind: 'delay', ms: 100, jitterMs: 0 }, 'in');
-    for (let n = 0; n < 500; n++) stream.send(numbered(n));
-    // One after the other they would take 100 s.
-    await until(() => heard.length === 500, 20_000);
+    for (let n = 0; n < 4_000; n++) stream.send(numbered(n));
+    // One after the other they would take 400 s at either side, which is longer than `until` waits.
+    await until(() => heard.length === 4_000);
     stream.close();
-  }, 30_000);
+  });
 
   test.each(SIDES)('that lost a message at %s shows what came before it, ends, and begins anew', async (side) => {
     const { stream, heard, downs } = open();

@@ -163,13 +163,9 @@ there('on a cluster to which everything is done', () => {
     return found;
   }
 
-  /** What a list is when it is empty, or when that took too long. */
-  async function soonEmpty(list: () => Promise<string[]>): Promise<string[]> {
-    let last: string[] = [];
-    await eventually('nothing is missing', async () => (last = await list()).length === 0, 15_000).catch(
-      () => undefined,
-    );
-    return last;
+  /** What a list is when it is empty, or when the wait for that hangs. */
+  function soonEmpty(list: () => Promise<string[]>): Promise<string[]> {
+    return eventually('nothing is missing', async () => (await list()).length === 0).then(() => [], list);
   }
 
   test('everything that is to be shown has happened', async () => {

@@ -76,7 +76,7 @@ function fill(left = 256 * 1024): void {
     const waiting = [write('large', 40, 1_000_000), write('other', 3, 100_000)];
     await until(() => isFull);
     store.end('large');
-    await until(() => !isFull, 30_000);
+    await until(() => !isFull);
     await Promise.all(waiting);
     await write('other', 4, 100_000);
     await store.close();
