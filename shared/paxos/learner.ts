@@ -13,7 +13,7 @@ import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { Fetch, Fetched, Head, ToLearner, Votes } from './messages.ts';
 import { bitCount, type QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment, NoteEffect } from './step.ts';
-import { bytesOf, differ, Named, type Tally } from './tally.ts';
+import { bytesOf, differ, Named, voterOf, type Tally } from './tally.ts';
 
 export type LearnerEvent =
   /** From the acceptor at this position in the configuration. `isDropped`: the head stands for votes that had no room, and names no floor. */
@@ -488,7 +488,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     }
     if (step > 0 && step % 4 === 0) this.#source = (this.#source + 1) % this.#quorum.size;
     log.askedFrom = from;
-    const source = chosen === undefined ? this.#source : this.#voter(chosen);
+    const source = chosen === undefined ? this.#source : voterOf(chosen, this.#source, this.#quorum.size);
     const sources = step >= 2 ? (1 << this.#quorum.size) - 1 : 1 << source;
     this.#fetches.onAsked(log.name, sources, this.#now);
     for (let acceptor = 0; acceptor < this.#quorum.size; acceptor++) {
@@ -501,15 +501,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   /** The next slot is chosen, but its value has not arrived: the acceptors that voted for it have the value. */
   #chosenWithoutValue(log: LearnerLog): Tally | undefined {
     return log.tallies.rangeAt(log.next)?.value.find((t) => t.batch === undefined && this.#isChosen(t));
-  }
-
-  /** An acceptor that voted for it: the current source if possible, otherwise the next one in order. */
-  #voter(tally: Tally): number {
-    for (let i = 0; i < this.#quorum.size; i++) {
-      const acceptor = (this.#source + i) % this.#quorum.size;
-      if ((tally.voters & (1 << acceptor)) !== 0) return acceptor;
-    }
-    return this.#source;
   }
 
   #gap(log: LearnerLog, to: number, asked: 'acceptors' | 'learners' | 'finish'): void {

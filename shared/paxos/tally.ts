@@ -22,6 +22,15 @@ export function differ(a: Tally, b: Tally): boolean {
   return a.identity !== undefined && b.identity !== undefined && a.identity !== b.identity;
 }
 
+/** One of `size` acceptors that voted for it: `preferred` if possible, otherwise the next one in order. */
+export function voterOf(tally: Tally, preferred: number, size: number): number {
+  for (let i = 0; i < size; i++) {
+    const acceptor = (preferred + i) % size;
+    if ((tally.voters & (1 << acceptor)) !== 0) return acceptor;
+  }
+  return preferred;
+}
+
 /** How far acceptors say that a log reaches, and where it begins. */
 export class Named {
   /** The greatest slot that two acceptors have named or passed, or one that is a quorum; −1 for none. */
