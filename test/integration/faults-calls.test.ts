@@ -307,11 +307,11 @@ describe('a stream', () => {
   test('is not slower for its length: what is held does not hold up what comes after it', async () => {
     const { stream, heard } = open();
     await until(() => stream.up);
-    make('the caller', { kind: 'delay', ms: 100, jitterMs: 0 }, 'out');
-    make('the one who answers', { kind: 'delay', ms: 100, jitterMs: 0 }, 'in');
-    for (let n = 0; n < 4_000; n++) stream.send(numbered(n));
+    make('the caller', { kind: 'delay', ms: 400, jitterMs: 0 }, 'out');
+    make('the one who answers', { kind: 'delay', ms: 400, jitterMs: 0 }, 'in');
+    for (let n = 0; n < 1_000; n++) stream.send(numbered(n));
     // One after the other they would take 400 s at either side, which is longer than `until` waits.
-    await until(() => heard.length === 4_000);
+    await until(() => heard.length === 1_000);
     stream.close();
   });
 
