@@ -53,6 +53,12 @@ export class Forgetting {
           throw refusal(id, changed, error);
         missing.push(id);
       }
+    if (acceptors.length === 0)
+      throw new SynodError(
+        'UNAVAILABLE',
+        `no acceptor answered, so disk ${disk} may still count; try again`,
+        'unknown',
+      );
     if (changed.length === 0) throw unknownDisk(disk, missing);
     return { learnerDisk: bytesOf(disk, ID_BYTES, 'learner_disk'), acceptors, missing, lost: [...lost] };
   }

@@ -127,7 +127,8 @@ export class ProposeStream {
   }
 
   /**
-   * Writes values (strings as UTF-8) and resolves when all of them are sent. Wait for it before writing more (backpressure). Rejects with
+   * Writes values (strings as UTF-8) and resolves when the stream has taken all of them. Wait for it before writing more (backpressure).
+   * The stream keeps up to `inFlightMax` values without an answer, whatever their size: lower that for large values. Rejects with
    * a ClientError if the stream has ended, or if a written value was refused; `onAnswer` says which one. The outcome is unknown if some
    * of these values were written by then.
    */

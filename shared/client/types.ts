@@ -174,7 +174,7 @@ export interface ProposeStreamOptions {
    * messages per proposal.
    */
   readonly onProgress?: (sequence: number, progress: Told) => void;
-  /** Limit for proposals in flight. Default, and at most, the window of the session: 1,024. */
+  /** Limit for proposals in flight, which stay in memory until they are answered. Default, and at most, the window of the session: 1,024. */
   readonly inFlightMax?: number;
   /** Without any answer for this long, the proposals in flight are abandoned with outcome unknown. Milliseconds, default 30,000. */
   readonly timeoutMs?: number;

@@ -71,7 +71,14 @@ export async function deafMethods(known: Known, from: number): Promise<string[]>
 const TRIES = 300;
 
 /** Leaves out messages and fields, one after the other, as long as the fault remains. */
-async function smallest(attack: Attack, caller: Caller, known: Known): Promise<Attack> {
+async function smallest(found: Attack, caller: Caller, known: Known): Promise<Attack> {
+  // A deadline or a cancellation races with the answer, so the same messages would show the fault only sometimes.
+  const patient: Attack = {
+    ...found,
+    deadlineMs: Infinity,
+    steps: (messages) => found.steps(messages).map((step) => (step === 'cancel' ? 'half-close' : step)),
+  };
+  const attack = faultIn(patient, await perform(patient, caller, known)) === undefined ? found : patient;
   let tries = 0;
   const isFault = async (messages: Attack['messages']): Promise<boolean> =>
     faultIn({ ...attack, messages }, await perform({ ...attack, messages }, caller, known)) !== undefined;

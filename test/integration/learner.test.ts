@@ -5,6 +5,7 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { ClientReadableStream } from '@grpc/grpc-js';
+import { SynodError } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
@@ -380,6 +381,14 @@ describe('for operators', () => {
     });
     cluster.acceptors[2]?.unknownDisks.delete(disk);
     expect(await client.unary(service.forgetLearner, request, call)).toMatchObject({ acceptors: [1, 2, 3] });
+  });
+
+  test('if no acceptor answers, it is not said that none knows the disk', async () => {
+    const request = { header: undefined, learnerDisk: Buffer.alloc(16, 0xe6), learner: 0, force: true };
+    for (const acceptor of cluster.acceptors) acceptor.forgetRefusal = new SynodError('UNAVAILABLE', 'it is away');
+    const refused: unknown = await client.unary(service.forgetLearner, request, call).catch((error: unknown) => error);
+    for (const acceptor of cluster.acceptors) acceptor.forgetRefusal = undefined;
+    expect(refused).toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
   });
 
   test('an error for a log that is not known says so of the cluster only where a quorum was asked', async () => {
