@@ -99,7 +99,7 @@ export async function openTo(
   const connection = connectTo(address, { fromStatus: errorReader(address, role), secured: securedBy(tls) });
   if (await connection.connects(msMax)) return connection;
   connection.close();
-  const why = `nobody answers at ${address}: no connection within ${String(msMax)} ms`;
+  const why = connection.whyNotConnected(msMax);
   throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
 }
 

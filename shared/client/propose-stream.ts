@@ -442,7 +442,7 @@ export class ProposeStream {
         const text = `${address} answered nothing within ${String(attemptMs)} ms`;
         this.#onBroken(new ClientError('DEADLINE_EXCEEDED', text, 'unknown', { address, silent: true }));
       } else if (this.#state.kind === 'opening' && silentMs > CONNECT_MS && !connection.isUp)
-        this.#onBroken(notReached(address, CONNECT_MS));
+        this.#onBroken(notReached(connection, CONNECT_MS));
     }
   }
 

@@ -199,12 +199,13 @@ export async function reach(connection: Connection, ms = CONNECT_MS, signal?: Ab
   if (connection.isUp) return;
   const { address } = connection;
   if (!(await waitWithin({ signal }, (over) => Promise.race([connection.connects(ms), over]))))
-    throw notReached(address, ms);
+    throw notReached(connection, ms);
   if (connection.isClosed)
     throw new ClientError('UNAVAILABLE', `the connection to ${address} was closed`, 'none', { address });
 }
 
-export function notReached(address: string, ms: number): ClientError {
-  const message = `nobody answers at ${address}: no connection within ${String(Math.round(ms))} ms`;
+export function notReached(connection: Connection, ms: number): ClientError {
+  const { address } = connection;
+  const message = connection.whyNotConnected(ms);
   return new ClientError('UNAVAILABLE', message, 'none', { address, unreachable: true, silent: true });
 }

@@ -16,13 +16,16 @@ import type { TlsFiles } from './tls.ts';
 import { clientHeader } from './client.ts';
 import { ClientError, errorReader, messagesOf, worthRetrying } from './errors.ts';
 import { asClientError, sleep } from './retry.ts';
-import { reach } from './routes.ts';
+import { CONNECT_MS, notReached, reach } from './routes.ts';
 import { TraceMerger } from './trace-merge.ts';
 import type { Traced } from './trace-merge.ts';
 
 export { memberName, memberShort, TraceMerger } from './trace-merge.ts';
 export type { Traced } from './trace-merge.ts';
 export type { ProposalId, TracedVotes, TraceEvent, TraceKind, TraceMember, TraceMessage } from '../wire/codec/trace.ts';
+
+/** Time limit for a connection where the lookup of the name is slow. Milliseconds. */
+const LOOK_UP_MS_MAX = 30_000;
 
 export interface TraceOptions {
   /** Only events about this log. Default: all logs. */
@@ -105,7 +108,9 @@ export class TraceFollower implements AsyncIterable<Traced> {
     signal?.addEventListener('abort', cancel, { once: true });
     if (signal?.aborted === true) cancel();
     this.#stream = messagesOf(stream, connection);
-    this.#first = reach(connection).then(async () => {
+    this.#first = connection.connectsOnceFound(CONNECT_MS, LOOK_UP_MS_MAX).then(async (connects) => {
+      if (!connects) throw notReached(connection, CONNECT_MS);
+      await reach(connection);
       const response = await this.#next();
       if (response !== undefined) return response;
       throw new ClientError('UNAVAILABLE', `${address} ended the trace before it began`, 'none', { address });

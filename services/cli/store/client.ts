@@ -87,8 +87,8 @@ export class StoreClient {
       });
     this.#connections.set(address, connection);
     const ms = Math.min(CONNECT_MS, timeoutMs);
-    if (!(await connection.connects(ms))) {
-      const why = `nobody answers at ${address}: no connection within ${String(ms)} ms`;
+    if (!(await connection.connectsOnceFound(ms, timeoutMs))) {
+      const why = connection.whyNotConnected(ms);
       throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
     }
     this.#token ??= await this.#logIn(connection);

@@ -13,6 +13,7 @@ import type { SynodError } from '../../base/errors.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { errorReader } from './call-error.ts';
 import type { Method } from './methods.ts';
+import { isLookingUp, targetOf } from './names.ts';
 import { channelOptions } from './options.ts';
 import type { ChannelTuning } from './options.ts';
 
@@ -108,14 +109,25 @@ export class Connection {
     });
   }
 
+  /** For callers that try only once: the same, but where the time went into the lookup of the name, it waits for `msMax` in all. */
+  async connectsOnceFound(ms: number, msMax: number): Promise<boolean> {
+    return (await this.connects(ms)) || (isLookingUp(this.address) && this.connects(msMax - ms));
+  }
+
+  /** Why there is no connection after so many milliseconds. */
+  whyNotConnected(ms: number): string {
+    const why = isLookingUp(this.address) ? ': the lookup of its name is slow; check the name servers' : '';
+    return `nobody answers at ${this.address}: no connection within ${String(Math.round(ms))} ms${why}`;
+  }
+
   #open(ownConnection = this.#options.ownConnection ?? false): Client {
     const { interceptors = [] } = this.#options;
     const options = channelOptions({ ...this.#options, ownConnection });
     const { secured } = this.#options;
     if (secured === undefined)
-      return new Client(this.address, credentials.createInsecure(), { ...options, interceptors });
+      return new Client(targetOf(this.address), credentials.createInsecure(), { ...options, interceptors });
     const host = hostOf(this.address);
-    return new Client(portAbove(this.address, secured.portOffset ?? 0), secured.credentials(host), {
+    return new Client(targetOf(portAbove(this.address, secured.portOffset ?? 0)), secured.credentials(host), {
       ...options,
       interceptors,
       // TLS names hosts, not addresses (RFC 6066, section 3). The credentials check the address itself.

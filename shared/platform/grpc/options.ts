@@ -52,8 +52,6 @@ export function channelOptions(tuning: ChannelTuning): ChannelOptions {
     'grpc.keepalive_permit_without_calls': 1,
     'grpc.initial_reconnect_backoff_ms': 100,
     'grpc.max_reconnect_backoff_ms': 1_000,
-    'grpc.dns_min_time_between_resolutions_ms': 1_000,
-    'grpc.service_config_disable_resolution': 1,
     // A proxy named in the environment is for the web, not for the cluster.
     'grpc.enable_http_proxy': 0,
     // Whether a request may be sent twice is the business of the protocol (R12), not of the transport.

@@ -2,13 +2,17 @@
  * Goal: an address that swallows packets costs a client one wait, not one for each call, whoever names it as the leader.
  * Method: a listener that never accepts, and counts of who was asked; no time is measured.
  */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import dns from 'node:dns';
+import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { connect, followTrace } from '../../../shared/client/index.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
+import { connect as connectTo } from '../../../shared/platform/grpc/connection.ts';
+import type { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { swallower } from '../../support/swallower.ts';
 import type { Swallower } from '../../support/swallower.ts';
+import { until } from '../../support/until.ts';
 import { FakeLog, fakeLearner, fakeProposer } from './fakes.ts';
 
 let gone: Swallower;
@@ -107,4 +111,74 @@ test('the only address gets a new connection after silence, because another prop
   expect(routes.pick('a')).toBe(first);
   routes.failed('a', first, new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { silent: true }));
   expect(routes.pick('a')).not.toBe(first);
+});
+
+/** The lookups that the system's resolver was asked for. Each ends when the test says so. */
+function heldLookups(): { readonly name: string; readonly end: (ip?: string) => void }[] {
+  const held: ReturnType<typeof heldLookups> = [];
+  const lookup = (name: string): Promise<unknown> =>
+    new Promise((resolve, reject) => {
+      held.push({
+        name,
+        end: (ip) => (ip === undefined ? reject(new Error('ENOTFOUND')) : resolve([{ address: ip }])),
+      });
+    });
+  const spy = jest.spyOn(dns.promises, 'lookup').mockImplementation(lookup as typeof dns.promises.lookup);
+  cleanups.push(() => spy.mockRestore());
+  return held;
+}
+
+function connecting(address: string): Connection {
+  const connection = connectTo(address);
+  cleanups.push(() => connection.close());
+  void connection.connects(0);
+  return connection;
+}
+
+test('a lookup that outlasts renewals is the only one of its name, and serves the channels that come after it', async () => {
+  const alive = await fakeProposer(new FakeLog());
+  cleanups.push(alive.stop);
+  const held = heldLookups();
+  const connection = connecting(alive.address.replace(/.*:/, 'slow.test:'));
+  for (let renewals = 0; renewals < 3; renewals++) {
+    connection.renew();
+    await connection.connects(0);
+  }
+  expect(held.map(({ name }) => name)).toEqual(['slow.test']);
+  expect(connection.whyNotConnected(1)).toContain('the lookup of its name is slow');
+  const patient = connection.connectsOnceFound(0, 60_000);
+  const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 4_000);
+  cleanups.push(() => now.mockRestore());
+  await connection.connects(0);
+  held[0]!.end('127.0.0.1');
+  expect([await patient, connection.isUp]).toEqual([true, true]);
+
+  connection.renew();
+  await connection.connects(60_000);
+  expect([connection.isUp, held.length]).toEqual([true, 1]);
+  // Later the name may stand for another host.
+  now.mockReturnValue(performance.now() + 5_000);
+  connection.renew();
+  await connection.connects(0);
+  expect(held).toHaveLength(2);
+});
+
+test('names that were not found take turns, and other names do not wait for them', async () => {
+  const held = heldLookups();
+  const absent = Array.from({ length: 8 }, (_, at) => connecting(`absent-${String(at)}.test:1`));
+  for (const { end } of held.splice(0)) end();
+  for (const connection of absent) {
+    await connection.connects(60_000);
+    connection.renew();
+    void connection.connects(0);
+  }
+  connecting('other.test:1');
+  // libuv gives lookups half of its threads.
+  expect(held.length).toBeLessThanOrEqual(Number(process.env['UV_THREADPOOL_SIZE'] ?? 4) / 2);
+  expect(held.at(-1)?.name).toBe('other.test');
+  await until(() => {
+    for (const { end } of held) end();
+    return held.length > absent.length;
+  });
+  held.at(-1)?.end();
 });
