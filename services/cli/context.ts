@@ -88,16 +88,17 @@ export async function withClient<T>(
 
 /**
  * A connection to an address where a member of this role should be. Rejects with a ClientError, outcome none, where it does not stand
- * within so many milliseconds: packets to the address may be swallowed.
+ * within so many milliseconds: packets to the address may be swallowed. A slow lookup of its name may take up to `lookUpMsMax`.
  */
 export async function openTo(
   { tls }: Pick<Context, 'tls'>,
   role: RoleName,
   address: string,
   msMax: number,
+  lookUpMsMax = msMax,
 ): Promise<Connection> {
   const connection = connectTo(address, { fromStatus: errorReader(address, role), secured: securedBy(tls) });
-  if (await connection.connects(msMax)) return connection;
+  if (await connection.connectsOnceFound(msMax, lookUpMsMax)) return connection;
   connection.close();
   const why = connection.whyNotConnected(msMax);
   throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
@@ -113,7 +114,7 @@ export async function ask<Req, Res>(
   timeoutMs: number,
   connectMs = timeoutMs,
 ): Promise<Res> {
-  const connection = await openTo(context, role, address, connectMs);
+  const connection = await openTo(context, role, address, connectMs, timeoutMs);
   try {
     return await connection.unary(method, request, { timeoutMs });
   } finally {

@@ -7,7 +7,7 @@ const REST = { factor: 3, msMax: 250 };
 
 /**
  * All who ask until the work begins get one answer, so none is older than its question. It begins in the next turn of the event loop, or
- * after its rest: work that walks all logs takes a quarter of the time, however many ask.
+ * after its rest: however many ask, work of up to 80 ms takes at most a quarter of the time.
  */
 export function oncePerTurn<T>(work: () => T | Promise<T>): () => Promise<T> {
   let answer: Promise<T> | undefined;

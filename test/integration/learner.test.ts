@@ -383,7 +383,7 @@ describe('for operators', () => {
     expect(await client.unary(service.forgetLearner, request, call)).toMatchObject({ acceptors: [1, 2, 3] });
   });
 
-  test('if no acceptor answers, it is not said that none knows the disk', async () => {
+  test('forget is UNAVAILABLE, not NOT_FOUND, if no acceptor answers', async () => {
     const request = { header: undefined, learnerDisk: Buffer.alloc(16, 0xe6), learner: 0, force: true };
     for (const acceptor of cluster.acceptors) acceptor.forgetRefusal = new SynodError('UNAVAILABLE', 'it is away');
     const refused: unknown = await client.unary(service.forgetLearner, request, call).catch((error: unknown) => error);

@@ -84,7 +84,7 @@ export class Comparison {
 
   /**
    * Those of the `stalled` logs of which all `connected` learners have answered that they have no more. Silence does not count: a learner
-   * that is far behind has many logs that only wait for their turn. Each call asks again, for the next one.
+   * that is far behind has many logs that only wait for their turn. Each call asks again, unless a learner has said that it has more.
    */
   noFurtherElsewhere(stalled: readonly string[], connected: readonly number[]): string[] {
     const { store, agreement } = this.#ports;

@@ -397,7 +397,7 @@ export class FastLog {
   }
 
   onTick(): void {
-    // R14: what is answered counts against no limit any more. Others may have waited behind it.
+    // R14: answered proposals count against no limit, so they must not stay here. Others may have waited behind them.
     if (this.#queue.drop(({ done }) => done) > 0) this.#pump();
     const flight = this.#flight;
     const { now, options } = this.#ctx;

@@ -48,7 +48,7 @@ export class Finished {
       this.values.clear();
       this.#bytes = 0;
     }
-    this.values.set(from, to, batch);
+    this.values.set(from, to, batch.kept());
     this.#bytes += batch.bytes.length;
   }
 }

@@ -35,7 +35,7 @@ export class Leader {
   readonly #watched: Watched;
   /** Asks whether another proposer could be elected, before this one resigns. */
   #poll: { readonly ballot: Ballot; readonly since: number; willing: number } | undefined;
-  /** Proposals ran out of time here. Their retries are to find what its campaigns have shown, so it stays until the next may begin. */
+  /** Proposals timed out here. This object stays until the next campaign may begin, so that their retries know of the failed ones. */
   #expectsRetries = false;
 
   constructor(ctx: Context, log: string) {
@@ -256,7 +256,7 @@ export class Leader {
   // ── time ───────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   onTick(): void {
-    // R14: what is answered counts against no limit any more, and is no reason for a campaign.
+    // R14: answered proposals count against no limit, so they must not stay here or cause a campaign.
     if (this.#queue.drop(({ done }) => done) > 0) this.#expectsRetries = true;
     this.#watched.dropDone();
     if (this.#poll !== undefined && this.#ctx.now - this.#poll.since >= this.#ctx.options.timeoutMs)

@@ -13,7 +13,7 @@ import { backoffMs, type Context, type Proposal } from './types.ts';
 
 export const SHUTTING_DOWN = 'this proposer is shutting down';
 
-/** Logs without proposals that are taken over at once. Campaigns and session tables of logs with proposals wait behind so many at most. */
+/** How many logs without proposals are taken over at a time. A log with a proposal waits behind at most so many. */
 export const TAKE_OVERS_MAX = 256;
 /** For so many timeouts a proposer tries to take a log over. */
 const EAGER_TIMEOUTS = 4;

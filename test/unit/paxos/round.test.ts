@@ -491,7 +491,7 @@ describe('finishing slots that nobody finishes', () => {
   });
 
   test.each(['before', 'after'])(
-    'below the watermark, goes to a higher ballot where a quorum has no vote and the last acceptor refuses %s it',
+    'below the watermark, goes to a higher ballot where a quorum has no vote and the last acceptor refuses %s that quorum',
     (when) => {
       const { rig, ballot } = finishing(0, 2);
       if (when === 'before') rig.from(2, rejected(ballot, classic(4, 2)));
