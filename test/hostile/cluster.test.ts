@@ -24,7 +24,9 @@ let harness: Harness;
 beforeAll(async () => {
   await built();
   // Where faults may be made, their messages are read, too. The others run as in production.
-  harness = await Harness.start({ roleArguments: { learner: ['--faults'] } });
+  // Acceptors without a fixed list of learners, as on Kubernetes, also count the invented ones. They never look the name up.
+  const acceptor = ['--learners', 'dns:learners.invalid:7301'];
+  harness = await Harness.start({ roleArguments: { learner: ['--faults'], acceptor } });
 });
 afterAll(() => harness.stop());
 
