@@ -17,7 +17,7 @@ import { IS_INSTALLED, LOOKED_AT, START_WITH } from '../../shared/client/local-p
 import { acceptorsIn, checkPortBase, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
-import { table } from '../../services/cli/table.ts';
+import { table } from '../../shared/view/table.ts';
 import { claimFolder, refuseRunning } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
 import {

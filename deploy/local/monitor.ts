@@ -2,7 +2,7 @@
 import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { z } from 'zod';
-import { findEndpoints } from '../../services/cli/endpoints.ts';
+import { findEndpoints } from '../../shared/view/endpoints.ts';
 import { listens } from '../../shared/client/places.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';

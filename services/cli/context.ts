@@ -1,18 +1,15 @@
 /** What all commands share. */
-import { errorReader, isOtherRole } from '../../shared/client/errors.ts';
-import { ClientError, connect } from '../../shared/client/index.ts';
+import { connect } from '../../shared/client/index.ts';
 import type { SynodClient, TlsFiles } from '../../shared/client/index.ts';
 import { readTls } from '../../shared/client/places.ts';
-import { securedBy } from '../../shared/client/tls.ts';
 import { readDuration, readSize, sizeText } from '../../shared/platform/config/values.ts';
-import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
-import type { Connection } from '../../shared/platform/grpc/connection.ts';
-import type { Method } from '../../shared/platform/grpc/methods.ts';
-import { findEndpoints } from './endpoints.ts';
-import type { EndpointOptions, Endpoints, RoleName } from './endpoints.ts';
-import { EXIT, UsageError } from './exit.ts';
+import { findEndpoints } from '../../shared/view/endpoints.ts';
+import type { EndpointOptions, RoleName } from '../../shared/view/endpoints.ts';
+import type { Reach } from '../../shared/view/reach.ts';
+import { EXIT } from './exit.ts';
+import { UsageError } from '../../shared/view/usage.ts';
 import type { Io } from './io.ts';
-import { ageText } from './table.ts';
+import { ageText } from '../../shared/view/text.ts';
 
 /** The options of every command that talks to a cluster. */
 export interface CommonOptions extends EndpointOptions {
@@ -23,18 +20,12 @@ export interface CommonOptions extends EndpointOptions {
   readonly tlsKey?: string;
 }
 
-export interface Context {
+export interface Context extends Reach {
   readonly io: Io;
   readonly json: boolean;
-  readonly timeoutMs: number;
-  readonly endpoints: Endpoints;
-  /** Undefined: no TLS. */
-  readonly tls?: TlsFiles | undefined;
 }
 
 const TIMEOUT_MS = 5_000;
-/** How long an address may take to accept a connection where another one can be asked instead. Milliseconds. */
-const CONNECT_MS = 2_000;
 
 export async function contextOf(options: CommonOptions, io: Io): Promise<Context> {
   return {
@@ -82,71 +73,6 @@ export async function withClient<T>(
   } finally {
     client.close();
   }
-}
-
-/**
- * A connection to an address where a member of this role should be. Rejects with a ClientError, outcome none, where it does not stand
- * within so many milliseconds: packets to the address may be swallowed. A slow lookup of its name may take up to `lookUpMsMax`.
- */
-export async function openTo(
-  { tls }: Pick<Context, 'tls'>,
-  role: RoleName,
-  address: string,
-  msMax: number,
-  lookUpMsMax = msMax,
-): Promise<Connection> {
-  const connection = connectTo(address, { fromStatus: errorReader(address, role), secured: securedBy(tls) });
-  if (await connection.connectsOnceFound(msMax, lookUpMsMax)) return connection;
-  connection.close();
-  const why = connection.whyNotConnected(msMax);
-  throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
-}
-
-/** One request to one address, where a member of this role should be. Rejects with a ClientError. */
-export async function ask<Req, Res>(
-  context: Pick<Context, 'tls'>,
-  role: RoleName,
-  address: string,
-  method: Method<Req, Res>,
-  request: Req,
-  timeoutMs: number,
-  connectMs = timeoutMs,
-): Promise<Res> {
-  const connection = await openTo(context, role, address, connectMs, timeoutMs);
-  try {
-    return await connection.unary(method, request, { timeoutMs });
-  } finally {
-    connection.close();
-  }
-}
-
-/**
- * One request to the first of a role that answers. Another is asked only where one did not get it or, if the request does the same when
- * it is made twice (`repeatable`), where one is silent.
- */
-export async function askAny<Req, Res>(
-  context: Context,
-  role: RoleName,
-  method: Method<Req, Res>,
-  request: Req,
-  { repeatable = false } = {},
-): Promise<Res> {
-  const { timeoutMs } = context;
-  const addresses = context.endpoints.reachable(role);
-  let last: unknown;
-  for (const address of addresses) {
-    const connectMs = address === addresses.at(-1) ? timeoutMs : Math.min(CONNECT_MS, timeoutMs);
-    try {
-      return await ask(context, role, address, method, request, timeoutMs, connectMs);
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error;
-      const isUnsent = (error.code === 'UNAVAILABLE' || isOtherRole(error)) && error.outcome === 'none';
-      if (!isUnsent && !(repeatable && error.silent)) throw error;
-      // That one may have had it counts for more than that another did not.
-      if (!(last instanceof ClientError) || last.outcome === 'none') last = error;
-    }
-  }
-  throw last;
 }
 
 /** A whole number of a flag. Throws UsageError with the flag and the limits. */

@@ -1,7 +1,8 @@
 /** What a command ends with: its exit code, and one line on standard error when it failed (R15). */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ClientError } from '../../shared/client/index.ts';
-import { showLine } from './text.ts';
+import { showLine } from '../../shared/view/text.ts';
+import { UsageError } from '../../shared/view/usage.ts';
 
 /** Exit codes of every command; part of what scripts rely on. */
 export const EXIT = {
@@ -27,11 +28,6 @@ Exit codes: 0 done; 1 refused: what was refused had no effect; 2 wrong usage;
 
 /** What is said of a change that Ctrl-C came into. */
 export const INTERRUPTED = 'interrupted before there was an answer: it may have taken effect, or may still do so';
-
-/** A command line that cannot be meant. */
-export class UsageError extends Error {
-  override readonly name = 'UsageError';
-}
 
 /** Some of what was asked for is done, and the rest was not tried. */
 export class PartialError extends Error {

@@ -1,21 +1,16 @@
 /** The outside of a command, which tests can replace. */
 import { listens } from '../../shared/client/places.ts';
-import type { MemberLookup } from '../../shared/platform/discovery/directory.ts';
+import type { Surroundings } from '../../shared/view/endpoints.ts';
 
-export interface Io {
+export interface Io extends Surroundings {
   readonly out: (line: string) => void;
   readonly err: (line: string) => void;
   /** Takes bytes as they are, where standard output is no terminal. */
   readonly pipe?: (bytes: Uint8Array) => void;
-  readonly env: Readonly<Record<string, string | undefined>>;
   /** Standard input. */
   readonly input: AsyncIterable<Uint8Array | string>;
   /** False when standard input is a terminal, where nobody means it as a list of values. */
   readonly piped: boolean;
-  /** Whether something listens on an address. */
-  readonly listens: (address: string) => Promise<boolean>;
-  /** Asks DNS for members. Default: the servers of this machine, or SYNOD_DISCOVERY_SERVER. */
-  readonly lookup?: MemberLookup;
   /** Cells of a terminal's line. Default 80. */
   readonly columns?: number;
   /** Whether colours are shown. Default: not. */

@@ -2,8 +2,8 @@
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 import { messageOf } from '../../shared/base/errors.ts';
-import { UsageError } from './exit.ts';
-import { showName } from './text.ts';
+import { UsageError } from '../../shared/view/usage.ts';
+import { showName } from '../../shared/view/text.ts';
 
 const LF = 0x0a;
 const CR = 0x0d;

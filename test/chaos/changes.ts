@@ -6,10 +6,10 @@
  */
 import { readdirSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { Acceptors } from '../../services/cli/configuration/acceptors.ts';
-import type { Wish } from '../../services/cli/configuration/acceptors.ts';
-import { progressOf } from '../../services/cli/configuration/progress.ts';
-import type { View } from '../../services/cli/configuration/progress.ts';
+import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
+import type { Wish } from '../../shared/view/configuration/acceptors.ts';
+import { progressOf } from '../../shared/view/configuration/progress.ts';
+import type { View } from '../../shared/view/configuration/progress.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { journalsOn } from '../../shared/journal/parts.ts';
 import { hasBothQuorums, idsOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';

@@ -8,7 +8,7 @@ import { parse } from 'yaml';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
-import { parseEndpoints } from '../../services/cli/endpoints.ts';
+import { parseEndpoints } from '../../shared/view/endpoints.ts';
 import { loadConfig } from '../../shared/platform/config/load.ts';
 import { ROOT, textOf } from '../tidy/source.ts';
 import { describeWith } from '../examples/support.ts';

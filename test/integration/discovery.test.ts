@@ -1,6 +1,6 @@
 /** Goal: what DNS says of members is read as it is meant. Method: the lookup that ships asks a DNS server on loopback. */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { findEndpoints } from '../../services/cli/endpoints.ts';
+import { findEndpoints } from '../../shared/view/endpoints.ts';
 import type { DnsName } from '../../shared/platform/config/values.ts';
 import { DnsLookup } from '../../shared/platform/discovery/dns-lookup.ts';
 import { DnsServer } from '../support/dns-server.ts';

@@ -4,9 +4,9 @@
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
-import { Acceptors } from '../../services/cli/configuration/acceptors.ts';
-import type { Plan } from '../../services/cli/configuration/acceptors.ts';
-import { warningsOf } from '../../services/cli/configuration/words.ts';
+import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
+import type { Plan } from '../../shared/view/configuration/acceptors.ts';
+import { warningsOf } from '../../shared/view/configuration/words.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import type { SynodError } from '../../shared/base/errors.ts';

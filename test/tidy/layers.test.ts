@@ -20,6 +20,7 @@ const BELOW: Readonly<Record<string, readonly string[]>> = {
   node: ['store', 'replica', 'ports', 'wire', 'paxos', 'machine', 'base'],
   platform: ['grpc-server', 'node', 'journal', 'replica', 'ports', 'wire', 'paxos', 'machine', 'base'],
   client: ['platform', 'node', 'ports', 'wire', 'paxos', 'machine', 'base'],
+  view: ['client', 'platform', 'node', 'store', 'ports', 'wire', 'paxos', 'machine', 'base'],
 };
 
 /** What a room may import from outside the repository. Rooms that are missing may import anything that is installed. */

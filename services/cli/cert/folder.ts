@@ -4,7 +4,7 @@ import { chmodSync, chownSync, existsSync, renameSync, rmSync, statSync, writeFi
 import { join } from 'node:path';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { makeFolder } from '../../../shared/platform/make-folder.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { isMemberName } from './names.ts';
 import { certificatesIn, clusterOf, factsOf, textIn } from './read.ts';
 import type { Pair } from './x509.ts';

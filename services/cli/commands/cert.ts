@@ -17,11 +17,12 @@ import { domainOf, hostsOf, isMemberName } from '../cert/names.ts';
 import { dayText, factsOf } from '../cert/read.ts';
 import type { Pair } from '../cert/x509.ts';
 import { parseNumber } from '../context.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import { EXIT } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
-import { table } from '../table.ts';
-import { showLine } from '../text.ts';
+import { table } from '../../../shared/view/table.ts';
+import { showLine } from '../../../shared/view/text.ts';
 
 export interface CertOptions {
   readonly dir?: string;

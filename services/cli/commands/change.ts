@@ -5,8 +5,8 @@ import { idsOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { isQuorumSetting, QUORUM_FORMS } from '../../../shared/paxos/quorum/setting.ts';
 import { parseHostPort } from '../../../shared/platform/config/values.ts';
-import { Acceptors } from '../configuration/acceptors.ts';
-import type { OnProgress, Plan, Wish } from '../configuration/acceptors.ts';
+import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
+import type { OnProgress, Plan, Wish } from '../../../shared/view/configuration/acceptors.ts';
 import { secretOf, usualDataOf } from '../configuration/secret.ts';
 import type { Secret, SecretOptions } from '../configuration/secret.ts';
 import {
@@ -18,13 +18,14 @@ import {
   progressLines,
   warningsOf,
   whenOf,
-} from '../configuration/words.ts';
+} from '../../../shared/view/configuration/words.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
-import { EXIT, PartialError, UsageError } from '../exit.ts';
+import { EXIT, PartialError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { readLine } from '../io.ts';
 import { FIRST_PORT, HOST, LOOKED_AT, START } from '../../../shared/client/local-ports.ts';
-import { showLine } from '../text.ts';
+import { showLine } from '../../../shared/view/text.ts';
 
 export interface ChangeOptions extends SecretOptions {
   readonly address?: string;

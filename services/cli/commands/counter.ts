@@ -5,8 +5,9 @@ import type { CounterCommand, CounterList, CounterQuestion, CounterResult } from
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
-import { EXIT, PartialError, UsageError } from '../exit.ts';
-import { showName } from '../text.ts';
+import { EXIT, PartialError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { showName } from '../../../shared/view/text.ts';
 import { askBytes, executeBytes } from './machine.ts';
 
 export interface CounterOptions {

@@ -15,11 +15,11 @@ import { multi } from '../demo/multi.ts';
 import { partition } from '../demo/partition.ts';
 import { Stage, TooLateError } from '../demo/stage.ts';
 import type { Kill, StageOptions } from '../demo/stage.ts';
-import type { RoleName } from '../endpoints.ts';
-import { UsageError } from '../exit.ts';
-import { showName } from '../text.ts';
+import type { RoleName } from '../../../shared/view/endpoints.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { showName } from '../../../shared/view/text.ts';
 import { svgOf } from '../trace/svg.ts';
-import { gather, withPresentAcceptors } from './gather.ts';
+import { gather, withPresentAcceptors } from '../../../shared/view/gather.ts';
 
 export interface DemoOptions extends CommonOptions {
   readonly fast?: boolean;

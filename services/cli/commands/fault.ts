@@ -7,14 +7,14 @@ import type { FaultAction, FaultDirection, FaultPeer, FaultsInForce, NewFault } 
 import { actionText, FAULT_LIMITS, peersText } from '../../../shared/wire/codec/fault.ts';
 import { OK, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import type { Endpoints, Place } from '../endpoints.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import type { Endpoints, Place } from '../../../shared/view/endpoints.ts';
+import { EXIT } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { nameOf, readSides } from '../members.ts';
 import type { Named } from '../members.ts';
 import { Sheet } from '../sheet.ts';
-import { ageText } from '../table.ts';
-import { countText, showLine } from '../text.ts';
-import { withPresentAcceptors } from './gather.ts';
+import { ageText, countText, showLine } from '../../../shared/view/text.ts';
+import { withPresentAcceptors } from '../../../shared/view/gather.ts';
 import { requireSomebody } from './status.ts';
 
 export interface FaultOptions extends CommonOptions {

@@ -9,7 +9,7 @@ import { OUTCOMES } from '../../../shared/wire/codec/peers.ts';
 import type { ProposalCount, ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 import { codeOf } from '../../../shared/wire/status.ts';
-import { showName, timeText } from '../text.ts';
+import { showName, timeText } from '../../../shared/view/text.ts';
 import { ballotText } from './log-rows.ts';
 
 /** How it was proposed; a log's leader may have taken it all the same. */

@@ -9,9 +9,9 @@ import type { ProposalCount } from '../../../shared/wire/gen/synod/v1/history.ts
 import type { HistoryRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { Sheet } from '../sheet.ts';
-import { showLine } from '../text.ts';
+import { showLine } from '../../../shared/view/text.ts';
 import { askAll, keptText } from './history-ask.ts';
 import type { Told } from './history-ask.ts';
 import { explain } from './history-explain.ts';

@@ -22,10 +22,11 @@ import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
 import { readFolder } from '../../../shared/platform/disk.ts';
 import type { Disk } from '../../../shared/ports/disk.ts';
 import { decodeRecord } from '../../../shared/wire/codec/record.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import { EXIT } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
-import { bytesText, table } from '../table.ts';
-import { showLine, showName } from '../text.ts';
+import { table } from '../../../shared/view/table.ts';
+import { bytesText, showLine, showName } from '../../../shared/view/text.ts';
 
 export interface JournalOptions {
   readonly json?: boolean;

@@ -4,7 +4,8 @@ import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { Event_EventType as Type } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import { EXIT } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
@@ -14,7 +15,7 @@ import { formOf, jsonBytes, jsonKey, jsonKeyValue, leaseText, showBytes } from '
 import type { Form, FormOptions } from '../store/shown.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
-import { showLine } from '../text.ts';
+import { showLine } from '../../../shared/view/text.ts';
 import { textOf } from '../values.ts';
 import { requireKey } from './kv.ts';
 

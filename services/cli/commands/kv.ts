@@ -14,7 +14,8 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { AlarmMember, RequestOp, ResponseOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import { EXIT } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
 import type { StoreContext } from '../store/place.ts';

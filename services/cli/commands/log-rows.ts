@@ -5,8 +5,8 @@ import type { Ballot } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LogState } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { Leading } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import type { Row, Sheet } from '../sheet.ts';
-import { countText, showName } from '../text.ts';
-import type { Member, Said } from './gather.ts';
+import { countText, showName } from '../../../shared/view/text.ts';
+import type { Member, Said } from '../../../shared/view/gather.ts';
 
 export interface LogRow {
   readonly log: string;

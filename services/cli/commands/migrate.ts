@@ -4,7 +4,8 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK } from '../context.ts';
-import { EXIT, PartialError, UsageError, exitCodeOf } from '../exit.ts';
+import { EXIT, PartialError, exitCodeOf } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
@@ -16,8 +17,7 @@ import { checkSnapshot, isRestorable, recordsOfFile, saveSnapshot } from '../sto
 import { originOf, recordsOf } from '../store/source.ts';
 import { StoreWriter } from '../store/writer.ts';
 import type { Target, Written } from '../store/writer.ts';
-import { bytesText } from '../table.ts';
-import { showLine, countText } from '../text.ts';
+import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
 
 export interface ReplaceOptions {
   readonly replace?: boolean;

@@ -4,10 +4,11 @@ import { ClientError } from '../../../shared/client/index.ts';
 import { readClientLog } from '../../../shared/wire/codec/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { OK, ask, askAny, parseNumber } from '../context.ts';
+import { OK, parseNumber } from '../context.ts';
+import { ask, askAny } from '../../../shared/view/reach.ts';
 import type { Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
-import { showLine, showName } from '../text.ts';
+import { showLine, showName } from '../../../shared/view/text.ts';
 import { ballotText } from './log-rows.ts';
 
 export async function moveLeader(log: string, proposer: string, context: Context): Promise<number> {

@@ -4,8 +4,9 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream } from '../../../shared/client/index.ts';
 import { readPayload } from '../../../shared/wire/codec/client.ts';
 import { OK } from '../context.ts';
-import { EXIT, PartialError, UsageError, exitCodeOf, worseCode } from '../exit.ts';
-import { showName } from '../text.ts';
+import { EXIT, PartialError, exitCodeOf, worseCode } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { showName } from '../../../shared/view/text.ts';
 import { parseValue } from '../values.ts';
 import type { Printer, Ranges } from './propose-printer.ts';
 

@@ -11,7 +11,7 @@ import type {
 } from '../../../shared/client/index.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { Context } from '../context.ts';
-import { showName, countText } from '../text.ts';
+import { showName, countText } from '../../../shared/view/text.ts';
 import { jsonValue, showValue } from '../values.ts';
 
 /** Numbers of values, from the first to the last. */

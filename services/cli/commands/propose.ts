@@ -2,8 +2,8 @@
 import type { ProposeStream, SynodClient } from '../../../shared/client/index.ts';
 import { OK, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { UsageError } from '../exit.ts';
-import { showName } from '../text.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { showName } from '../../../shared/view/text.ts';
 import { linesOf, linesOfFile } from '../values.ts';
 import { NO_VALUES, proposeMany, readValue } from './propose-many.ts';
 import type { Given } from './propose-many.ts';

@@ -14,10 +14,11 @@ import {
   type QuorumSystem,
 } from '../../../shared/paxos/quorum/quorum.ts';
 import { parseNumber } from '../context.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import { EXIT } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
-import { table } from '../table.ts';
-import { showLine } from '../text.ts';
+import { table } from '../../../shared/view/table.ts';
+import { showLine } from '../../../shared/view/text.ts';
 
 export interface QuorumOptions {
   readonly acceptors?: string;

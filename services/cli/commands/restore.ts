@@ -7,7 +7,8 @@ import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { LOST_IDENTITY } from '../../../shared/replica/head.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
-import { EXIT, UsageError } from '../exit.ts';
+import { EXIT } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
 import { START_WITH, USUAL } from '../../../shared/client/local-ports.ts';
@@ -17,8 +18,8 @@ import { SKIPPED_REVISIONS } from '../restore/revisions.ts';
 import { openSource } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
 import { isLocal, writeCluster } from '../restore/write.ts';
-import { table } from '../table.ts';
-import { showName } from '../text.ts';
+import { table } from '../../../shared/view/table.ts';
+import { showName } from '../../../shared/view/text.ts';
 
 /** Logs that are listed for a person; `--json` lists all. */
 const LOGS_SHOWN = 40;

@@ -6,8 +6,8 @@ import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
 import { OK, parseNumber, parseSize } from '../context.ts';
 import type { Context } from '../context.ts';
-import { UsageError } from '../exit.ts';
-import { showName } from '../text.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { showName } from '../../../shared/view/text.ts';
 import { askBytes, executeAsSeen } from './machine.ts';
 
 export interface RetentionOptions {

@@ -1,9 +1,9 @@
 /** What `synodctl status` tells a person to do about a spare (R17). */
 import { usualDataOf } from '../configuration/secret.ts';
 import type { Context } from '../context.ts';
-import type { EndpointOptions } from '../endpoints.ts';
+import type { EndpointOptions } from '../../../shared/view/endpoints.ts';
 import { DEFAULT_PORT_BASE, START } from '../../../shared/client/local-ports.ts';
-import type { Member } from './member.ts';
+import type { Member } from '../../../shared/view/member.ts';
 
 /** For its row. `--json` has the acceptor's own words, with the ids of the disks. */
 export function spareNote({ spare }: Member): string {

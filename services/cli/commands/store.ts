@@ -14,9 +14,11 @@ import type {
 import { sizeText } from '../../../shared/platform/config/values.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { StoreAddress } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ask, OK, parseDuration, parseNumber, parseSize } from '../context.ts';
+import { OK, parseDuration, parseNumber, parseSize } from '../context.ts';
+import { ask } from '../../../shared/view/reach.ts';
 import type { Context } from '../context.ts';
-import { ageText, table } from '../table.ts';
+import { table } from '../../../shared/view/table.ts';
+import { ageText } from '../../../shared/view/text.ts';
 import { askBytes, executeAsSeen } from './machine.ts';
 
 export interface StoreOptions {

@@ -1,9 +1,9 @@
 /** What `synodctl top` shows: what every member says now, and what happened since it was asked before. */
 import type { Activity } from '../../../shared/wire/gen/synod/v1/common.ts';
-import type { Endpoints } from '../endpoints.ts';
-import { decidingOf } from './deciding.ts';
-import type { Deciding } from './deciding.ts';
-import type { Member, Said } from './gather.ts';
+import type { Endpoints } from '../../../shared/view/endpoints.ts';
+import { decidingOf } from '../../../shared/view/deciding.ts';
+import type { Deciding } from '../../../shared/view/deciding.ts';
+import type { Member, Said } from '../../../shared/view/gather.ts';
 import { logRows } from './log-rows.ts';
 import type { LogRow } from './log-rows.ts';
 

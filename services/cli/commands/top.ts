@@ -4,7 +4,7 @@ import { realClock } from '../../../shared/platform/clock.ts';
 import { OK, contextOf, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
-import { gather } from './gather.ts';
+import { gather } from '../../../shared/view/gather.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
 import type { Size } from './top-screen.ts';

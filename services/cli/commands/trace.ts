@@ -7,18 +7,18 @@ import type { MergedTrace, TraceChange, Traced, TraceMember } from '../../../sha
 import { idOfClient } from '../../../shared/client/proposal-id.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
 import { readPayload } from '../../../shared/wire/codec/client.ts';
-import { OK, openTo, parseDuration, withClient } from '../context.ts';
+import { OK, parseDuration, withClient } from '../context.ts';
+import { openTo } from '../../../shared/view/reach.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { UsageError } from '../exit.ts';
-import { ageText } from '../table.ts';
-import { showLine, showName } from '../text.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { ageText, showLine, showName } from '../../../shared/view/text.ts';
 import { TextChart } from '../trace/chart.ts';
 import { jsonLine, timelineLine } from '../trace/line.ts';
 import { lanesOf, Rows } from '../trace/rows.ts';
 import type { Row } from '../trace/rows.ts';
 import { sceneOf, svgOf } from '../trace/svg.ts';
 import { parseValue } from '../values.ts';
-import { withPresentAcceptors } from './gather.ts';
+import { withPresentAcceptors } from '../../../shared/view/gather.ts';
 
 export interface TraceOptions extends CommonOptions {
   readonly log?: string;

@@ -5,7 +5,7 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { START } from '../../../shared/client/local-ports.ts';
 import { readWhole } from '../../../shared/platform/whole-file.ts';
 import type { Context } from '../context.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 
 export interface SecretOptions {
   readonly secret?: string;

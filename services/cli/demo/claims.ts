@@ -7,7 +7,7 @@ import type { Ballot } from '../../../shared/client/index.ts';
 import type { Traced, TraceKind, TraceMessage } from '../../../shared/client/trace.ts';
 import { compareBallots, sameBallot } from '../../../shared/paxos/ballot.ts';
 import { Leading } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import type { Member } from '../commands/gather.ts';
+import type { Member } from '../../../shared/view/gather.ts';
 import { shortBallot, slotsText } from '../trace/words.ts';
 import { textOf } from '../values.ts';
 

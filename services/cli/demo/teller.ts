@@ -4,7 +4,7 @@
  */
 import type { Traced } from '../../../shared/client/trace.ts';
 import type { Io } from '../io.ts';
-import { ageText } from '../table.ts';
+import { ageText } from '../../../shared/view/text.ts';
 import { TextChart } from '../trace/chart.ts';
 import { jsonLine } from '../trace/line.ts';
 import type { Row } from '../trace/rows.ts';

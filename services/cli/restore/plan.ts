@@ -8,7 +8,7 @@ import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/pax
 import { newId } from '../../../shared/platform/clock.ts';
 import { configurationId } from '../../../shared/platform/configuration.ts';
 import { parseNumber } from '../context.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 
 export interface RestoreOptions {
   readonly into?: string;

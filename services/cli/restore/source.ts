@@ -5,7 +5,7 @@ import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { lockToRead } from '../../../shared/platform/journal-lock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 
 export interface Source {
   readonly store: LearnerStore;

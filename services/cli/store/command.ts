@@ -5,7 +5,7 @@ import { once } from 'node:events';
 import { constants } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import type { HeldLease } from '../../../shared/client/store/held.ts';
 

@@ -4,8 +4,8 @@ import { localStores, readEndpoint, readStore } from '../../../shared/client/pla
 import type { StorePlace } from '../../../shared/client/store/client.ts';
 import { timeoutOf, tlsOf } from '../context.ts';
 import type { CommonOptions } from '../context.ts';
-import { parsePortBase } from '../endpoints.ts';
-import { UsageError } from '../exit.ts';
+import { parsePortBase } from '../../../shared/view/endpoints.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { DEFAULT_PORT_BASE } from '../../../shared/client/local-ports.ts';
 

@@ -1,11 +1,11 @@
 /** Keys and values of a store: as they are given on a command line, and as they are printed. */
 import { readFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { jsonValue, parseValue, showValue, textOf } from '../values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { showLine } from '../text.ts';
+import { showLine } from '../../../shared/view/text.ts';
 
 export interface FormOptions {
   readonly hex?: boolean;

@@ -10,7 +10,7 @@ import { CHECKSUM_BYTES, isWhole, SNAPSHOT_START, SnapshotReader } from '../../.
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 
 const PIECE_BYTES = 1024 * 1024;

@@ -8,7 +8,7 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { parseNumber } from '../context.ts';
-import { UsageError } from '../exit.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
 import { readBytes, readKey, readLease } from './shown.ts';
 import type { Form } from './shown.ts';

@@ -24,7 +24,7 @@ import {
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
-import { countText } from '../text.ts';
+import { countText } from '../../../shared/view/text.ts';
 import { isRefusal, renewLeases } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';

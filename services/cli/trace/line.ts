@@ -3,7 +3,7 @@ import { memberName, memberShort } from '../../../shared/client/trace.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { Ballot } from '../../../shared/client/index.ts';
-import { showLine, timeText } from '../text.ts';
+import { showLine, timeText } from '../../../shared/view/text.ts';
 import { jsonValue } from '../values.ts';
 import { describe, logText } from './words.ts';
 

@@ -2,7 +2,7 @@
  * A message-sequence chart as one self-contained SVG, as wide as the text of a repository page. Time runs down. Each member has a lane,
  * and the words of each row stand to the right of all lanes, where they hide nothing.
  */
-import { showLine } from '../text.ts';
+import { showLine } from '../../../shared/view/text.ts';
 import type { Row } from './rows.ts';
 import type { Part } from './words.ts';
 import { wrapWords } from './wrap.ts';

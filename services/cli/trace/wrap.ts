@@ -1,4 +1,4 @@
-import { showLine } from '../text.ts';
+import { showLine } from '../../../shared/view/text.ts';
 
 /** Lines of at most `width` characters; those after the first leave room for `indent`. Only a word that is longer than a line is cut. */
 export function wrapWords(text: string, width: number, indent = 0): string[] {

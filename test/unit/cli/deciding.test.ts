@@ -3,11 +3,11 @@
  * member has a row. Method: what members say is given, as pure data.
  */
 import { describe, expect, test } from '@jest/globals';
-import { withConfigured } from '../../../services/cli/commands/configured.ts';
-import { decidingOf } from '../../../services/cli/commands/deciding.ts';
-import type { Member, Said } from '../../../services/cli/commands/gather.ts';
-import { marked } from '../../../services/cli/commands/later.ts';
-import type { RoleName } from '../../../services/cli/endpoints.ts';
+import { withConfigured } from '../../../shared/view/configured.ts';
+import { decidingOf } from '../../../shared/view/deciding.ts';
+import type { Member, Said } from '../../../shared/view/gather.ts';
+import { marked } from '../../../shared/view/later.ts';
+import type { RoleName } from '../../../shared/view/endpoints.ts';
 import { whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';

@@ -4,7 +4,7 @@
  */
 import dns from 'node:dns';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
-import { askAny } from '../../../services/cli/context.ts';
+import { askAny } from '../../../shared/view/reach.ts';
 import type { Context } from '../../../services/cli/context.ts';
 import { connect } from '../../../shared/client/index.ts';
 import { followTrace } from '../../../shared/client/trace.ts';

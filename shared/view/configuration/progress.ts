@@ -1,10 +1,10 @@
 /** How far a change of the acceptors has come (R17), judged from what they say of themselves. */
-import type { Wish } from '../../../shared/node/configurations/plan.ts';
-import { setOf } from '../../../shared/node/configurations/peer.ts';
-import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../../shared/paxos/membership/configuration.ts';
-import type { Configuration, ConfigurationMember } from '../../../shared/paxos/membership/configuration.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import type { Standing } from '../../../shared/wire/codec/succession.ts';
+import type { Wish } from '../../node/configurations/plan.ts';
+import { setOf } from '../../node/configurations/peer.ts';
+import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../paxos/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
+import { quorumSystem } from '../../paxos/quorum/setting.ts';
+import type { Standing } from '../../wire/codec/succession.ts';
 
 /** What the acceptors say at one moment. */
 export interface View {

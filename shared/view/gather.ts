@@ -1,15 +1,15 @@
 /** What all members say of themselves and of their logs, gathered at once; those that are down are part of the answer. */
-import { clientHeader } from '../../../shared/client/client.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import { messageOf } from '../../../shared/base/errors.ts';
-import type { Connection } from '../../../shared/platform/grpc/connection.ts';
-import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { openTo } from '../context.ts';
-import type { Context } from '../context.ts';
-import { Endpoints } from '../endpoints.ts';
-import type { Place } from '../endpoints.ts';
+import { clientHeader } from '../client/client.ts';
+import { ClientError } from '../client/index.ts';
+import { messageOf } from '../base/errors.ts';
+import type { Connection } from '../platform/grpc/connection.ts';
+import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
+import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import { openTo } from './reach.ts';
+import type { Reach } from './reach.ts';
+import { Endpoints } from './endpoints.ts';
+import type { Place } from './endpoints.ts';
 import { withConfigured } from './configured.ts';
 import { laterOf, marked } from './later.ts';
 import type { Member, Said } from './member.ts';
@@ -27,15 +27,15 @@ export interface Wanted {
 const BRIEF_MS = 2_000;
 
 /** Asks every member, and adds those that the others are configured with; never fails. */
-export async function gather(context: Context, wanted: Wanted): Promise<Member[]> {
-  const { endpoints } = context;
-  const asked = await Promise.all(endpoints.places.map((place) => askPlace(place, wanted, context)));
+export async function gather(reach: Reach, wanted: Wanted): Promise<Member[]> {
+  const { endpoints } = reach;
+  const asked = await Promise.all(endpoints.places.map((place) => askPlace(place, wanted, reach)));
   const later = laterOf(asked);
   const unasked = (endpoints.roles.includes('acceptor') ? (later?.members ?? []) : []).filter(
     ({ acceptor, address }) =>
       !asked.some((each) => each.place.address === address || isMember(marked(each, later), acceptor)),
   );
-  const brief = { ...context, timeoutMs: Math.min(context.timeoutMs, BRIEF_MS) };
+  const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, BRIEF_MS) };
   const found = await Promise.all(
     unasked.map(({ acceptor: id, address }) =>
       askPlace({ role: 'acceptor', id, address, listening: true }, wanted, brief),
@@ -49,33 +49,33 @@ export async function gather(context: Context, wanted: Wanted): Promise<Member[]
 }
 
 /**
- * The context with the acceptors as they are after changes (R17): under their own ids, with those that were added, and without those that
+ * The same, with the acceptors as they are after changes (R17): under their own ids, with those that were added, and without those that
  * were removed and are gone. `spares`: also with those that run and are no members.
  */
-export async function withPresentAcceptors(context: Context, { spares }: { spares: boolean }): Promise<Context> {
-  const { places, source, notFound, portBase } = context.endpoints;
-  const endpoints = new Endpoints(context.endpoints.of('acceptor'), source);
-  const timeoutMs = Math.min(context.timeoutMs, BRIEF_MS);
-  const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: 0 });
-  if (laterOf(members) === undefined && members.every(({ spare }) => spare === undefined)) return context;
+export async function withPresentAcceptors<R extends Reach>(reach: R, { spares }: { spares: boolean }): Promise<R> {
+  const { places, source, notFound, portBase } = reach.endpoints;
+  const endpoints = new Endpoints(reach.endpoints.of('acceptor'), source);
+  const timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS);
+  const members = await gather({ ...reach, endpoints, timeoutMs }, { all: false, logsMax: 0 });
+  if (laterOf(members) === undefined && members.every(({ spare }) => spare === undefined)) return reach;
   const acceptors = members
     .filter(({ spare, said }) => spare !== 'unlisted' || (spares && typeof said !== 'string'))
     .map(({ place, id, spare }) => ({ ...place, id, listening: place.listening && (spares || spare === undefined) }));
   const all = [...acceptors, ...places.filter(({ role }) => role !== 'acceptor')];
-  return { ...context, endpoints: new Endpoints(all, source, notFound, portBase) };
+  return { ...reach, endpoints: new Endpoints(all, source, notFound, portBase) };
 }
 
 function isMember({ place, id, said, spare }: Member, acceptor: number): boolean {
   return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && spare === undefined;
 }
 
-async function askPlace(place: Place, wanted: Wanted, context: Context): Promise<Member> {
+async function askPlace(place: Place, wanted: Wanted, reach: Reach): Promise<Member> {
   const { role, id, address, listening } = place;
   if (!listening) return { place, id, said: 'down: nothing listens there' };
   let connection: Connection | undefined;
   try {
-    connection = await openTo(context, role, address, context.timeoutMs);
-    const said = await askMember(connection, place, wanted, context.timeoutMs);
+    connection = await openTo(reach, role, address, reach.timeoutMs);
+    const said = await askMember(connection, place, wanted, reach.timeoutMs);
     return { place, id: idOf(said) ?? id, said };
   } catch (error) {
     const why = messageOf(error);

@@ -1,11 +1,11 @@
 /** A member of the cluster as a command sees it. */
-import type { AcceptorLog } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
-import type { AcceptorServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
-import type { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
-import type { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
-import type { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import type { Place } from '../endpoints.ts';
+import type { AcceptorLog } from '../wire/gen/synod/v1/acceptor.ts';
+import type { AcceptorServiceStatusResponse } from '../wire/gen/synod/v1/acceptor_service.ts';
+import type { LearnerLog } from '../wire/gen/synod/v1/learner.ts';
+import type { LearnerServiceStatusResponse } from '../wire/gen/synod/v1/learner_service.ts';
+import type { ProposerLog } from '../wire/gen/synod/v1/proposer.ts';
+import type { ProposerServiceStatusResponse } from '../wire/gen/synod/v1/proposer_service.ts';
+import type { Place } from './endpoints.ts';
 
 export type Said =
   | { readonly role: 'acceptor'; readonly status: AcceptorServiceStatusResponse; readonly logs: readonly AcceptorLog[] }

@@ -1,8 +1,8 @@
 /** What the members' statuses say of a later configuration than the first (R17), and which acceptors have no place in it. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
-import { spareKind } from '../../../shared/paxos/membership/refusals.ts';
-import { readConfiguration } from '../../../shared/wire/codec/configuration.ts';
+import { SynodError } from '../base/errors.ts';
+import type { Configuration } from '../paxos/membership/configuration.ts';
+import { spareKind } from '../paxos/membership/refusals.ts';
+import { readConfiguration } from '../wire/codec/configuration.ts';
 import type { Member, Said } from './member.ts';
 
 /** The newest that a member names; undefined while that is the first. */

@@ -1,26 +1,18 @@
 /** Where the cluster is: named with --endpoints, by addresses or names that DNS knows, or a local one found by its port base. */
-import { ClientError } from '../../shared/client/index.ts';
-import { PORT_BASES, isAddress, readEndpoint, readPortBase } from '../../shared/client/places.ts';
-import { SynodError } from '../../shared/base/errors.ts';
-import { dnsNameText, parseDnsName, parseIpPort } from '../../shared/platform/config/values.ts';
-import type { DnsName, HostPort } from '../../shared/platform/config/values.ts';
-import { memberNumber } from '../../shared/platform/discovery/directory.ts';
-import { DnsLookup } from '../../shared/platform/discovery/dns-lookup.ts';
-import { UsageError } from './exit.ts';
-import type { Io } from './io.ts';
-import {
-  DEFAULT_PORT_BASE,
-  FIRST_PORT,
-  HOST,
-  LOOKED_AT,
-  ROLES,
-  START,
-  USUAL,
-} from '../../shared/client/local-ports.ts';
-import type { RoleName } from '../../shared/client/local-ports.ts';
+import { ClientError } from '../client/index.ts';
+import { PORT_BASES, isAddress, readEndpoint, readPortBase } from '../client/places.ts';
+import { SynodError } from '../base/errors.ts';
+import { dnsNameText, parseDnsName, parseIpPort } from '../platform/config/values.ts';
+import type { DnsName, HostPort } from '../platform/config/values.ts';
+import { memberNumber } from '../platform/discovery/directory.ts';
+import type { MemberLookup } from '../platform/discovery/directory.ts';
+import { DnsLookup } from '../platform/discovery/dns-lookup.ts';
+import { UsageError } from './usage.ts';
+import { DEFAULT_PORT_BASE, FIRST_PORT, HOST, LOOKED_AT, ROLES, START, USUAL } from '../client/local-ports.ts';
+import type { RoleName } from '../client/local-ports.ts';
 
-export { LOOKED_AT, ROLES } from '../../shared/client/local-ports.ts';
-export type { RoleName } from '../../shared/client/local-ports.ts';
+export { LOOKED_AT, ROLES } from '../client/local-ports.ts';
+export type { RoleName } from '../client/local-ports.ts';
 
 export interface Place {
   readonly role: RoleName;
@@ -34,6 +26,15 @@ export interface Place {
 export interface EndpointOptions {
   readonly endpoints?: string;
   readonly portBase?: string;
+}
+
+/** What a cluster is found by, besides flags. */
+export interface Surroundings {
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** Whether something listens on an address. */
+  readonly listens: (address: string) => Promise<boolean>;
+  /** Asks DNS for members. Default: the servers of this machine, or SYNOD_DISCOVERY_SERVER. */
+  readonly lookup?: MemberLookup;
 }
 
 export class Endpoints {
@@ -88,10 +89,7 @@ export class Endpoints {
 }
 
 /** Flags come before the environment, endpoints before a port base. Throws UsageError for what is neither. */
-export async function findEndpoints(
-  options: EndpointOptions,
-  io: Pick<Io, 'env' | 'listens' | 'lookup'>,
-): Promise<Endpoints> {
+export async function findEndpoints(options: EndpointOptions, io: Surroundings): Promise<Endpoints> {
   if (options.endpoints !== undefined) return named(options.endpoints, '--endpoints', io);
   if (options.portBase !== undefined) return local(parsePortBase(options.portBase, '--port-base'), io);
   const { SYNOD_ENDPOINTS: endpoints, SYNOD_PORT_BASE: portBase } = io.env;
@@ -118,7 +116,7 @@ export function parseEndpoints(given: string, name: string): Endpoints {
 }
 
 /** The same, where some roles are found by DNS: `learner=dns:synod-learner:7301`. DNS is asked now, once. */
-async function named(given: string, name: string, io: Pick<Io, 'env' | 'lookup'>): Promise<Endpoints> {
+async function named(given: string, name: string, io: Pick<Surroundings, 'env' | 'lookup'>): Promise<Endpoints> {
   const [fixed, services]: [string[], { readonly role: RoleName; readonly name: DnsName }[]] = [[], []];
   for (const part of given.split(',')) {
     const { role, address } = readEndpoint(part);
@@ -150,7 +148,7 @@ async function named(given: string, name: string, io: Pick<Io, 'env' | 'lookup'>
   return new Endpoints(places, name, notFound);
 }
 
-async function membersOf(role: RoleName, service: DnsName, lookup: NonNullable<Io['lookup']>): Promise<Place[]> {
+async function membersOf(role: RoleName, service: DnsName, lookup: MemberLookup): Promise<Place[]> {
   try {
     const found = await lookup.find(service);
     const places = found.flatMap(({ target, addresses: [address] }) => {
@@ -170,7 +168,7 @@ async function membersOf(role: RoleName, service: DnsName, lookup: NonNullable<I
   }
 }
 
-function serverOf(env: Io['env']): HostPort | undefined {
+function serverOf(env: Surroundings['env']): HostPort | undefined {
   const given = env['SYNOD_DISCOVERY_SERVER'];
   if (given === undefined || given === '') return undefined;
   const server = parseIpPort(given);
@@ -187,7 +185,7 @@ export function parsePortBase(given: string, name: string): number {
 }
 
 /** A local cluster: whoever listens, and whoever should. */
-async function local(base: number, io: Pick<Io, 'listens'>): Promise<Endpoints> {
+async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<Endpoints> {
   const looked = await Promise.all(
     ROLES.flatMap((role) =>
       Array.from({ length: LOOKED_AT }, async (_, at) => {

@@ -65,3 +65,30 @@ export function timeText(at: number, millis = false): string {
 export function countText(count: number | bigint, noun: string): string {
   return `${String(count)} ${noun}${Number(count) === 1 ? '' : 's'}`;
 }
+
+/** `3.2 MiB` */
+export function bytesText(bytes: number): string {
+  const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB'];
+  let at = 0;
+  let value = bytes;
+  for (; value >= 1024 && at < units.length - 1; at++) value /= 1024;
+  return `${at === 0 ? String(value) : value.toFixed(1)} ${units[at] ?? ''}`;
+}
+
+/** `4d 3h`, `12m 5s`, `850ms` */
+export function ageText(ms: number): string {
+  if (ms < 1_000) return `${String(Math.round(ms))}ms`;
+  const seconds = Math.floor(ms / 1_000);
+  const parts: readonly (readonly [number, string])[] = [
+    [Math.floor(seconds / 86_400), 'd'],
+    [Math.floor(seconds / 3_600) % 24, 'h'],
+    [Math.floor(seconds / 60) % 60, 'm'],
+    [seconds % 60, 's'],
+  ];
+  const first = parts.findIndex(([count]) => count > 0);
+  return parts
+    .slice(first, first + 2)
+    .filter(([count], at) => at === 0 || count > 0)
+    .map(([count, unit]) => `${String(count)}${unit}`)
+    .join(' ');
+}

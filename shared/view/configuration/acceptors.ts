@@ -3,26 +3,26 @@
  * by themselves, so a caller may end at any moment and call again.
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { SynodError } from '../../../shared/base/errors.ts';
-import { isOtherRole, worthRetrying, errorReader } from '../../../shared/client/errors.ts';
-import { clientHeader } from '../../../shared/client/client.ts';
-import { ClientError } from '../../../shared/client/index.ts';
-import type { TlsFiles } from '../../../shared/client/index.ts';
-import { securedBy } from '../../../shared/client/tls.ts';
-import type { Newcomer, Wish } from '../../../shared/node/configurations/plan.ts';
-import { positionIn } from '../../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
-import { connect } from '../../../shared/platform/grpc/connection.ts';
-import type { Method } from '../../../shared/platform/grpc/methods.ts';
-import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
-import { readConfiguration, readHistory, writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
-import { readStanding } from '../../../shared/wire/codec/succession.ts';
-import type { Standing } from '../../../shared/wire/codec/succession.ts';
-import { ConfigurationServiceService as Service } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { SynodError } from '../../base/errors.ts';
+import { isOtherRole, worthRetrying, errorReader } from '../../client/errors.ts';
+import { clientHeader } from '../../client/client.ts';
+import { ClientError } from '../../client/index.ts';
+import type { TlsFiles } from '../../client/index.ts';
+import { securedBy } from '../../client/tls.ts';
+import type { Newcomer, Wish } from '../../node/configurations/plan.ts';
+import { positionIn } from '../../paxos/membership/configuration.ts';
+import type { Configuration } from '../../paxos/membership/configuration.ts';
+import { connect } from '../../platform/grpc/connection.ts';
+import type { Method } from '../../platform/grpc/methods.ts';
+import { MembershipSecret } from '../../platform/membership-secret.ts';
+import { readConfiguration, readHistory, writeConfiguration } from '../../wire/codec/configuration.ts';
+import { readStanding } from '../../wire/codec/succession.ts';
+import type { Standing } from '../../wire/codec/succession.ts';
+import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 
-export type { Wish } from '../../../shared/node/configurations/plan.ts';
+export type { Wish } from '../../node/configurations/plan.ts';
 
 export interface AcceptorsOptions {
   /** Where acceptors are, members or not. The others are found through them. */

@@ -1,9 +1,9 @@
 /** A change of the acceptors, for people: before it, while it goes on, and when it is done. */
 import { join } from 'node:path';
-import { START } from '../../../shared/client/local-ports.ts';
-import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
-import { bitCount } from '../../../shared/paxos/quorum/quorum.ts';
+import { START } from '../../client/local-ports.ts';
+import { hasBothQuorums, idsOf, positionIn, quorumOf } from '../../paxos/membership/configuration.ts';
+import type { Configuration } from '../../paxos/membership/configuration.ts';
+import { bitCount } from '../../paxos/quorum/quorum.ts';
 import { table } from '../table.ts';
 import type { Plan } from './acceptors.ts';
 import { previousOf } from './progress.ts';

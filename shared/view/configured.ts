@@ -1,7 +1,7 @@
 /** Which members there should be, as those that answer are configured: one that has no address here is part of the answer, too. */
-import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { ROLES } from '../endpoints.ts';
-import type { Endpoints, RoleName } from '../endpoints.ts';
+import { Role } from '../wire/gen/synod/v1/common.ts';
+import { ROLES } from './endpoints.ts';
+import type { Endpoints, RoleName } from './endpoints.ts';
 import { laterOf } from './later.ts';
 import type { Member } from './member.ts';
 

@@ -1,11 +1,11 @@
 /** Whether the cluster can choose values now, by the quorum system in force: what an operator asks first. */
-import { SynodError } from '../../../shared/base/errors.ts';
-import { idsOf } from '../../../shared/paxos/membership/configuration.ts';
-import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
-import type { QuorumSystem } from '../../../shared/paxos/quorum/quorum.ts';
-import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
-import { names } from '../configuration/words.ts';
-import type { RoleName } from '../endpoints.ts';
+import { SynodError } from '../base/errors.ts';
+import { idsOf } from '../paxos/membership/configuration.ts';
+import { quorumSystem } from '../paxos/quorum/setting.ts';
+import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
+import { Role } from '../wire/gen/synod/v1/common.ts';
+import { names } from './configuration/words.ts';
+import type { RoleName } from './endpoints.ts';
 import { laterOf, waitingSpares } from './later.ts';
 import type { Member, Said } from './member.ts';
 
