@@ -84,7 +84,7 @@ function sourcesHash() {
     for (const entry of readdirSync(at(folder), { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1))) {
       const path = `${folder}/${entry.name}`;
       if (entry.isDirectory()) visit(path);
-      else if (/\.(ts|proto)$/.test(entry.name) && !entry.name.endsWith('.test.ts')) add(path);
+      else if (/\.(tsx?|css|html|svg|proto)$/.test(entry.name) && !entry.name.endsWith('.test.ts')) add(path);
     }
   };
   for (const folder of SOURCES) visit(folder);
@@ -100,6 +100,8 @@ async function build() {
   const tsc = at('node_modules', 'typescript', 'bin', 'tsc');
   if ((await run(process.execPath, [tsc, '-p', 'tsconfig.build.json'])) !== 0)
     fail('The build failed; the compiler says above where. Nothing was started.');
+  if ((await run(process.execPath, ['services/console/build.mjs'])) !== 0)
+    fail('The page of the console could not be built; esbuild says above where. Nothing was started.');
   // What gRPC reflection answers from (--reflection).
   const buf = at('node_modules', '@bufbuild', 'buf', 'bin', 'buf');
   if ((await run(process.execPath, [buf, 'build', '-o', 'dist/synod.binpb'])) !== 0)

@@ -1,0 +1,55 @@
+/**
+ * What the page and the server say to each other. The files of this folder hold types and plain constants, and import nothing else, so
+ * that both sides can use them. Every request is `POST api/NAME` with a JSON body.
+ */
+
+/** Words for people, in both languages. What a member said itself is English in both. */
+export interface Text {
+  readonly en: string;
+  readonly zh: string;
+}
+
+/** Answered once, with JSON. It changes nothing. */
+export interface Query<Input, Output> {
+  readonly kind: 'query';
+  readonly input: Input;
+  readonly output: Output;
+}
+
+/** Answered with one line of JSON for each `FeedLine`, until either side ends it. It changes nothing. */
+export interface Feed<Input, Output> {
+  readonly kind: 'feed';
+  readonly input: Input;
+  readonly output: Output;
+}
+
+/** Changes something, and needs a right. Answered once, with JSON. */
+export interface Act<Input, Output> {
+  readonly kind: 'act';
+  readonly input: Input;
+  readonly output: Output;
+}
+
+/** `write`: keys and leases of a store. `operate`: leaders and acceptors. `faults`: hurt the cluster on purpose. */
+export const RIGHTS = ['write', 'operate', 'faults'] as const;
+export type Right = (typeof RIGHTS)[number];
+
+/** Why a request failed (R15). */
+export interface Failure {
+  readonly code: string;
+  readonly message: string;
+  readonly outcome: 'none' | 'unknown';
+}
+
+/** An empty object only says that the server is still there. */
+export interface FeedLine<Output> {
+  readonly value?: Output;
+  readonly error?: Failure;
+}
+
+/** How something is doing. The page shows each with its own colour, shape and word. */
+export type Health = 'good' | 'warn' | 'bad' | 'unknown';
+
+export type Role = 'proposer' | 'acceptor' | 'learner';
+
+export type Nothing = Record<string, never>;

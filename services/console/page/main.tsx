@@ -1,0 +1,121 @@
+/** The frame of the page: its views, the language and the theme. */
+import { render } from 'preact';
+import type { VNode } from 'preact';
+import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
+import type { Session } from '../api/session.ts';
+import { linkTo, useAddress } from './address.ts';
+import { isChinese, t } from './language.ts';
+import { MembersView } from './members/view.tsx';
+import { OverviewView } from './overview/view.tsx';
+import { Await, Failed } from './parts/card.tsx';
+import { PlayView } from './play/view.tsx';
+import { prefer, preferred } from './preferences.ts';
+import { ProposalsView } from './proposals/view.tsx';
+import { useQuery } from './requests.ts';
+import { SessionContext } from './session.ts';
+import { StoreView } from './store/view.tsx';
+
+interface View {
+  readonly name: string;
+  readonly title: string;
+  readonly Body: () => VNode;
+}
+
+function viewsOf({ source, rights }: Session): View[] {
+  const recorded = [
+    { name: 'overview', title: t('Overview', '概览'), Body: OverviewView },
+    { name: 'proposals', title: t('Proposals', '提议'), Body: ProposalsView },
+  ];
+  if (source === 'recording') return recorded;
+  return [
+    ...recorded,
+    { name: 'store', title: t('Store', '存储'), Body: StoreView },
+    { name: 'members', title: t('Members', '成员'), Body: MembersView },
+    ...(rights.includes('faults') ? [{ name: 'play', title: t('Try to break it', '试着弄坏它'), Body: PlayView }] : []),
+  ];
+}
+
+/** An error in one view leaves the way to the others. */
+function Guarded({ Body }: Pick<View, 'Body'>): VNode {
+  const [error] = useErrorBoundary((thrown) => reportError(thrown)) as [unknown, unknown];
+  if (error === undefined) return <Body />;
+  const message = `${t('This view has a bug:', '此视图有缺陷：')} ${error instanceof Error ? error.message : ''}`;
+  return <Failed failure={{ code: 'INTERNAL', message, outcome: 'none' }} />;
+}
+
+function Preferences({ onChange }: { readonly onChange: () => void }): VNode {
+  const isDark = preferred('theme') === 'dark';
+  const switchLanguage = (): void => {
+    prefer('language', isChinese() ? 'en' : 'zh');
+    onChange();
+  };
+  const switchTheme = (): void => {
+    prefer('theme', isDark ? 'light' : 'dark');
+    onChange();
+  };
+  return (
+    <div class="row">
+      <button type="button" class="quiet" lang={t('zh-CN', 'en')} onClick={switchLanguage}>
+        {t('中文', 'English')}
+      </button>
+      <button type="button" class="quiet" onClick={switchTheme}>
+        {isDark ? t('Light', '浅色') : t('Dark', '深色')}
+      </button>
+    </div>
+  );
+}
+
+function Frame({ session }: { readonly session: Session }): VNode {
+  const [, setChanges] = useState(0);
+  const views = viewsOf(session);
+  const wanted = useAddress().view || 'overview';
+  const view = views.find(({ name }) => name === wanted);
+  const main = useRef<HTMLElement>(null);
+  useEffect(() => {
+    document.title = view === undefined ? 'Synod' : `${view.title} · Synod`;
+  }, [view?.title]);
+  return (
+    <SessionContext.Provider value={session}>
+      <header class="top">
+        <button type="button" class="skip" onClick={() => main.current?.focus()}>
+          {t('Skip to the content', '跳到正文')}
+        </button>
+        <a class="brand" href={linkTo('overview')}>
+          <img src="icon.svg" alt="" width="24" height="24" />
+          Synod
+        </a>
+        <nav aria-label={t('Views', '视图')}>
+          {views.map(({ name, title }) => (
+            <a key={name} href={linkTo(name)} aria-current={name === wanted ? 'page' : undefined}>
+              {title}
+            </a>
+          ))}
+        </nav>
+        <span class="source" title={session.name}>
+          {session.name}
+          {session.rights.length === 0 && ` · ${t('read-only', '只读')}`}
+        </span>
+        <Preferences onChange={() => setChanges((changes) => changes + 1)} />
+      </header>
+      <main ref={main} tabIndex={-1} class="stack">
+        {view === undefined ? (
+          <h1>{t('This console has no such view.', '此控制台没有这个视图。')}</h1>
+        ) : (
+          <Guarded key={view.name} Body={view.Body} />
+        )}
+      </main>
+    </SessionContext.Provider>
+  );
+}
+
+function App(): VNode {
+  const session = useQuery('session', {});
+  if (session.value !== undefined) return <Frame session={session.value} />;
+  return (
+    <main>
+      <Await loaded={session}>{() => null}</Await>
+    </main>
+  );
+}
+
+render(<App />, document.body.appendChild(document.createElement('div')));

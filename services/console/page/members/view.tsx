@@ -1,0 +1,5 @@
+import type { VNode } from 'preact';
+
+export function MembersView(): VNode {
+  return <h1>Members</h1>;
+}

@@ -1,0 +1,80 @@
+import type { ComponentChildren, VNode } from 'preact';
+import { useId } from 'preact/hooks';
+import type { Failure } from '../../api/protocol.ts';
+import { t } from '../language.ts';
+import type { Loaded } from '../requests.ts';
+import { State } from './state.tsx';
+
+interface CardProps {
+  readonly title: string;
+  /** One sentence on how to read it. */
+  readonly hint?: string;
+  /** Controls beside the title. */
+  readonly tools?: ComponentChildren;
+  readonly class?: string;
+  readonly children: ComponentChildren;
+}
+
+export function Card({ title, hint, tools, class: name = '', children }: CardProps): VNode {
+  const id = useId();
+  return (
+    <section class={`card ${name}`} aria-labelledby={id}>
+      <header>
+        <h2 id={id}>{title}</h2>
+        {tools !== undefined && <div class="row">{tools}</div>}
+      </header>
+      {hint !== undefined && <p class="hint">{hint}</p>}
+      {children}
+    </section>
+  );
+}
+
+/** What is too wide for a small screen scrolls in here, by keyboard too. */
+export function Scroll({ label, children }: { readonly label: string; readonly children: ComponentChildren }): VNode {
+  return (
+    <div class="scroll" role="group" aria-label={label} tabIndex={0}>
+      {children}
+    </div>
+  );
+}
+
+/** `isAct`: the request was to change something, so its outcome matters. */
+export function Failed({ failure, isAct = false }: { readonly failure: Failure; readonly isAct?: boolean }): VNode {
+  const outcome =
+    failure.outcome === 'none'
+      ? t('Nothing was changed.', '没有任何改动。')
+      : t(
+          'The outcome is unknown: it may have taken effect, or still may.',
+          '结果未知：可能已经生效，也可能稍后生效。',
+        );
+  return (
+    <p class="failed" role="alert">
+      <State health="bad">{failure.message}</State>
+      {isAct && <span>{outcome}</span>}
+    </p>
+  );
+}
+
+/** Draws an answer once it is there. One that is out of date stays, greyed, and says so. */
+export function Await<T>({
+  loaded,
+  children,
+}: {
+  readonly loaded: Loaded<T>;
+  readonly children: (value: T) => ComponentChildren;
+}): VNode {
+  const { value, failure } = loaded;
+  if (value === undefined)
+    return failure === undefined ? <p class="empty">{t('Loading …', '加载中……')}</p> : <Failed failure={failure} />;
+  return (
+    <>
+      {failure !== undefined && (
+        <p class="failed floating" role="alert">
+          <State health="bad">{failure.message}</State>
+          <span>{t('What you see is out of date. Trying again …', '当前显示的内容已过时。正在重试……')}</span>
+        </p>
+      )}
+      <div class={failure === undefined ? 'stack' : 'stack stale'}>{children(value)}</div>
+    </>
+  );
+}

@@ -1,0 +1,153 @@
+/** Requests to the console's server, and hooks that keep their answers. */
+import { useEffect, useRef, useState } from 'preact/hooks';
+import type { InputOf, NameOf, OutputOf } from '../api/index.ts';
+import type { Failure, FeedLine } from '../api/protocol.ts';
+import { t } from './language.ts';
+
+/** Milliseconds until a feed that broke is opened again. */
+const AGAIN_MS = 1_000;
+/** The server writes a line at least every 5 s. */
+const SILENT_MS_MAX = 15_000;
+
+export class RequestError extends Error {
+  readonly failure: Failure;
+  constructor(failure: Failure) {
+    super(failure.message);
+    this.failure = failure;
+  }
+}
+
+/** Anything but a refusal means that the server gave no answer. */
+export function failureOf(error: unknown): Failure {
+  if (error instanceof RequestError) return error.failure;
+  const message = t('The console’s server does not answer.', '控制台的服务器没有应答。');
+  return { code: 'UNAVAILABLE', message, outcome: 'unknown' };
+}
+
+async function post(name: string, input: unknown, signal: AbortSignal | null): Promise<Response> {
+  const headers = { 'content-type': 'application/json' };
+  const response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal });
+  if (!response.ok) throw new RequestError(((await response.json()) as { error: Failure }).error);
+  return response;
+}
+
+/** Rejects with an error for `failureOf`. */
+export async function request<Name extends NameOf<'query' | 'act'>>(
+  name: Name,
+  input: InputOf<Name>,
+  signal: AbortSignal | null = null,
+): Promise<OutputOf<Name>> {
+  return (await (await post(name, input, signal)).json()) as OutputOf<Name>;
+}
+
+/** Resolves when the server ends the feed. */
+async function follow(
+  name: string,
+  input: unknown,
+  signal: AbortSignal,
+  take: (value: unknown) => void,
+): Promise<void> {
+  const { body } = await post(name, input, signal);
+  const reader = (body as ReadableStream<BufferSource>).pipeThrough(new TextDecoderStream()).getReader();
+  for (let rest = ''; ;) {
+    const { done, value: part } = await within(SILENT_MS_MAX, reader.read());
+    if (done) return;
+    const lines = (rest + part).split('\n');
+    rest = lines.pop() ?? '';
+    for (const line of lines) {
+      const { value, error } = JSON.parse(line) as FeedLine<unknown>;
+      if (error !== undefined) throw new RequestError(error);
+      if (value !== undefined) take(value);
+    }
+  }
+}
+
+function within<T>(ms: number, promise: Promise<T>): Promise<T> {
+  return new Promise((resolve, reject) => {
+    const timer = setTimeout(() => reject(new Error('silent')), ms);
+    promise.finally(() => clearTimeout(timer)).then(resolve, reject);
+  });
+}
+
+/** Neither: the first answer is on its way. Both: the value is out of date. */
+export interface Loaded<T> {
+  readonly value?: T | undefined;
+  readonly failure?: Failure | undefined;
+}
+
+/** Asks again whenever the input or `version` changes; `null` asks nothing. An answer to another input is never returned. */
+export function useQuery<Name extends NameOf<'query'>>(
+  name: Name,
+  input: InputOf<Name> | null,
+  version: unknown = 0,
+): Loaded<OutputOf<Name>> {
+  const key = JSON.stringify([name, input]);
+  const [loaded, setLoaded] = useState<Loaded<OutputOf<Name>> & { key?: string }>({});
+  useEffect(() => {
+    if (input === null) return undefined;
+    const stop = new AbortController();
+    request(name, input, stop.signal).then(
+      (value) => stop.signal.aborted || setLoaded({ key, value }),
+      (error: unknown) => stop.signal.aborted || setLoaded({ key, failure: failureOf(error) }),
+    );
+    return () => stop.abort();
+  }, [key, version]);
+  return loaded.key === key ? loaded : {};
+}
+
+/**
+ * Gives every value of a feed to `take`, and opens the feed again if it breaks; `null` follows nothing. `isFirst` marks the first value of
+ * each opening. Returns why the feed is broken, if it is.
+ */
+export function useEach<Name extends NameOf<'feed'>>(
+  name: Name,
+  input: InputOf<Name> | null,
+  take: (value: OutputOf<Name>, isFirst: boolean) => void,
+): Failure | undefined {
+  const key = JSON.stringify([name, input]);
+  const [broken, setBroken] = useState<{ key: string; failure: Failure }>();
+  const [attempt, setAttempt] = useState(0);
+  const isSeen = useIsSeen();
+  const latest = useRef({ key, take });
+  latest.current = { key, take };
+  useEffect(() => {
+    if (input === null || !isSeen) return undefined;
+    const stop = new AbortController();
+    let timer: number | undefined;
+    let isFirst = true;
+    follow(name, input, stop.signal, (value) => {
+      if (stop.signal.aborted || latest.current.key !== key) return;
+      setBroken(undefined);
+      latest.current.take(value as OutputOf<Name>, isFirst);
+      isFirst = false;
+    }).catch((error: unknown) => {
+      if (stop.signal.aborted) return;
+      setBroken({ key, failure: failureOf(error) });
+      timer = setTimeout(() => setAttempt(attempt + 1), AGAIN_MS);
+    });
+    return () => {
+      stop.abort();
+      clearTimeout(timer);
+    };
+  }, [key, attempt, isSeen]);
+  return broken?.key === key ? broken.failure : undefined;
+}
+
+/** The latest value of a feed. */
+export function useFeed<Name extends NameOf<'feed'>>(name: Name, input: InputOf<Name> | null): Loaded<OutputOf<Name>> {
+  const key = JSON.stringify([name, input]);
+  const [last, setLast] = useState<{ key: string; value: OutputOf<Name> }>();
+  const failure = useEach(name, input, (value) => setLast({ key, value }));
+  return { value: last?.key === key ? last.value : undefined, failure };
+}
+
+/** A browser allows six connections to one server for all its tabs, so a tab that nobody sees gives its feeds up. */
+function useIsSeen(): boolean {
+  const [isSeen, setIsSeen] = useState(!document.hidden);
+  useEffect(() => {
+    const changed = (): void => setIsSeen(!document.hidden);
+    document.addEventListener('visibilitychange', changed);
+    return () => document.removeEventListener('visibilitychange', changed);
+  }, []);
+  return isSeen;
+}

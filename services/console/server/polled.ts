@@ -1,0 +1,27 @@
+/** One look at the cluster for all pages: members are asked as often for a hundred pages as for one, and never for none. */
+import { setTimeout as sleep } from 'node:timers/promises';
+
+/** Calls within `ms` of the end of a look, or during one, share it. A failure is shared like an answer. */
+export function shared<T>(ms: number, look: () => Promise<T>): () => Promise<T> {
+  let last: Promise<T> | undefined;
+  let staleAt = 0;
+  return () => {
+    if (last !== undefined && performance.now() < staleAt) return last;
+    staleAt = Infinity;
+    last = look().finally(() => {
+      staleAt = performance.now() + ms;
+    });
+    return last;
+  };
+}
+
+/** Looks every `ms`, and yields what differs from the look before. Ends with the signal. */
+export async function* changes<T>(ms: number, look: () => Promise<T>, signal: AbortSignal): AsyncGenerator<T> {
+  for (let sent = ''; !signal.aborted;) {
+    const value = await look();
+    const json = JSON.stringify(value);
+    if (json !== sent) yield value;
+    sent = json;
+    await sleep(ms, undefined, { signal }).catch(() => undefined);
+  }
+}

@@ -1,0 +1,55 @@
+/** What a view gives the server, and what it gets from it. */
+import type { Logger } from 'pino';
+import type { ZodType } from 'zod';
+import type { Reach } from '../../../shared/view/reach.ts';
+import type { Act, Feed, Query, Right, Role, Text } from '../api/protocol.ts';
+
+/** The processes of a local cluster, which only their parent can hurt and bring back. */
+export interface Processes {
+  readonly signal: (role: Role, id: number, what: 'kill' | 'pause') => Promise<void>;
+  /** Lets a paused member go on, or starts one that was killed. */
+  readonly revive: (role: Role, id: number) => Promise<void>;
+  /** Those that are killed or paused now. */
+  readonly hurt: () => Promise<readonly { role: Role; id: number; what: 'kill' | 'pause' }[]>;
+}
+
+/** What all views share, for as long as the console runs. */
+export interface Setting {
+  /** The members as they are now. Cheap: the answer is kept for a moment. Rejects where a recording is shown. */
+  readonly reach: () => Promise<Reach>;
+  /** The console's environment, with SYNOD_ENDPOINTS or SYNOD_PORT_BASE as its flags say. Stores are found by it. */
+  readonly env: Readonly<Record<string, string | undefined>>;
+  /** A file that `synodctl trace --json` or the simulator wrote. It is shown instead of a cluster. */
+  readonly recording?: string | undefined;
+  /** Only with `npm start`. */
+  readonly processes?: Processes | undefined;
+  readonly log: Logger;
+  /** Comes when the console stops. */
+  readonly stopping: AbortSignal;
+}
+
+export interface Call {
+  /** Comes when the page has gone. */
+  readonly signal: AbortSignal;
+  /** The user, for the log. */
+  readonly who: string;
+}
+
+type Route<Of> =
+  Of extends Query<infer Input, infer Output>
+    ? { kind: 'query'; input: ZodType<Input>; run(input: Input, call: Call): Promise<Output> }
+    : Of extends Feed<infer Input, infer Output>
+      ? { kind: 'feed'; input: ZodType<Input>; run(input: Input, call: Call): AsyncIterable<Output> }
+      : Of extends Act<infer Input, infer Output>
+        ? { kind: 'act'; right: Right; input: ZodType<Input>; run(input: Input, call: Call): Promise<Output> }
+        : never;
+
+/** The server checks the right and the input before `run`, and takes the next value of a feed only when the page has room for it. */
+export type Routes<Part> = { readonly [Name in keyof Part]: Route<Part[Name]> };
+
+export type AnyRoute = Route<Query<unknown, unknown> | Feed<unknown, unknown> | Act<unknown, unknown>>;
+
+/** Without Chinese: a name, or what a member said. */
+export function text(en: string, zh = en): Text {
+  return { en, zh };
+}

@@ -1,0 +1,85 @@
+/** A real browser before a real console. */
+import { existsSync } from 'node:fs';
+import { createRequire } from 'node:module';
+import { delimiter, join } from 'node:path';
+import pino from 'pino';
+import type * as Axe from 'axe-core';
+import type * as Playwright from 'playwright-core';
+import { RIGHTS } from '../../services/console/api/protocol.ts';
+import { startConsole } from '../../services/console/server/console.ts';
+import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
+import { ROOT } from '../e2e/cluster.ts';
+
+const require = createRequire(import.meta.url);
+
+/** Only ends what hangs. */
+const HANGS_MS = 90_000;
+
+/** A console with all rights on a free port. */
+export function testConsole(
+  env: ConsoleOptions['env'],
+  options: Partial<ConsoleOptions> = {},
+): Promise<RunningConsole> {
+  const page = join(ROOT, 'dist/services/console/static');
+  return startConsole({ port: 0, env, rights: RIGHTS, page, log: pino({ level: 'silent' }), ...options });
+}
+
+/** SYNOD_CHROMIUM, or the one on the PATH. */
+export function launchBrowser(): Promise<Playwright.Browser> {
+  const { SYNOD_CHROMIUM: named, PATH: path = '' } = process.env;
+  const places = path
+    .split(delimiter)
+    .flatMap((folder) => ['chromium', 'chromium-browser', 'google-chrome'].map((name) => join(folder, name)));
+  const executablePath = named ?? places.find((place) => existsSync(place));
+  if (executablePath === undefined)
+    throw new Error(
+      'No Chromium is on the PATH. Install it (on Debian: apt install chromium), or name it in SYNOD_CHROMIUM.',
+    );
+  const { chromium } = require('playwright-core') as typeof Playwright;
+  // The browser itself must not look up any name either.
+  const args = ['--disable-gpu', '--disable-quic', '--host-resolver-rules=MAP * ~NOTFOUND, EXCLUDE 127.0.0.1'];
+  return chromium.launch({ executablePath, args });
+}
+
+export interface Tab {
+  readonly page: Playwright.Page;
+  /** Errors of scripts, violations of the content security policy, and requests to other origins. */
+  readonly troubles: string[];
+}
+
+/** Opens an address in a browser context of its own: 1280 × 900, light and English, unless the options say otherwise. */
+export async function openTab(
+  browser: Playwright.Browser,
+  url: string,
+  options: Playwright.BrowserContextOptions = {},
+): Promise<Tab> {
+  const page = await browser.newPage({ viewport: { width: 1280, height: 900 }, locale: 'en', ...options });
+  page.setDefaultTimeout(HANGS_MS);
+  const troubles: string[] = [];
+  page.on('pageerror', (error) => troubles.push(error.message));
+  page.on('console', (message) => {
+    if (message.text().includes('Content Security Policy')) troubles.push(message.text());
+  });
+  page.on('request', (request) => {
+    if (new URL(request.url()).origin !== new URL(url).origin) troubles.push(`a request to ${request.url()}`);
+  });
+  await page.goto(url);
+  return { page, troubles };
+}
+
+/** What axe-core holds against the page as it is now, and whether the page is wider than the window. */
+export async function barriersOf(page: Playwright.Page): Promise<string[]> {
+  await page.evaluate((require('axe-core') as typeof Axe).source);
+  const { violations } = await page.evaluate<Axe.AxeResults>('axe.run({ resultTypes: ["violations"] })');
+  const isTooWide = await page.evaluate<boolean>('document.documentElement.scrollWidth > innerWidth');
+  return [
+    ...violations.map(
+      ({ id, help, nodes }) =>
+        `${id}: ${help}: ${nodes
+          .map(({ html }) => html)
+          .slice(0, 3)
+          .join(' ')}`,
+    ),
+    ...(isTooWide ? ['the page is wider than the window'] : []),
+  ];
+}
