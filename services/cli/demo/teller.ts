@@ -6,7 +6,7 @@ import type { Traced } from '../../../shared/client/trace.ts';
 import type { Io } from '../io.ts';
 import { ageText } from '../../../shared/view/text.ts';
 import { TextChart } from '../trace/chart.ts';
-import { jsonLine } from '../trace/line.ts';
+import { jsonLine } from '../../../shared/view/trace/recording.ts';
 import type { Row } from '../trace/rows.ts';
 import { wrapWords } from '../trace/wrap.ts';
 import type { Verdict } from './claims.ts';

@@ -37,6 +37,7 @@ const MESSAGES = [
   ...(['any', 'opened'] as const),
 ] as const;
 export type TraceMessage = Exclude<(typeof MESSAGES)[number], undefined>;
+export const TRACE_MESSAGES = MESSAGES.slice(1) as readonly TraceMessage[];
 
 /** The kinds of events, in the order of the enum, and the optional fields that each always has. */
 const NEEDS = {
@@ -68,7 +69,8 @@ const NEEDS = {
   left: [],
 } as const satisfies Readonly<Record<string, readonly (keyof AnyTraceEvent)[]>>;
 export type TraceKind = keyof typeof NEEDS;
-const KINDS = [undefined, ...(Object.keys(NEEDS) as TraceKind[])] as const;
+export const TRACE_KINDS = Object.keys(NEEDS) as readonly TraceKind[];
+const KINDS = [undefined, ...TRACE_KINDS] as const;
 
 const PHASES = [undefined, 'prepare', 'accept'] as const;
 
@@ -222,6 +224,11 @@ export function readTraceEvent(wire: WireEvent): TraceEvent | undefined {
   };
   for (const field of NEEDS[kind]) need(event[field], `event.${field} of ${kind}`);
   return event as TraceEvent;
+}
+
+/** The first field that an event of this kind always has, and this one lacks. */
+export function missingField(event: AnyTraceEvent): string | undefined {
+  return NEEDS[event.kind].find((field) => event[field] === undefined);
 }
 
 function readVotes({ first, count, ballot, value }: TraceVotes): TracedVotes {

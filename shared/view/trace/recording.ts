@@ -1,0 +1,230 @@
+/**
+ * A recording: what `synodctl trace --json` prints and the simulator writes. Each line is one JSON object, in the order of `TraceMerger`:
+ *
+ *   {"wallMs":1766793600000.5,"member":"acceptor 1","kind":"voted",…}   an event
+ *   {"wallMs":1766793600020,"remark":"acceptor 2 crashes"}              what no member reports, such as a fault of the simulator
+ *   {"dropped":120}                                                      so many events are missing
+ *
+ * A ballot keeps the first 8 digits of its incarnation; the reader fills the rest with zeros.
+ */
+import { isUtf8 } from 'node:buffer';
+import { createReadStream } from 'node:fs';
+import { z } from 'zod';
+import { SynodError, messageOf } from '../../base/errors.ts';
+import { memberName } from '../../client/trace-merge.ts';
+import type { Traced } from '../../client/trace-merge.ts';
+import { BALLOT_ZERO, CLASSIC, FAST, INHERITED, formatBallot } from '../../paxos/ballot.ts';
+import type { Ballot } from '../../paxos/ballot.ts';
+import { TRACE_KINDS, TRACE_LIMITS, TRACE_MESSAGES, missingField } from '../../wire/codec/trace.ts';
+import type { TraceMember } from '../../wire/codec/trace.ts';
+import { showName } from '../text.ts';
+
+export interface Remark {
+  /** Milliseconds since 1970. */
+  readonly wallMs: number;
+  readonly remark: string;
+}
+
+export interface Recording {
+  /** In the order of the file. Never empty. */
+  readonly events: readonly Traced[];
+  readonly remarks: readonly Remark[];
+  /** Events that the file says are missing. */
+  readonly dropped: number;
+  /** Events and remarks at the beginning that were left out, because the file has more than the limit. */
+  readonly skipped: number;
+}
+
+export const RECORDING_LIMITS = { events: 200_000, remarks: 10_000, lineChars: 65_536 } as const;
+
+/** An event with its fields, those that say nothing left out. Ballots, members and values as everywhere in synodctl. */
+export function jsonLine(event: Traced): string {
+  const { member, peer, ballot, higher, value, votes, proposal } = event;
+  const { kind, message, log, first, count, number, word, why, phase, protocol, sequence, cause, atMs, wallMs } = event;
+  return JSON.stringify({
+    at: new Date(wallMs).toISOString(),
+    wallMs,
+    member: memberName(member),
+    sequence,
+    cause: cause === 0 ? undefined : cause,
+    atMs,
+    kind,
+    message,
+    peer: peer === undefined ? undefined : memberName(peer),
+    log: log === '' ? undefined : log,
+    ballot: ballotText(ballot),
+    higher: ballotText(higher),
+    first,
+    count: count === 0 ? undefined : count,
+    number: number === 0 ? undefined : number,
+    phase,
+    protocol,
+    word: word === '' ? undefined : word,
+    why: why === '' ? undefined : why,
+    proposal,
+    ...valueJson(value),
+    votes: votes.length === 0 ? undefined : votes.map(votesJson),
+  });
+}
+
+export function remarkLine({ wallMs, remark }: Remark): string {
+  return JSON.stringify({ wallMs, remark });
+}
+
+export function droppedLine(dropped: number): string {
+  return JSON.stringify({ dropped });
+}
+
+function votesJson({ first, count, ballot, value }: Traced['votes'][number]): object {
+  return { first, count, ballot: ballotText(ballot), ...valueJson(value) };
+}
+
+function ballotText(ballot: Ballot | undefined): string | undefined {
+  return ballot === undefined ? undefined : formatBallot(ballot);
+}
+
+function valueJson(value: Uint8Array | undefined): object {
+  if (value === undefined) return {};
+  const bytes = Buffer.from(value);
+  return isUtf8(bytes) ? { value: bytes.toString('utf8') } : { value_base64: bytes.toString('base64') };
+}
+
+const whole = z.int().min(0);
+const time = z.number().min(0).max(8.64e15);
+const words = z.string().max(4_096);
+const member = z
+  .string()
+  .regex(/^(proposer|acceptor|learner)(s| [1-9]\d{0,8})$/, 'expected a member such as "acceptor 1"')
+  .transform((name) => ({ role: name.replace(/(s| .*)$/, ''), id: Number(name.split(' ')[1] ?? 0) }) as TraceMember);
+const ballot = z
+  .string()
+  .regex(/^(0|inherited|\d{1,15}\.p\d{1,9}\.[0-9a-f]{8}f?)$/, 'expected a ballot such as "3.p1.9f86d081"')
+  .transform(ballotOf);
+const VALUE = { value: words.optional(), value_base64: words.optional() };
+
+// Not strict: a later version may add fields.
+const EVENT = z.object({
+  wallMs: time,
+  member,
+  sequence: whole,
+  cause: whole.default(0),
+  atMs: z.number(),
+  kind: z.enum(TRACE_KINDS),
+  message: z.enum(TRACE_MESSAGES).optional(),
+  peer: member.optional(),
+  log: words.default(''),
+  ballot: ballot.optional(),
+  higher: ballot.optional(),
+  first: whole.optional(),
+  count: whole.default(0),
+  number: whole.default(0),
+  phase: z.enum(['prepare', 'accept']).optional(),
+  protocol: z.enum(['basic', 'multi', 'fast', 'probe', 'finish']).optional(),
+  word: words.default(''),
+  why: words.default(''),
+  proposal: z.object({ client: z.string().regex(/^[0-9a-f]{32}$/), session: whole, sequence: whole }).optional(),
+  ...VALUE,
+  votes: z
+    .array(z.object({ first: whole, count: whole, ballot, ...VALUE }).transform(withValue))
+    .max(TRACE_LIMITS.votesMax)
+    .default([]),
+});
+const REMARK = z.object({ wallMs: time, remark: words });
+const DROPPED = z.object({ dropped: whole });
+
+function ballotOf(text: string): Ballot {
+  if (!text.includes('.')) return text === '0' ? BALLOT_ZERO : INHERITED;
+  const [round = '', proposer = '', rest = ''] = text.split('.');
+  return {
+    round: Number(round),
+    proposer: Number(proposer.slice(1)),
+    incarnation: rest.slice(0, 8).padEnd(16, '0'),
+    kind: rest.length > 8 ? FAST : CLASSIC,
+  };
+}
+
+function withValue<T extends { value?: string | undefined; value_base64?: string | undefined }>(
+  fields: T,
+): Omit<T, keyof typeof VALUE> & { value: Uint8Array | undefined } {
+  const { value: text, value_base64: base64, ...rest } = fields;
+  const given = text ?? base64;
+  return {
+    ...rest,
+    value: given === undefined ? undefined : Buffer.from(given, text === undefined ? 'base64' : 'utf8'),
+  };
+}
+
+function parsed<T>(shape: z.ZodType<T>, json: unknown): T {
+  const { data, error } = shape.safeParse(json);
+  if (error === undefined) return data;
+  const [issue] = error.issues;
+  throw new Error(`${issue?.path.join('.') ?? ''}: ${issue?.message ?? ''}`);
+}
+
+/** Throws an Error that names the field. */
+export function readLine(line: string): Traced | Remark | { readonly dropped: number } {
+  const json: unknown = JSON.parse(line);
+  if (typeof json !== 'object' || json === null) throw new Error('it is not a JSON object');
+  if ('remark' in json) return parsed(REMARK, json);
+  if ('dropped' in json) return parsed(DROPPED, json);
+  const event = withValue(parsed(EVENT, json)) as Traced;
+  const missing = missingField(event);
+  if (missing !== undefined) throw new Error(`${missing}: an event of the kind "${event.kind}" needs it`);
+  return event;
+}
+
+/**
+ * Reads a file, and keeps its last `eventsMax` events: what went wrong is usually at the end. An unfinished last line is left out.
+ * Throws NOT_FOUND if the file cannot be read, and INVALID_ARGUMENT, with the line and the field, if it is no recording.
+ */
+export async function readRecording(path: string, eventsMax: number = RECORDING_LIMITS.events): Promise<Recording> {
+  const events: Traced[] = [];
+  const remarks: Remark[] = [];
+  let [dropped, skipped, number] = [0, 0, 0];
+  const keepLast = (list: unknown[], max: number): void => {
+    skipped += list.splice(0, Math.max(0, list.length - max)).length;
+  };
+  for await (const { line, isWhole } of linesOf(path)) {
+    number++;
+    if (line.trim() === '') continue;
+    try {
+      if (line.length > RECORDING_LIMITS.lineChars)
+        throw new Error(`it is longer than ${String(RECORDING_LIMITS.lineChars)} characters`);
+      const read = readLine(line);
+      if ('kind' in read) events.push(read);
+      else if ('remark' in read) remarks.push(read);
+      else dropped += read.dropped;
+    } catch (error) {
+      if (!isWhole && error instanceof SyntaxError && events.length > 0) break;
+      throw noRecording(path, `line ${String(number)}: ${messageOf(error)}`);
+    }
+    // Not after every line, because it moves the whole list.
+    if (events.length > eventsMax * 1.25) keepLast(events, eventsMax);
+    if (remarks.length > RECORDING_LIMITS.remarks * 1.25) keepLast(remarks, RECORDING_LIMITS.remarks);
+  }
+  keepLast(events, eventsMax);
+  keepLast(remarks, RECORDING_LIMITS.remarks);
+  if (events.length === 0) throw noRecording(path, 'it has no events');
+  return { events, remarks, dropped, skipped };
+}
+
+function noRecording(path: string, why: string): SynodError {
+  const message = `${showName(path)} is not a recording: ${why}. Make one with: synodctl trace --json --all > FILE`;
+  return new SynodError('INVALID_ARGUMENT', message);
+}
+
+/** Ends after a line that is too long, without reading all of it. */
+async function* linesOf(path: string): AsyncGenerator<{ line: string; isWhole: boolean }> {
+  let rest = '';
+  try {
+    for await (const chunk of createReadStream(path, 'utf8') as AsyncIterable<string>) {
+      const lines = (rest + chunk).split('\n');
+      rest = lines.pop() ?? '';
+      for (const line of lines) yield { line, isWhole: true };
+      if (rest.length > RECORDING_LIMITS.lineChars) break;
+    }
+  } catch (error) {
+    throw new SynodError('NOT_FOUND', `the recording ${showName(path)} cannot be read: ${messageOf(error)}`);
+  }
+  yield { line: rest, isWhole: false };
+}
