@@ -24,14 +24,16 @@ const SENT_MAX = 200_000;
 
 export class TraceMerger {
   readonly #settleMs: number;
+  readonly #sentMax: number;
   readonly #queues = new Map<string, Fifo<Waiting>>();
   /** Messages whose sending was returned, with that event, and messages whose sending is still queued, with their number. */
   readonly #sent = new Map<string, Traced>();
   readonly #pending = new Map<string, number>();
   #length = 0;
 
-  /** An event is returned after `settleMs`: by then, earlier events of other roles have arrived. */
-  constructor(settleMs: number) {
+  /** An event is returned after `settleMs`: by then, earlier events of other roles have arrived. `sentMax`: sent messages that are kept. */
+  constructor(settleMs: number, sentMax = SENT_MAX) {
+    this.#sentMax = sentMax;
     this.#settleMs = settleMs;
   }
 
@@ -81,7 +83,7 @@ export class TraceMerger {
     else this.#pending.set(sends, left);
     this.#sent.delete(sends);
     this.#sent.set(sends, event);
-    if (this.#sent.size <= SENT_MAX) return;
+    if (this.#sent.size <= this.#sentMax) return;
     for (const oldest of this.#sent.keys()) {
       this.#sent.delete(oldest);
       return;

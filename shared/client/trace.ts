@@ -39,6 +39,8 @@ export interface TraceOptions {
   readonly values?: boolean;
   /** Include heartbeats, watermarks and internal logs. Default false. */
   readonly idle?: boolean;
+  /** Include the logs of stores, also without `idle`. Default false. */
+  readonly stores?: boolean;
   /** The cluster id. Members of another cluster refuse the call. Default: not checked. */
   readonly cluster?: string;
   /** As for `connect`. */
@@ -53,6 +55,7 @@ const TRACE: Kinds<TraceOptions> = {
   queueEvents: COUNT,
   values: FLAG,
   idle: FLAG,
+  stores: FLAG,
   cluster: TEXT,
   tls: FILES,
   signal: SIGNAL,
@@ -81,7 +84,7 @@ export class TraceFollower implements AsyncIterable<Traced> {
   #dropped = 0;
 
   constructor(address: string, options: TraceOptions) {
-    const { log = '', proposal, queueEvents = 0, values = false, idle = false, cluster, signal } = options;
+    const { log = '', proposal, queueEvents = 0, values = false, idle = false, stores = false, cluster, signal } = options;
     const connection = connect(address, {
       fromStatus: errorReader(address),
       secured: securedBy(options.tls),
@@ -92,6 +95,7 @@ export class TraceFollower implements AsyncIterable<Traced> {
       queueEvents,
       values,
       idle,
+      stores,
       proposal: proposal === undefined ? undefined : writeProposal(proposal),
     });
     // The iteration gets its error. One that follows our own cancellation must not end the process.

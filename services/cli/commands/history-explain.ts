@@ -19,7 +19,8 @@ import { ballotText } from './log-rows.ts';
 import { keptText } from './history-ask.ts';
 import type { Told } from './history-ask.ts';
 import { historyJson } from './history-rows.ts';
-import type { HistoryRow, Sending } from './history-rows.ts';
+import type { HistoryRow } from './history-rows.ts';
+import type { Sending } from '../../../shared/view/history.ts';
 
 /** Limit for the slots that are searched at a learner, which has no index by id. */
 const SEARCHED_MAX = 100_000;

@@ -1,16 +1,13 @@
 /** Joins the records of one proposal: those of the proposers that were asked, and those of the leader. */
-import type { Outcome } from '../../../shared/base/errors.ts';
 import { formatProposalId } from '../../../shared/client/proposal-id.ts';
 import { PROTOCOLS } from '../../../shared/wire/codec/client.ts';
 import type { Protocol } from '../../../shared/wire/codec/client.ts';
-import { PROPOSAL_ENDS } from '../../../shared/wire/codec/history.ts';
 import type { ProposalEnd } from '../../../shared/wire/codec/history.ts';
-import { OUTCOMES } from '../../../shared/wire/codec/peers.ts';
-import type { ProposalCount, ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
+import type { ProposalRecord } from '../../../shared/wire/gen/synod/v1/history.ts';
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
-import { codeOf } from '../../../shared/wire/status.ts';
+import { sendingOf } from '../../../shared/view/history.ts';
+import type { Sending } from '../../../shared/view/history.ts';
 import { showName, timeText } from '../../../shared/view/text.ts';
-import { ballotText } from './log-rows.ts';
 
 /** How it was proposed; a log's leader may have taken it all the same. */
 export function protocolOf({ protocol }: Pick<ProposalRecord, 'protocol'>): Protocol {
@@ -20,28 +17,6 @@ export function protocolOf({ protocol }: Pick<ProposalRecord, 'protocol'>): Prot
 /** Whether it is the opening of a session that succeeded. */
 export function isOpened({ kind, code }: ProposalRecord): boolean {
   return kind === EntryKind.ENTRY_KIND_OPEN_SESSION && code === 0;
-}
-
-/** How a proposal ended at one proposer. */
-export interface Sending {
-  readonly proposer: number;
-  /** The proposer that gave it to that one; null: a client asked there. */
-  readonly forwardedBy: number | null;
-  readonly end: ProposalEnd;
-  readonly slot: number | null;
-  readonly otherSlot: number | null;
-  readonly ballot: string | null;
-  readonly leader: number | null;
-  readonly rounds: number;
-  readonly retry: boolean;
-  readonly ms: number;
-  /** Milliseconds since 1970 by that proposer's clock. */
-  readonly at: number;
-  readonly code: string | null;
-  readonly message: string | null;
-  readonly outcome: Outcome | null;
-  /** A decree: the value of another was chosen. */
-  readonly othersValue: boolean;
 }
 
 export interface HistoryRow {
@@ -125,35 +100,6 @@ function rowOf(record: ProposalRecord, unsorted: readonly Sending[]): HistoryRow
     best,
     told: asked[0] ?? null,
   };
-}
-
-function sendingOf(proposer: number, record: ProposalRecord): Sending {
-  const { forwardedBy, slot, otherSlot, ballot, leader, rounds, retry, tookUs, atMs, othersValue } = record;
-  return {
-    proposer,
-    rounds,
-    retry,
-    othersValue,
-    at: atMs,
-    forwardedBy: forwardedBy === 0 ? null : forwardedBy,
-    end: PROPOSAL_ENDS[record.end] ?? 'refused',
-    slot: slot ?? null,
-    otherSlot: otherSlot ?? null,
-    ballot: ballotText(ballot),
-    leader: leader ?? null,
-    ms: Math.round(tookUs / 100) / 10,
-    ...refusalOf(record),
-  };
-}
-
-/** Code, text and outcome of what was refused, or timed out. */
-export function refusalOf({
-  code,
-  message,
-  outcome,
-}: Pick<ProposalCount, 'code' | 'message' | 'outcome'>): Pick<Sending, 'code' | 'message' | 'outcome'> {
-  if (code === 0) return { code: null, message: null, outcome: null };
-  return { code: codeOf(code), message, outcome: OUTCOMES[outcome] ?? null };
 }
 
 function lastOf(row: HistoryRow): number {

@@ -222,14 +222,15 @@ export class TraceQueue {
   }
 
   #wants(event: AnyTraceEvent, proposals: TracedProposals | undefined): boolean {
-    const { log, idle } = this.filter;
+    const { log, idle, stores = false } = this.filter;
     if (event.kind === 'synced') {
       // A sync covers all logs: it is recorded if an event that was recorded waited for it.
       const wanted = this.#awaitsSync;
       this.#awaitsSync = false;
       return wanted || idle;
     }
-    if (!idle && (event.log.startsWith(RESERVED_LOG_PREFIX) || IDLE.has(event.message ?? ''))) return false;
+    const isInternal = event.log.startsWith(RESERVED_LOG_PREFIX) && !(stores && event.log.startsWith(STORE_LOG_PREFIX));
+    if (!idle && (isInternal || IDLE.has(event.message ?? ''))) return false;
     if (log !== undefined && event.log !== '' && event.log !== log) return false;
     if (this.#match !== undefined && !this.#match.wants(event, proposals)) return false;
     if (event.kind === 'promised' || event.kind === 'voted') this.#awaitsSync = true;

@@ -136,11 +136,13 @@ export interface TraceFilter {
   /** Also those of stores, which hold what their users may not all see, and the key that signs their tokens. Default: no. */
   readonly storeValues?: boolean;
   readonly idle: boolean;
+  /** The logs of stores, also without `idle`. Default: no. */
+  readonly stores?: boolean;
 }
 
 /** Reads a request. Throws INVALID_ARGUMENT, with the field and its limit. */
 export function readFollow(request: TraceServiceFollowRequest): TraceFilter {
-  const { log, proposal, queueEvents, values, idle } = request;
+  const { log, proposal, queueEvents, values, idle, stores } = request;
   const max = TRACE_LIMITS.queueEventsMax;
   if (queueEvents > max) refuse(`queue_events is ${String(queueEvents)}: the limit is ${String(max)}`);
   return {
@@ -149,6 +151,7 @@ export function readFollow(request: TraceServiceFollowRequest): TraceFilter {
     queueEvents: queueEvents === 0 ? TRACE_LIMITS.queueEventsDefault : queueEvents,
     values,
     idle,
+    stores,
   };
 }
 

@@ -1,5 +1,194 @@
+/** The view "Proposals": one proposal drawn large, the newest ones as a list, and what else happened. */
 import type { VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { OUTCOMES } from '../../api/proposals.ts';
+import type { Filter, Listing, Notice, Proposal, Row } from '../../api/proposals.ts';
+import { linkTo, useAddress } from '../address.ts';
+import type { Params } from '../address.ts';
+import { said, t } from '../language.ts';
+import { Await, Card } from '../parts/card.tsx';
+import { Shape, State } from '../parts/state.tsx';
+import { useFeed } from '../requests.ts';
+import { useSession } from '../session.ts';
+import { clock, count, duration } from '../units.ts';
+import { Filters, TestButton, Transport } from './controls.tsx';
+import { Lanes, Strip } from './lanes.tsx';
+import { OneProposal, lanesHint } from './one.tsx';
 
 export function ProposalsView(): VNode {
-  return <h1>Proposals</h1>;
+  const { proposal } = useAddress().params;
+  return proposal === undefined ? <AllProposals /> : <OneProposal proposal={proposal} />;
+}
+
+function filterOf({ log, role, id, outcome, slow, at }: Params): Filter {
+  const ms = Number(slow);
+  return { log, role, id, outcome: OUTCOMES.find((each) => each === outcome), slow: ms >= 0 ? ms : undefined, at };
+}
+
+function AllProposals(): VNode {
+  const { params } = useAddress();
+  const { value, failure } = useFeed('proposals.list', filterOf(params));
+  // The last answer stays until the one for a new address is there, so that the page does not jump.
+  const last = useRef(value);
+  if (value !== undefined || failure !== undefined) last.current = value;
+  const listing = last.current;
+  return (
+    <>
+      <div class="proposals-head">
+        <h1>{t('Proposals', '提议')}</h1>
+        <p class="proposals-coverage">
+          {listing !== undefined && (
+            <>
+              <Shape health={listing.coverage.health} /> {said(listing.coverage.told)}
+            </>
+          )}
+        </p>
+        <Transport places={value?.places} />
+      </div>
+      <Filters logs={listing?.logs ?? []} members={listing?.members ?? []} />
+      <Await loaded={{ value: listing, failure }}>
+        {({ featured, empty, notices, ...list }) => (
+          <div class="stack" aria-busy={value === undefined}>
+            {featured !== undefined && <Featured proposal={featured} />}
+            <div class="proposals-below">
+              {empty === undefined ? <List {...list} /> : <Empty {...empty} />}
+              <Notices notices={notices} />
+            </div>
+          </div>
+        )}
+      </Await>
+    </>
+  );
+}
+
+function Featured({ proposal }: { readonly proposal: Proposal }): VNode {
+  const { params } = useAddress();
+  const { row, sentence } = proposal;
+  return (
+    <section class="card" aria-label={t('One proposal, step by step', '一个提案的每一步')}>
+      <div class="proposals-featured">
+        <p class="proposals-sentence">
+          <Shape health={row.health} /> {said(sentence)}
+        </p>
+        <a href={linkTo('proposals', { ...params, proposal: row.key })}>{t('Details', '详情')}</a>
+      </div>
+      <Lanes proposal={proposal} />
+      <p class="hint proposals-under">{proposal.caveats.map(said).join(' ') || lanesHint()}</p>
+    </section>
+  );
+}
+
+function Empty({ isIdle, told }: NonNullable<Listing['empty']>): VNode {
+  return (
+    <div class="card proposals-empty">
+      <p class="proposals-sentence">{said(told)}</p>
+      {isIdle ? (
+        <>
+          <p class="muted">
+            {t(
+              'Each write will appear here with every step that it takes. Try one in the log console-test, or run',
+              '每次写入都会连同它的每一步显示在这里。可以在日志 console-test 中试一次，或运行',
+            )}{' '}
+            <code>synodctl propose hello</code>
+          </p>
+          <TestButton class="primary" />
+        </>
+      ) : (
+        <a href={linkTo('proposals')}>{t('Show the newest proposals', '显示最新的提案')}</a>
+      )}
+    </div>
+  );
+}
+
+/** The time at the right edge of all strips: a round number that holds most of them, so that one slow row does not flatten the rest. */
+function spanOf(rows: readonly Row[]): number {
+  const spans = rows.map(({ strip }) => Math.max(0, ...Object.values(strip).flat())).sort((a, b) => a - b);
+  const most = Math.max(1, spans[Math.floor(spans.length * 0.8)] ?? 0);
+  const power = 10 ** Math.floor(Math.log10(most));
+  return power * ([1, 2, 5].find((factor) => factor * power >= most) ?? 10);
+}
+
+function List({ rows: newest, more, places }: Pick<Listing, 'rows' | 'more' | 'places'>): VNode {
+  const { params } = useAddress();
+  const isLive = useSession().source === 'cluster' && params['at'] === undefined;
+  // Rows stand still under the pointer and the keyboard, so that one can be opened.
+  const [held, setHeld] = useState<readonly Row[]>();
+  const rows = isLive ? (held ?? newest) : newest;
+  const hold = (): void => setHeld(rows);
+  const release = (): void => setHeld(undefined);
+  const spanMs = spanOf(rows);
+  const tools = isLive && (held === undefined ? <TestButton /> : <span class="hint">{t('Held while you point at it', '指向列表时暂不刷新')}</span>);
+  return (
+    <Card title={isLive ? t('Newest', '最新') : t('Until here', '到此为止')} tools={tools}>
+      <table class="proposals-list">
+        <thead>
+          <tr>
+            <th class="proposals-when">{t('Time', '时间')}</th>
+            <th>{t('Log and slot', '日志和槽位')}</th>
+            <th class="proposals-what">{t('What', '内容')}</th>
+            <th class="proposals-way">{`${t('Steps', '步骤')}, 0 – ${duration(spanMs)}`}</th>
+            <th class="proposals-took number">{t('Took', '耗时')}</th>
+            <th class="proposals-outcome">{t('Outcome', '结果')}</th>
+          </tr>
+        </thead>
+        <tbody onPointerEnter={hold} onPointerLeave={release} onFocusIn={hold} onFocusOut={release}>
+          {rows.map((row, at) => (
+            <Line key={at} row={row} spanMs={spanMs} link={linkTo('proposals', { ...params, proposal: row.key })} />
+          ))}
+        </tbody>
+      </table>
+      {places.pageBack !== undefined && (
+        <p class="proposals-under">
+          <a href={linkTo('proposals', { ...params, at: places.pageBack })}>
+            {t(`${count(more)} earlier`, `更早的 ${count(more)} 条`)}
+          </a>
+        </p>
+      )}
+    </Card>
+  );
+}
+
+function Line({ row, spanMs, link }: { readonly row: Row; readonly spanMs: number; readonly link: string }): VNode {
+  return (
+    <tr>
+      <td class="proposals-when muted">{clock(row.atMs)}</td>
+      <td>
+        <a href={link}>
+          <bdi>{said(row.logName)}</bdi>
+          <span>{row.slots === '' ? '' : ` #${row.slots}`}</span>
+        </a>
+      </td>
+      <td class="proposals-what">{said(row.what)}</td>
+      <td class="proposals-way">
+        <div>
+          <Strip strip={row.strip} spanMs={spanMs} />
+          {row.isPartial && <span class="hint">{t('partial', '不全')}</span>}
+        </div>
+      </td>
+      <td class="number">{row.tookMs === undefined ? '–' : duration(row.tookMs)}</td>
+      <td>
+        <State health={row.health}>{said(row.verdict)}</State>
+      </td>
+    </tr>
+  );
+}
+
+function Notices({ notices }: { readonly notices: readonly Notice[] }): VNode {
+  return (
+    <Card title={t('Leaders, rejects and collisions', '领导者、拒绝与冲突')}>
+      {notices.length === 0 && <p class="muted">{t('None was seen.', '没有见到。')}</p>}
+      <ol class="proposals-notices">
+        {notices.map(({ key, atMs, health, told, times }) => (
+          <li key={key}>
+            <span class="muted">{clock(atMs)}</span>
+            <Shape health={health} />
+            <span>
+              {said(told)}
+              {times > 1 && <span class="muted">{` × ${count(times)}`}</span>}
+            </span>
+          </li>
+        ))}
+      </ol>
+    </Card>
+  );
 }

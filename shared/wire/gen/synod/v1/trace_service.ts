@@ -40,6 +40,8 @@ export interface TraceServiceFollowRequest {
   values: boolean;
   /** Include the messages of an idle cluster, and Synod's internal logs (`synod.`). */
   idle: boolean;
+  /** Include the logs of stores, which are internal logs, also without `idle`. */
+  stores: boolean;
 }
 
 export interface TraceServiceFollowResponse {
@@ -58,7 +60,7 @@ export interface TraceServiceFollowResponse {
 }
 
 function createBaseTraceServiceFollowRequest(): TraceServiceFollowRequest {
-  return { header: undefined, log: "", proposal: undefined, queueEvents: 0, values: false, idle: false };
+  return { header: undefined, log: "", proposal: undefined, queueEvents: 0, values: false, idle: false, stores: false };
 }
 
 export const TraceServiceFollowRequest: MessageFns<TraceServiceFollowRequest> = {
@@ -80,6 +82,9 @@ export const TraceServiceFollowRequest: MessageFns<TraceServiceFollowRequest> = 
     }
     if (message.idle !== false) {
       writer.uint32(48).bool(message.idle);
+    }
+    if (message.stores !== false) {
+      writer.uint32(56).bool(message.stores);
     }
     return writer;
   },
@@ -143,6 +148,14 @@ export const TraceServiceFollowRequest: MessageFns<TraceServiceFollowRequest> = 
             }
 
             message.idle = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.stores = reader.bool();
             continue;
           }
         }

@@ -1,0 +1,144 @@
+/** The page of one proposal. */
+import type { VNode } from 'preact';
+import type { Proposal } from '../../api/proposals.ts';
+import { linkTo, useAddress } from '../address.ts';
+import { said, t } from '../language.ts';
+import { Await, Card, Scroll } from '../parts/card.tsx';
+import { MemberName, State } from '../parts/state.tsx';
+import { useFeed } from '../requests.ts';
+import { clock, duration } from '../units.ts';
+import { Lanes } from './lanes.tsx';
+
+export function lanesHint(): string {
+  return t(
+    'Time runs to the right, stretched where steps are close. Arrows are messages. Each member measures the times in its own lane.',
+    '时间向右推进，步骤密集处被拉开。箭头表示消息。每条泳道里的时间由该成员自己测量。',
+  );
+}
+
+export function OneProposal({ proposal: key }: { readonly proposal: string }): VNode {
+  const { params } = useAddress();
+  const loaded = useFeed('proposals.one', { key });
+  return (
+    <>
+      <div class="proposals-head">
+        <h1>{t('A proposal', '一个提案')}</h1>
+        <a href={linkTo('proposals', { ...params, proposal: undefined, step: undefined })}>
+          {t('← All proposals', '← 全部提案')}
+        </a>
+      </div>
+      <Await loaded={loaded}>
+        {(value) => ('gone' in value ? <p class="card empty">{said(value.gone)}</p> : <Story proposal={value} />)}
+      </Await>
+    </>
+  );
+}
+
+function Story({ proposal }: { readonly proposal: Proposal }): VNode {
+  const { params, set } = useAddress();
+  const { row, sentence, caveats, steps, lanes } = proposal;
+  const wanted = Number(params['step']) - 1;
+  const step = steps[wanted];
+  const current = step === undefined ? undefined : wanted;
+  const lane = lanes[step?.lane ?? -1];
+  const go = (to: number): void => set({ step: to in steps ? String(to + 1) : undefined }, { replace: true });
+  const tools = (
+    <>
+      <button type="button" onClick={() => go((current ?? steps.length) - 1)}>
+        {t('Previous step', '上一步')}
+      </button>
+      <button type="button" onClick={() => go((current ?? -1) + 1)}>
+        {t('Next step', '下一步')}
+      </button>
+    </>
+  );
+  return (
+    <>
+      <div class={`card proposals-verdict ${row.health}`}>
+        <p class="proposals-sentence">
+          <State health={row.health}>{said(row.verdict)}</State> {said(sentence)}
+        </p>
+        <Facts proposal={proposal} />
+        {caveats.map((caveat) => (
+          <p key={caveat.en} class="hint">
+            {said(caveat)}
+          </p>
+        ))}
+      </div>
+      <Card title={t('Its way through the cluster', '它在集群中的路径')} hint={lanesHint()} tools={tools}>
+        <Lanes proposal={proposal} current={current} />
+        <p class="proposals-told" role="status">
+          {step !== undefined && lane !== undefined && (
+            <>
+              <span class="muted">{`${wanted + 1} / ${steps.length} `}</span>
+              <MemberName role={lane.role} id={lane.id} /> {said(step.told)}
+            </>
+          )}
+        </p>
+      </Card>
+      {steps.length > 0 && <StepTable proposal={proposal} current={current} />}
+    </>
+  );
+}
+
+function Facts({ proposal: { row, ids } }: { readonly proposal: Proposal }): VNode {
+  return (
+    <dl class="proposals-facts">
+      <div>
+        <dt>{t('Time', '时间')}</dt>
+        <dd>{clock(row.atMs)}</dd>
+      </div>
+      <div>
+        <dt>{t('Log', '日志')}</dt>
+        <dd>
+          <a href={linkTo('proposals', { log: row.log })}>{said(row.logName)}</a>
+        </dd>
+      </div>
+      <div>
+        <dt>{t('What', '内容')}</dt>
+        <dd>{said(row.what)}</dd>
+      </div>
+      {ids.length > 0 && (
+        <div>
+          <dt>Id</dt>
+          <dd class="mono">{ids.join(', ')}</dd>
+        </div>
+      )}
+    </dl>
+  );
+}
+
+function StepTable({ proposal, current }: { readonly proposal: Proposal; readonly current: number | undefined }): VNode {
+  const title = t('Steps', '步骤');
+  return (
+    <Card title={title}>
+      <Scroll label={t('Table of steps', '步骤表')}>
+        <table class="proposals-steps">
+          <thead>
+            <tr>
+              <th class="number">{t('At', '时刻')}</th>
+              <th>{t('Member', '成员')}</th>
+              <th>{t('Step', '步骤')}</th>
+              <th>{t('What it does', '它做了什么')}</th>
+              <th class="number">{t('After its last step', '距它的上一步')}</th>
+            </tr>
+          </thead>
+          <tbody>
+            {proposal.steps.map(({ lane, ms, afterMs, name, told, shape }, at) => {
+              const member = proposal.lanes[lane];
+              return (
+                <tr key={at} class={shape === 'arrival' ? 'muted' : ''} aria-current={at === current ? 'step' : undefined}>
+                  <td class="number">{duration(ms)}</td>
+                  <td>{member !== undefined && <MemberName role={member.role} id={member.id} />}</td>
+                  <td>{said(name)}</td>
+                  <td>{said(told)}</td>
+                  <td class="number">{afterMs === undefined ? '' : duration(afterMs)}</td>
+                </tr>
+              );
+            })}
+          </tbody>
+        </table>
+      </Scroll>
+    </Card>
+  );
+}

@@ -1,0 +1,280 @@
+/**
+ * Joins the members' events and the proposers' records into stories. Most events name their slots. The others are joined by what one
+ * member did in order: a proposer answers the proposals of a log as they came, a forward has a number, and an fsync releases the answers
+ * that directly follow it. While events are dropped, order proves nothing, and such steps are left out.
+ */
+import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
+import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
+import { memberShort } from '../../../../shared/client/trace.ts';
+import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
+import { isStoreLog } from '../../../../shared/machine/stores.ts';
+import { formatBallot } from '../../../../shared/paxos/ballot.ts';
+import type { Health, Text } from '../../api/protocol.ts';
+import { Stories, setBounded } from './stories.ts';
+import { Steps, find, outcomeOf, refusalOf, sameMember, stepOf } from './story.ts';
+import type { Recorded, StepKind, Story } from './story.ts';
+import { noticeOf } from './words.ts';
+
+/** Limits for what waits for a later event, for notices, and for the records of one story. */
+const WAITING_MAX = 256;
+const NOTICES_MAX = 500;
+const RECORDS_MAX = 16;
+/** Milliseconds around a gap in which stories may lack steps. */
+const GAP_MS = 1_000;
+/** Milliseconds until a proposal without a slot gets a story of its own. */
+const STUCK_MS = 1_000;
+/** An Accept that follows phase 1 within so many milliseconds has waited for it. */
+const ROUND_MS = 50;
+/** The same notice within so many milliseconds is counted, not repeated. */
+const REPEAT_MS = 10_000;
+
+const PHASE_1: ReadonlySet<StepKind> = new Set(['ask', 'willing', 'prepare', 'promise', 'leads'] as const);
+/** Steps that begin a story. A learner that catches up, or an acceptor that tells it old votes, begins none. */
+const BEGINS: ReadonlySet<StepKind> = new Set(['accept', 'chosen', 'answered', 'no-op', 'again', 'collision'] as const);
+const PROVES_CHOSEN: ReadonlySet<StepKind> = new Set(['chosen', 'learned', 'applied', 'answered'] as const);
+
+export interface Told {
+  readonly number: number;
+  /** The number of the newest story when it happened. */
+  readonly after: number;
+  readonly log: string;
+  readonly health: Health;
+  readonly told: Text;
+  readonly atMs: number;
+  times: number;
+}
+
+/** Proposals that a proposer has taken and not answered. */
+interface Arrival {
+  readonly event: Traced;
+  left: number;
+  story?: Story;
+}
+
+/** What the next events of one member are joined to. */
+interface Thread {
+  /** By log, the oldest first. */
+  readonly arrivals: Map<string, Arrival[]>;
+  readonly forwards: Map<string, Traced>;
+  /** An fsync, and the sequence number of the last event of those that directly follow it. */
+  sync?: { readonly event: Traced; last: number } | undefined;
+}
+
+export class Joiner {
+  readonly stories: Stories;
+  /** The oldest first. */
+  readonly notices: Told[] = [];
+  /** By their short names. `isFollowed`: its events arrive now. */
+  readonly members = new Map<string, TraceMember & { readonly isFollowed: boolean }>();
+  readonly #threads = new Map<string, Thread>();
+  /** Phase 1, by log and ballot. */
+  readonly #rounds = new Map<string, Steps>();
+  #gapUntilMs = -Infinity;
+  #told = 0;
+
+  constructor(storiesMax: number) {
+    this.stories = new Stories(storiesMax);
+  }
+
+  /** Takes events in the order of `TraceMerger`. */
+  event(event: Traced): void {
+    const { log, first, member } = event;
+    const name = memberShort(member);
+    if (!this.members.has(name)) this.follows(member, true);
+    const thread: Thread = this.#threads.get(name) ?? { arrivals: new Map(), forwards: new Map() };
+    setBounded(this.#threads, name, thread, WAITING_MAX);
+    const sync = syncBefore(event, thread);
+    if (!isShown(log)) return;
+    const notice = noticeOf(event);
+    if (notice !== undefined) this.tell({ ...notice, log, atMs: event.wallMs });
+    const kind = stepOf(event);
+    if (kind === undefined || log === '') return;
+    if (kind === 'propose') this.#arrived(event, thread);
+    else if (kind === 'forward') setBounded(thread.forwards, forwardKey(event), event, WAITING_MAX);
+    else if (PHASE_1.has(kind) || (kind === 'reject' && first === undefined)) this.#inRound(event, sync);
+    else if (first !== undefined) this.#inSlots(event, kind, thread, sync);
+    else if (event.kind === 'answered') this.#refused(event, thread);
+  }
+
+  /** Takes a proposer's record, after the events of its proposal. */
+  record(record: Recorded): void {
+    const { log, slot, at, ms, proposer, forwardedBy } = record;
+    // A refusal of a forwarded proposal is told by the proposer that the client asked.
+    if (!isShown(log) || (slot === null && forwardedBy !== null)) return;
+    const about = { log, count: 1, atMs: at - ms, isPartial: true };
+    const isIt = (other: Recorded): boolean =>
+      other.proposer === proposer && other.ms === ms && formatProposalId(other.id) === formatProposalId(record.id);
+    const isItsRefusal = (story: Story): boolean => {
+      if (story.log !== log || story.first !== undefined) return false;
+      if (story.records.length > 0) return story.records.some(isIt);
+      const refusal = refusalOf(story);
+      return refusal?.member.id === proposer && refusal.why === `${record.code ?? ''}: ${record.message ?? ''}`;
+    };
+    const [story = this.stories.add({ ...about, first: undefined })] =
+      slot === null
+        ? this.stories.all().filter(isItsRefusal).slice(-1)
+        : this.stories.cover({ ...about, first: slot });
+    story.isChosen ||= slot !== null;
+    if (story.records.some(isIt)) return;
+    if (story.records.push(record) > RECORDS_MAX) story.records.shift();
+  }
+
+  /** Events are missing around this time. */
+  gap(atMs: number): void {
+    this.#gapUntilMs = atMs + GAP_MS;
+    this.#threads.clear();
+    for (const story of this.stories.all())
+      if (Math.abs(story.atMs - atMs) < GAP_MS || (!story.isChosen && outcomeOf(story) === 'waiting'))
+        story.isPartial = true;
+  }
+
+  /** A member's events arrive from now on, or no longer. Nobody will see the answers to what it had taken. */
+  follows({ role, id }: TraceMember, isFollowed: boolean): void {
+    const name = memberShort({ role, id });
+    setBounded(this.members, name, { role, id, isFollowed }, WAITING_MAX);
+    for (const arrivals of this.#threads.get(name)?.arrivals.values() ?? [])
+      for (const { story } of arrivals) if (story !== undefined) story.isPartial = true;
+    this.#threads.delete(name);
+  }
+
+  /** Gives a story to the oldest proposal that waits at each proposer, unless a slot of its log shows the wait. */
+  showStuck(nowMs: number): void {
+    for (const { arrivals } of this.#threads.values())
+      for (const [log, [oldest]] of arrivals) {
+        if (oldest === undefined || nowMs - oldest.event.wallMs < STUCK_MS) continue;
+        if (this.stories.highest(log)?.isChosen !== false) oldest.story ??= this.#withoutSlot(oldest.event, oldest.left);
+      }
+  }
+
+  tell(notice: Pick<Told, 'log' | 'health' | 'told' | 'atMs'>): void {
+    const same = this.notices
+      .slice(-8)
+      .find(({ told, atMs }) => told.en === notice.told.en && notice.atMs - atMs < REPEAT_MS);
+    if (same !== undefined) same.times++;
+    else this.notices.push({ ...notice, number: ++this.#told, after: this.stories.last, times: 1 });
+    if (this.notices.length > NOTICES_MAX) this.notices.shift();
+  }
+
+  #arrived(event: Traced, { arrivals }: Thread): void {
+    if (event.wallMs < this.#gapUntilMs) return;
+    const ofLog = arrivals.get(event.log) ?? [];
+    setBounded(arrivals, event.log, ofLog, WAITING_MAX);
+    if (ofLog.push({ event, left: event.count }) > WAITING_MAX) this.gap(event.wallMs);
+  }
+
+  #inRound(event: Traced, sync: Traced | undefined): void {
+    const key = roundKey(event);
+    const round = this.#rounds.get(key) ?? new Steps();
+    setBounded(this.#rounds, key, round, WAITING_MAX);
+    if (sync !== undefined && event.message === 'promise') round.add(sync);
+    round.add(event);
+  }
+
+  #inSlots(event: Traced, kind: StepKind, thread: Thread, sync: Traced | undefined): void {
+    const { log, first = 0, count, wallMs: atMs } = event;
+    const stories = BEGINS.has(kind)
+      ? this.stories.cover({ log, first, count, atMs, isPartial: atMs < this.#gapUntilMs })
+      : this.stories.within(log, first, count);
+    for (const story of stories) {
+      story.isChosen ||= PROVES_CHOSEN.has(kind);
+      // Nobody saw it sent, so it began before the console looked.
+      if (story.steps.size === 0 && kind !== 'no-op' && kind !== 'again')
+        story.isPartial ||= kind !== 'accept' || event.kind !== 'sent';
+      if (sync !== undefined && event.message === 'accepted') story.steps.add(sync, roundKey(event));
+      if (kind === 'accept' && event.kind === 'sent') this.#afterRound(story, event);
+      const forward = event.message === 'forwarded' ? thread.forwards.get(forwardKey(event)) : undefined;
+      if (forward !== undefined) story.steps.add(forward);
+      if (event.kind === 'answered') answer(story, event, thread);
+      story.steps.add(event);
+    }
+    if (event.message === 'forwarded') thread.forwards.delete(forwardKey(event));
+  }
+
+  #afterRound(story: Story, accept: Traced): void {
+    const round = this.#rounds.get(roundKey(accept));
+    if (round === undefined || story.rounds.includes(round) || story.rounds.length >= 4) return;
+    const own = [...round.values()].filter(({ member }) => sameMember(member, accept.member));
+    const end = own.find(({ kind }) => kind === 'leader') ?? own.at(-1);
+    if (end !== undefined && accept.atMs - end.atMs < ROUND_MS) story.rounds.push(round);
+  }
+
+  #refused(event: Traced, thread: Thread): void {
+    const [arrival] = takeArrivals(thread, event, 1, Infinity);
+    const story = (arrival?.left === 0 ? arrival.story : undefined) ?? this.#withoutSlot(arrival?.event ?? event, 1);
+    story.steps.add(event);
+  }
+
+  /** With the last phase 1 that its proposer began for the log since then. */
+  #withoutSlot(event: Traced, count: number): Story {
+    const { log, wallMs: atMs, member } = event;
+    const story = this.stories.add({ log, first: undefined, count, atMs, isPartial: atMs < this.#gapUntilMs });
+    story.steps.add(event);
+    const round = [...this.#rounds.values()].findLast((each) => {
+      const [start] = each.values();
+      return start?.log === log && sameMember(start.member, member) && start.atMs >= event.atMs;
+    });
+    if (round !== undefined) story.rounds.push(round);
+    return story;
+  }
+}
+
+/** Users' logs and those of stores; not Synod's other logs, such as its probes. */
+export function isShown(log: string): boolean {
+  return !log.startsWith(RESERVED_LOG_PREFIX) || isStoreLog(log);
+}
+
+/** The fsync that released this message. */
+function syncBefore(event: Traced, thread: Thread): Traced | undefined {
+  const { sync } = thread;
+  if (event.kind === 'sent' && sync?.last === event.sequence - 1) {
+    sync.last++;
+    return sync.event;
+  }
+  thread.sync = event.kind === 'synced' ? { event, last: event.sequence } : undefined;
+  return undefined;
+}
+
+/** Adds the arrival of the proposals that are answered. They came before their proposer sent them on. */
+function answer(story: Story, event: Traced, thread: Thread): void {
+  const { first = 0 } = story;
+  const count = Math.min(first + story.count, Number(event.first) + event.count) - Math.max(first, Number(event.first));
+  const own = [...story.steps.values()].filter(({ kind, member }) => kind === 'sent' && sameMember(member, event.member));
+  // Only the first forward of a story is kept, so it says nothing about later answers.
+  const isFirst = find(story, ({ kind, member }) => kind === 'answered' && sameMember(member, event.member)) === undefined;
+  const sent = own.findLast(({ message }) => message === 'accept' || (message === 'forward' && isFirst && count === 1));
+  for (const arrival of takeArrivals(thread, event, count, sent?.atMs ?? Infinity)) {
+    story.steps.add(arrival.event);
+    if (arrival.story !== undefined) arrival.story.movedTo = story;
+  }
+}
+
+/** Takes `count` proposals that came by `byMs` of the proposer's clock: the one that the answer names, or the oldest. */
+function takeArrivals({ arrivals }: Thread, { log, proposal }: Traced, count: number, byMs: number): Arrival[] {
+  const id = proposal === undefined ? undefined : formatProposalId(proposal);
+  const ofLog = arrivals.get(log) ?? [];
+  const taken: Arrival[] = [];
+  let wanted = count;
+  for (const arrival of ofLog) {
+    const { proposal: its, atMs } = arrival.event;
+    if (wanted === 0) break;
+    if (its !== undefined && id !== undefined ? formatProposalId(its) !== id : atMs > byMs) continue;
+    const some = Math.min(wanted, arrival.left);
+    arrival.left -= some;
+    wanted -= some;
+    taken.push(arrival);
+  }
+  const rest = ofLog.filter(({ left }) => left > 0);
+  if (rest.length > 0) arrivals.set(log, rest);
+  else arrivals.delete(log);
+  return taken;
+}
+
+function roundKey({ log, ballot }: Traced): string {
+  return `${ballot === undefined ? '' : formatBallot(ballot)} ${log}`;
+}
+
+/** The same for a forward and its answer. The number is that of the proposer that forwards. */
+function forwardKey({ kind, message, peer, number }: Traced): string {
+  const isOwn = (kind === 'sent') === (message === 'forward');
+  return `${isOwn ? '' : String(peer?.id)} ${String(number)}`;
+}

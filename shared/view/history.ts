@@ -1,0 +1,60 @@
+/** A proposer's record of a proposal, as plain data. */
+import type { Outcome } from '../base/errors.ts';
+import { formatBallot } from '../paxos/ballot.ts';
+import { readBallot } from '../wire/codec/fields.ts';
+import { PROPOSAL_ENDS } from '../wire/codec/history.ts';
+import type { ProposalEnd } from '../wire/codec/history.ts';
+import { OUTCOMES } from '../wire/codec/peers.ts';
+import type { ProposalCount, ProposalRecord } from '../wire/gen/synod/v1/history.ts';
+import { codeOf } from '../wire/status.ts';
+
+/** How a proposal ended at one proposer. */
+export interface Sending {
+  readonly proposer: number;
+  /** The proposer that gave it to that one; null: a client asked there. */
+  readonly forwardedBy: number | null;
+  readonly end: ProposalEnd;
+  readonly slot: number | null;
+  readonly otherSlot: number | null;
+  readonly ballot: string | null;
+  readonly leader: number | null;
+  readonly rounds: number;
+  readonly retry: boolean;
+  readonly ms: number;
+  /** Milliseconds since 1970 by that proposer's clock. */
+  readonly at: number;
+  readonly code: string | null;
+  readonly message: string | null;
+  readonly outcome: Outcome | null;
+  /** A decree: the value of another was chosen. */
+  readonly othersValue: boolean;
+}
+
+export function sendingOf(proposer: number, record: ProposalRecord): Sending {
+  const { forwardedBy, slot, otherSlot, ballot, leader, rounds, retry, tookUs, atMs, othersValue } = record;
+  return {
+    proposer,
+    rounds,
+    retry,
+    othersValue,
+    at: atMs,
+    forwardedBy: forwardedBy === 0 ? null : forwardedBy,
+    end: PROPOSAL_ENDS[record.end] ?? 'refused',
+    slot: slot ?? null,
+    otherSlot: otherSlot ?? null,
+    ballot: ballot === undefined ? null : formatBallot(readBallot(ballot, 'ballot')),
+    leader: leader ?? null,
+    ms: Math.round(tookUs / 100) / 10,
+    ...refusalOf(record),
+  };
+}
+
+/** Code, text and outcome of what was refused, or timed out. */
+export function refusalOf({
+  code,
+  message,
+  outcome,
+}: Pick<ProposalCount, 'code' | 'message' | 'outcome'>): Pick<Sending, 'code' | 'message' | 'outcome'> {
+  if (code === 0) return { code: null, message: null, outcome: null };
+  return { code: codeOf(code), message, outcome: OUTCOMES[outcome] ?? null };
+}
