@@ -12,6 +12,7 @@ export const LONG = {
   'test/sim/trace.test.ts': 18,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
+  'test/console/proposals.test.ts': 25,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
@@ -105,6 +106,7 @@ export const USUAL = {
   'test/unit/cli/reader-gone.test.ts': 6,
   'test/unit/client/client.test.ts': 3,
   'test/unit/client/held.test.ts': 1,
+  'test/unit/console/proposals.test.ts': 1,
   'test/unit/client/places.test.ts': 1,
   'test/unit/acceptor/gap.test.ts': 1,
   'test/unit/configurations/accidents.test.ts': 2,

@@ -84,7 +84,16 @@ export class TraceFollower implements AsyncIterable<Traced> {
   #dropped = 0;
 
   constructor(address: string, options: TraceOptions) {
-    const { log = '', proposal, queueEvents = 0, values = false, idle = false, stores = false, cluster, signal } = options;
+    const {
+      log = '',
+      proposal,
+      queueEvents = 0,
+      values = false,
+      idle = false,
+      stores = false,
+      cluster,
+      signal,
+    } = options;
     const connection = connect(address, {
       fromStatus: errorReader(address),
       secured: securedBy(options.tls),

@@ -11,19 +11,12 @@ import { OK, parseNumber } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { Sheet } from '../sheet.ts';
+import { refusalOf } from '../../../shared/view/history.ts';
 import { showLine } from '../../../shared/view/text.ts';
 import { askAll, keptText } from './history-ask.ts';
 import type { Told } from './history-ask.ts';
 import { explain } from './history-explain.ts';
-import {
-  HISTORY_HEAD,
-  historyCells,
-  historyJson,
-  historyRows,
-  isOpened,
-  protocolOf,
-  refusalOf,
-} from './history-rows.ts';
+import { HISTORY_HEAD, historyCells, historyJson, historyRows, isOpened, protocolOf } from './history-rows.ts';
 import type { HistoryRow } from './history-rows.ts';
 
 export interface HistoryOptions extends CommonOptions {

@@ -13,7 +13,7 @@ import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { ageText, showLine, showName } from '../../../shared/view/text.ts';
 import { TextChart } from '../trace/chart.ts';
-import { jsonLine } from '../../../shared/view/trace/recording.ts';
+import { droppedLine, jsonLine } from '../../../shared/view/trace/recording.ts';
 import { timelineLine } from '../trace/line.ts';
 import { lanesOf, Rows } from '../trace/rows.ts';
 import type { Row } from '../trace/rows.ts';
@@ -82,6 +82,7 @@ export async function trace(options: TraceOptions, context: Context): Promise<nu
   } finally {
     cancel();
     end();
+    if (merged.dropped > 0 && context.json) io.out(droppedLine(merged.dropped));
     if (merged.dropped > 0)
       io.err(
         `${String(merged.dropped)} events are missing: more happened than is told (1,000 at once and 100 a second of each member); --log or --id look closer`,

@@ -14,7 +14,15 @@ import { duration } from '../units.ts';
 
 type Options = readonly (readonly [value: string, label: string])[];
 
-function Choice({ name, label, options }: { readonly name: string; readonly label: string; readonly options: Options }): VNode {
+function Choice({
+  name,
+  label,
+  options,
+}: {
+  readonly name: string;
+  readonly label: string;
+  readonly options: Options;
+}): VNode {
   const { params, set } = useAddress();
   const value = params[name] ?? '';
   // A link may name what is not on offer.

@@ -65,7 +65,11 @@ export function Lanes({ proposal: { lanes, steps, sentence }, current }: LanesPr
             ))}
             {steps.map(({ from }, at) =>
               from === undefined ? null : (
-                <path key={at} class={`proposals-arrow ${classOf(from)} ${at > (current ?? Infinity) ? 'proposals-later' : ''}`} d={arrowOf(points[from], points[at])} />
+                <path
+                  key={at}
+                  class={`proposals-arrow ${classOf(from)} ${at > (current ?? Infinity) ? 'proposals-later' : ''}`}
+                  d={arrowOf(points[from], points[at])}
+                />
               ),
             )}
             {steps.map((step, at) => {

@@ -108,7 +108,13 @@ function Facts({ proposal: { row, ids } }: { readonly proposal: Proposal }): VNo
   );
 }
 
-function StepTable({ proposal, current }: { readonly proposal: Proposal; readonly current: number | undefined }): VNode {
+function StepTable({
+  proposal,
+  current,
+}: {
+  readonly proposal: Proposal;
+  readonly current: number | undefined;
+}): VNode {
   const title = t('Steps', '步骤');
   return (
     <Card title={title}>
@@ -127,7 +133,11 @@ function StepTable({ proposal, current }: { readonly proposal: Proposal; readonl
             {proposal.steps.map(({ lane, ms, afterMs, name, told, shape }, at) => {
               const member = proposal.lanes[lane];
               return (
-                <tr key={at} class={shape === 'arrival' ? 'muted' : ''} aria-current={at === current ? 'step' : undefined}>
+                <tr
+                  key={at}
+                  class={shape === 'arrival' ? 'muted' : ''}
+                  aria-current={at === current ? 'step' : undefined}
+                >
                   <td class="number">{duration(ms)}</td>
                   <td>{member !== undefined && <MemberName role={member.role} id={member.id} />}</td>
                   <td>{said(name)}</td>

@@ -117,7 +117,13 @@ function List({ rows: newest, more, places }: Pick<Listing, 'rows' | 'more' | 'p
   const hold = (): void => setHeld(rows);
   const release = (): void => setHeld(undefined);
   const spanMs = spanOf(rows);
-  const tools = isLive && (held === undefined ? <TestButton /> : <span class="hint">{t('Held while you point at it', '指向列表时暂不刷新')}</span>);
+  const tools =
+    isLive &&
+    (held === undefined ? (
+      <TestButton />
+    ) : (
+      <span class="hint">{t('Held while you point at it', '指向列表时暂不刷新')}</span>
+    ));
   return (
     <Card title={isLive ? t('Newest', '最新') : t('Until here', '到此为止')} tools={tools}>
       <table class="proposals-list">

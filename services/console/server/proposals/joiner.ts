@@ -111,9 +111,7 @@ export class Joiner {
       return refusal?.member.id === proposer && refusal.why === `${record.code ?? ''}: ${record.message ?? ''}`;
     };
     const [story = this.stories.add({ ...about, first: undefined })] =
-      slot === null
-        ? this.stories.all().filter(isItsRefusal).slice(-1)
-        : this.stories.cover({ ...about, first: slot });
+      slot === null ? this.stories.all().filter(isItsRefusal).slice(-1) : this.stories.cover({ ...about, first: slot });
     story.isChosen ||= slot !== null;
     if (story.records.some(isIt)) return;
     if (story.records.push(record) > RECORDS_MAX) story.records.shift();
@@ -142,7 +140,8 @@ export class Joiner {
     for (const { arrivals } of this.#threads.values())
       for (const [log, [oldest]] of arrivals) {
         if (oldest === undefined || nowMs - oldest.event.wallMs < STUCK_MS) continue;
-        if (this.stories.highest(log)?.isChosen !== false) oldest.story ??= this.#withoutSlot(oldest.event, oldest.left);
+        if (this.stories.highest(log)?.isChosen !== false)
+          oldest.story ??= this.#withoutSlot(oldest.event, oldest.left);
       }
   }
 
@@ -238,9 +237,12 @@ function syncBefore(event: Traced, thread: Thread): Traced | undefined {
 function answer(story: Story, event: Traced, thread: Thread): void {
   const { first = 0 } = story;
   const count = Math.min(first + story.count, Number(event.first) + event.count) - Math.max(first, Number(event.first));
-  const own = [...story.steps.values()].filter(({ kind, member }) => kind === 'sent' && sameMember(member, event.member));
+  const own = [...story.steps.values()].filter(
+    ({ kind, member }) => kind === 'sent' && sameMember(member, event.member),
+  );
   // Only the first forward of a story is kept, so it says nothing about later answers.
-  const isFirst = find(story, ({ kind, member }) => kind === 'answered' && sameMember(member, event.member)) === undefined;
+  const isFirst =
+    find(story, ({ kind, member }) => kind === 'answered' && sameMember(member, event.member)) === undefined;
   const sent = own.findLast(({ message }) => message === 'accept' || (message === 'forward' && isFirst && count === 1));
   for (const arrival of takeArrivals(thread, event, count, sent?.atMs ?? Infinity)) {
     story.steps.add(arrival.event);

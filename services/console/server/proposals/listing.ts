@@ -93,9 +93,15 @@ function emptyOf({ log, role, id, outcome, slow }: Filter, isLive: boolean): Lis
     return { isIdle: false, told };
   }
   if ((log ?? role ?? id ?? outcome ?? slow) !== undefined)
-    return { isIdle: false, told: text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。') };
+    return {
+      isIdle: false,
+      told: text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。'),
+    };
   if (!isLive) return { isIdle: false, told: text('Nothing was proposed until here.', '到此为止没有任何提案。') };
-  return { isIdle: true, told: text('No proposal was seen since the console began to look.', '控制台开始观察以来，还没有见到提案。') };
+  return {
+    isIdle: true,
+    told: text('No proposal was seen since the console began to look.', '控制台开始观察以来，还没有见到提案。'),
+  };
 }
 
 function slotOf(id: string): number | undefined {

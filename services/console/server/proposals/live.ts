@@ -72,7 +72,9 @@ export class LiveSource implements Source {
     const isSample = Date.now() - droppedAtMs < BUSY_MS;
     if (isSample) parts.push(text('this is a sample', '当前为抽样'));
     if (dropped > 0)
-      parts.push(text(`${events} events beyond the trace’s budget not reported`, `${events} 个事件超出跟踪预算，未上报`));
+      parts.push(
+        text(`${events} events beyond the trace’s budget not reported`, `${events} 个事件超出跟踪预算，未上报`),
+      );
     if (unlisted > 0) parts.push(text(`${records} records not read`, `${records} 条记录未读取`));
     const health = followed === 0 ? 'bad' : followed < all ? 'warn' : isSample ? 'unknown' : 'good';
     return { health, told: text(parts.map(({ en }) => en).join(' · '), parts.map(({ zh }) => zh).join(' · ')) };
@@ -161,7 +163,9 @@ class Following {
 
   async #poll(onStarted: (value: unknown) => void): Promise<void> {
     const { signal } = this.#stop;
-    const present = shared(ACCEPTORS_MS, async () => withPresentAcceptors(await this.#setting.reach(), { spares: false }));
+    const present = shared(ACCEPTORS_MS, async () =>
+      withPresentAcceptors(await this.#setting.reach(), { spares: false }),
+    );
     while (!signal.aborted) {
       try {
         const [reach, changed] = await Promise.all([this.#setting.reach(), present()]);
@@ -172,7 +176,10 @@ class Following {
           ...reach.endpoints.places.filter(({ role }) => role !== 'acceptor'),
         ];
         const tried = Promise.all(places.map((place) => this.#try(place, reach)));
-        const [records] = await Promise.all([this.#histories(reach), Promise.race([tried, pause(START_MS_MAX, signal)])]);
+        const [records] = await Promise.all([
+          this.#histories(reach),
+          Promise.race([tried, pause(START_MS_MAX, signal)]),
+        ]);
         onStarted(undefined);
         // The events of these proposals come first.
         await pause(POLL_MS / 2, signal);
@@ -263,11 +270,22 @@ class Following {
 }
 
 /** Undefined if the proposer does not answer; the loss of its trace tells that. */
-async function historyOf(reach: Reach, place: Place, wanted: Partial<HistoryRequest>): Promise<HistoryResponse | undefined> {
+async function historyOf(
+  reach: Reach,
+  place: Place,
+  wanted: Partial<HistoryRequest>,
+): Promise<HistoryResponse | undefined> {
   if (!place.listening) return undefined;
-  const request = { ...HistoryRequest.decode(new Uint8Array()), header: clientHeader(), limit: RECORDS_MAX, sessions: true };
+  const request = {
+    ...HistoryRequest.decode(new Uint8Array()),
+    header: clientHeader(),
+    limit: RECORDS_MAX,
+    sessions: true,
+  };
   const { history } = ProposerServiceService;
-  return ask(reach, 'proposer', place.address, history, { ...request, ...wanted }, reach.timeoutMs).catch(() => undefined);
+  return ask(reach, 'proposer', place.address, history, { ...request, ...wanted }, reach.timeoutMs).catch(
+    () => undefined,
+  );
 }
 
 function recordedOf(place: Place, answer: HistoryResponse | undefined, record: ProposalRecord): Recorded {

@@ -174,7 +174,8 @@ function sentenceOf(story: Story): Text {
 /** The acceptors that were seen to vote at the ballot that was chosen, or else at the last one. */
 function votersOf(story: Story): number {
   const events = [...story.steps.values()];
-  const { ballot } = find(story, ({ kind }) => kind === 'chosen') ?? events.findLast(({ message }) => message === 'accept') ?? {};
+  const { ballot } =
+    find(story, ({ kind }) => kind === 'chosen') ?? events.findLast(({ message }) => message === 'accept') ?? {};
   const votes = events.filter(
     (event) => stepOf(event) === 'vote' && ballot !== undefined && sameBallot(event.ballot ?? ballot, ballot),
   );

@@ -47,7 +47,8 @@ export async function recordedSource(path: string): Promise<Source> {
   const [all, missing] = [events.length, dropped + skipped].map((count) => count.toLocaleString('en'));
   const { forgotten } = joiner.stories;
   const parts = [text(`A recording of ${all} events.`, `一份记录，含 ${all} 个事件。`)];
-  if (dropped + skipped > 0) parts.push(text(`${missing} more are missing or left out.`, `另有 ${missing} 个缺失或被略去。`));
+  if (dropped + skipped > 0)
+    parts.push(text(`${missing} more are missing or left out.`, `另有 ${missing} 个缺失或被略去。`));
   if (forgotten > 0) parts.push(text(`Its first ${forgotten} rows are left out.`, `最前面的 ${forgotten} 行被略去。`));
   const told = text(parts.map(({ en }) => en).join(' '), parts.map(({ zh }) => zh).join(''));
   const endMs = events.at(-1)?.wallMs ?? 0;

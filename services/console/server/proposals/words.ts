@@ -16,7 +16,9 @@ export function nameOf({ role, id }: TraceMember): Text {
 export function logNameOf(log: string): Text {
   if (!isStoreLog(log)) return text(showName(log));
   const number = log.slice(STORE_LOG_PREFIX.length);
-  return number === String(DEFAULT_STORE.number) ? text('the store', '存储') : text(`store ${number}`, `存储 ${number}`);
+  return number === String(DEFAULT_STORE.number)
+    ? text('the store', '存储')
+    : text(`store ${number}`, `存储 ${number}`);
 }
 
 /** `log orders`, `the store` */
@@ -155,7 +157,9 @@ export function noticeOf(event: Traced): { health: Health; told: Text } | undefi
       );
     case 'quorum':
       if (word === 'reached') return undefined;
-      return say('warn', (log) => text(`gets no quorum for ${log.en}: ${word}`, `在${log.zh}中未得到法定人数：${word}`));
+      return say('warn', (log) =>
+        text(`gets no quorum for ${log.en}: ${word}`, `在${log.zh}中未得到法定人数：${word}`),
+      );
     case 'pause':
       return say('warn', () => text(`stood still for ${why}`, `停顿了 ${why}`));
     default:

@@ -1,0 +1,205 @@
+/**
+ * Keeps the view "Proposals" open in a real browser, and prints what that costs.
+ *
+ *   node deploy/local/run.mjs test/console/watch.js --minutes 60                  a cluster of real processes under a light load
+ *   node deploy/local/run.mjs test/console/watch.js --minutes 1 --events 1000     so many events a second
+ *
+ * The members of a small cluster do not report 1,000 events a second to one follower. With --events, stand-ins therefore serve
+ * TraceService, and repeat the events of one real proposal with new slots and times. The console follows them like any member.
+ * The console's server runs in this process, so "server" includes the client or the stand-ins, and what drives the browser.
+ */
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
+import { fileURLToPath } from 'node:url';
+import { parseArgs, promisify } from 'node:util';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
+import { Server, ServerCredentials } from '@grpc/grpc-js';
+import type { ServerWritableStream } from '@grpc/grpc-js';
+import type { Page } from 'playwright-core';
+import { startCluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../deploy/local/cluster.ts';
+import { connect } from '../../shared/client/index.ts';
+import type { SynodClient } from '../../shared/client/index.ts';
+import { memberShort, mergeTraces } from '../../shared/client/trace.ts';
+import type { Traced } from '../../shared/client/trace.ts';
+import { writeRole } from '../../shared/wire/codec/header.ts';
+import { writeTraceEvent } from '../../shared/wire/codec/trace.ts';
+import { TraceServiceService } from '../../shared/wire/gen/synod/v1/trace_service.ts';
+import type { TraceServiceFollowResponse } from '../../shared/wire/gen/synod/v1/trace_service.ts';
+import { scratch } from '../e2e/cluster.ts';
+import { launchBrowser, openTab, testConsole } from './browser.ts';
+
+const ROLES = ['proposer', 'acceptor', 'learner'] as const;
+const LOG = 'watched';
+/** Between two proposals of the light load, and between two messages of a stand-in. Milliseconds. */
+const PROPOSE_MS = 125;
+const SEND_MS = 20;
+
+/** Counts the frames of the page, and those that came later than one and a half frames of 60 a second. */
+const COUNT_FRAMES = `{
+  globalThis.counted = { frames: 0, late: 0 };
+  let last = performance.now();
+  const frame = (now) => {
+    counted.frames++;
+    if (now - last > 25) counted.late++;
+    last = now;
+    requestAnimationFrame(frame);
+  };
+  requestAnimationFrame(frame);
+}`;
+
+/** Where the console finds its members, and how much has been sent to it. */
+interface Load {
+  readonly endpoints: string;
+  readonly unit: string;
+  sent: number;
+}
+
+const { values } = parseArgs({ options: { minutes: { type: 'string', default: '1' }, events: { type: 'string' } } });
+const minutes = Number(values.minutes);
+const eventsASecond = values.events === undefined ? undefined : Number(values.events);
+if (!(minutes > 0) || !((eventsASecond ?? 1) > 0)) throw new Error('--minutes and --events take numbers above 0');
+setFlagsFromString('--expose-gc');
+const collect = runInNewContext('gc') as () => void;
+const stop = new AbortController();
+process.once('SIGINT', () => stop.abort());
+const undo: (() => unknown)[] = [];
+
+try {
+  const { path, remove } = scratch();
+  undo.push(remove);
+  const cluster = await startCluster({ data: join(path, 'data'), portBase: 'free', restart: false });
+  undo.push(() => cluster.stop());
+  const client = connect({ proposers: cluster.addresses('proposer'), learners: [], timeoutMs: 30_000 });
+  undo.push(() => client.close());
+  await client.propose(LOG, 'the first');
+  const load =
+    eventsASecond === undefined
+      ? lightLoad(cluster, client)
+      : await standIns(await oneProposal(cluster, client), eventsASecond);
+  const page = fileURLToPath(new URL('../../services/console/static', import.meta.url));
+  const served = await testConsole({ SYNOD_ENDPOINTS: load.endpoints }, { page });
+  undo.push(() => served.close());
+  const browser = await launchBrowser();
+  undo.push(() => browser.close());
+  const tab = await openTab(browser, `${served.url}#/proposals`);
+  await tab.page.locator('.proposals-list').waitFor();
+  await watch(tab.page, load);
+  if (tab.troubles.length > 0) throw new Error(`the page had errors: ${tab.troubles.join('; ')}`);
+} finally {
+  stop.abort();
+  for (const step of undo.reverse()) await step();
+}
+
+function pause(ms: number): Promise<void> {
+  return sleep(ms, undefined, { signal: stop.signal }).catch(() => undefined);
+}
+
+function lightLoad(cluster: Cluster, client: SynodClient): Load {
+  const places = ROLES.flatMap((role) => cluster.addresses(role).map((address) => `${role}=${address}`));
+  const load = { endpoints: places.join(','), unit: 'proposals/s', sent: 0 };
+  void (async () => {
+    for (; !stop.signal.aborted; await pause(PROPOSE_MS))
+      await client.propose(LOG, `value ${load.sent}`).then(
+        () => load.sent++,
+        (error: unknown) => stop.signal.aborted || process.stderr.write(`${String(error)}\n`),
+      );
+  })();
+  return load;
+}
+
+/** The events of one proposal. The cluster is stopped afterwards, so that it takes no time from the browser. */
+async function oneProposal(cluster: Cluster, client: SynodClient): Promise<Traced[]> {
+  const over = new AbortController();
+  const addresses = ROLES.flatMap((role) => cluster.addresses(role));
+  const merged = mergeTraces(addresses, { log: LOG, values: true, signal: over.signal });
+  await merged.ready;
+  await client.propose(LOG, 'again and again');
+  setTimeout(() => over.abort(), 500);
+  const events: Traced[] = [];
+  for await (const event of merged) events.push(event);
+  await cluster.stop();
+  return events;
+}
+
+async function standIns(events: readonly Traced[], aSecond: number): Promise<Load> {
+  const members = [...new Map(events.map(({ member }) => [memberShort(member), member]))].sort();
+  const streams = new Map<string, ServerWritableStream<unknown, TraceServiceFollowResponse>>();
+  const places: string[] = [];
+  const answer = (at: number, wire: TraceServiceFollowResponse['events']): TraceServiceFollowResponse => {
+    const { role, id } = (members[at] as (typeof members)[number])[1];
+    return { role: writeRole(role), id, timeUs: 0, wallUs: 0, events: wire, dropped: 0 };
+  };
+  for (const [at, [name, { role }]] of members.entries()) {
+    const server = new Server();
+    undo.push(() => server.forceShutdown());
+    server.addService(TraceServiceService, {
+      follow: (stream: ServerWritableStream<unknown, TraceServiceFollowResponse>) => {
+        streams.set(name, stream);
+        stream.write(answer(at, []));
+      },
+    });
+    const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
+    places.push(`${role}=127.0.0.1:${port}`);
+  }
+  const load = { endpoints: places.join(','), unit: 'events/s', sent: 0 };
+  const [startMs, endMs] = [performance.now(), Math.max(...events.map(({ wallMs }) => wallMs))];
+  const repeat = (nth: number, nowMs: number, event: Traced): Traced => ({
+    ...event,
+    atMs: nowMs - (endMs - event.wallMs),
+    sequence: nth * events.length + event.sequence,
+    ...(event.first === undefined ? {} : { first: event.first + nth }),
+  });
+  const timer = setInterval(() => {
+    for (; load.sent < ((performance.now() - startMs) * aSecond) / 1_000; load.sent += events.length) {
+      const [nth, nowMs] = [load.sent / events.length, Date.now()];
+      for (const [at, [name]] of members.entries()) {
+        const own = events.filter(({ member }) => memberShort(member) === name);
+        streams.get(name)?.write(
+          answer(
+            at,
+            own.map((event) => writeTraceEvent(repeat(nth, nowMs, event))),
+          ),
+        );
+      }
+    }
+  }, SEND_MS);
+  undo.push(() => clearInterval(timer));
+  return load;
+}
+
+async function watch(page: Page, load: Load): Promise<void> {
+  const tools = await page.context().newCDPSession(page);
+  await tools.send('Performance.enable');
+  const measure = async (): Promise<(name: string) => number> => {
+    const { metrics } = await tools.send('Performance.getMetrics');
+    return (name) => metrics.find((metric) => metric.name === name)?.value ?? NaN;
+  };
+  const counted = (): Promise<{ frames: number; late: number }> => page.evaluate('({ ...globalThis.counted })');
+  const print = (cells: readonly string[]): unknown =>
+    process.stdout.write(`${cells.map((cell) => cell.padStart(13)).join('')}\n`);
+  const isCounted = eventsASecond !== undefined;
+  const framesHead = isCounted ? ['frames/s', 'late frames', 'script ms/fr', 'all ms/fr'] : [];
+  print(['minute', 'page MiB', 'server MiB', 'DOM nodes', 'newest slot', load.unit, ...framesHead]);
+  if (isCounted) await page.evaluate(COUNT_FRAMES);
+  for (let minute = 0; minute < minutes && !stop.signal.aborted;) {
+    const length = Math.min(1, minutes - minute);
+    const [before, sent, framesBefore] = [await measure(), load.sent, await counted()];
+    await pause(length * 60_000);
+    minute += length;
+    const [after, sentAfter, framesAfter] = [await measure(), load.sent, await counted()];
+    const grown = (name: string): number => after(name) - before(name);
+    const [seconds, frames] = [grown('Timestamp'), framesAfter.frames - framesBefore.frames];
+    const perFrame = ['ScriptDuration', 'TaskDuration'].map((name) => ((grown(name) * 1_000) / frames).toFixed(2));
+    await tools.send('HeapProfiler.collectGarbage');
+    collect();
+    const collected = await measure();
+    const heaps = [collected('JSHeapUsedSize'), process.memoryUsage().heapUsed].map((n) => (n / 2 ** 20).toFixed(1));
+    const slot = await page.evaluate<string>(`document.querySelector('.proposals-list a span')?.textContent ?? '–'`);
+    print([
+      ...[String(minute), ...heaps, String(collected('Nodes')), slot, ((sentAfter - sent) / seconds).toFixed(0)],
+      ...(isCounted ? [(frames / seconds).toFixed(1), String(framesAfter.late - framesBefore.late), ...perFrame] : []),
+    ]);
+  }
+}
