@@ -2,7 +2,7 @@
 import type { Step } from '../../api/proposals.ts';
 
 /** Between two marks with names in one lane, before and after a mark without a name, and along an arrow. */
-const NAMED = 62;
+const NAMED = 68;
 const UNNAMED = 9;
 const ARROW = 16;
 
@@ -11,24 +11,26 @@ const ARROW = 16;
  * leave room for the step before it or for the arrow that leads to it.
  */
 export function placeSteps(steps: readonly Step[], width: number): number[] {
-  const spanMs = Math.max(0.001, ...steps.map(({ ms }) => ms));
-  let [low, high] = [0, width / spanMs];
+  // The root of each wait: a long one still stands out, and leaves room for the short ones.
+  let sum = 0;
+  const times = steps.map(({ ms }, at) => (sum += Math.sqrt(Math.max(0, ms - (steps[at - 1]?.ms ?? 0)))));
+  let [low, high] = [0, width / Math.max(0.001, sum)];
   for (let round = 0; round < 12; round++) {
     const middle = (low + high) / 2;
-    if (Math.max(0, ...placed(steps, middle)) <= width) low = middle;
+    if (Math.max(0, ...placed(steps, times, middle)) <= width) low = middle;
     else high = middle;
   }
-  return placed(steps, low);
+  return placed(steps, times, low);
 }
 
-function placed(steps: readonly Step[], perMs: number): number[] {
+function placed(steps: readonly Step[], times: readonly number[], scale: number): number[] {
   const xs: number[] = [];
   const last = new Map<number, number>();
   const lastNamed = new Map<number, number>();
-  for (const { lane, shape, ms, from } of steps) {
+  for (const [at, { lane, shape, from }] of steps.entries()) {
     const isNamed = shape !== 'arrival';
     const x = Math.max(
-      ms * perMs,
+      (times[at] ?? 0) * scale,
       (last.get(lane) ?? -Infinity) + UNNAMED,
       isNamed ? (lastNamed.get(lane) ?? -Infinity) + NAMED : 0,
       from === undefined ? 0 : (xs[from] ?? 0) + ARROW,

@@ -4,7 +4,7 @@ import type { Proposal } from '../../api/proposals.ts';
 import { linkTo, useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Await, Card, Scroll } from '../parts/card.tsx';
-import { MemberName, State } from '../parts/state.tsx';
+import { MemberName, Shape } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { clock, duration } from '../units.ts';
 import { Lanes } from './lanes.tsx';
@@ -56,7 +56,7 @@ function Story({ proposal }: { readonly proposal: Proposal }): VNode {
     <>
       <div class={`card proposals-verdict ${row.health}`}>
         <p class="proposals-sentence">
-          <State health={row.health}>{said(row.verdict)}</State> {said(sentence)}
+          <Shape health={row.health} /> {said(sentence)}
         </p>
         <Facts proposal={proposal} />
         {caveats.map((caveat) => (

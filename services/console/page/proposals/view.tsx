@@ -103,7 +103,7 @@ function Empty({ isIdle, told }: NonNullable<Listing['empty']>): VNode {
 /** The time at the right edge of all strips: a round number that holds most of them, so that one slow row does not flatten the rest. */
 function spanOf(rows: readonly Row[]): number {
   const spans = rows.map(({ strip }) => Math.max(0, ...Object.values(strip).flat())).sort((a, b) => a - b);
-  const most = Math.max(1, spans[Math.floor(spans.length * 0.8)] ?? 0);
+  const most = Math.max(1, spans[Math.floor(spans.length * 0.7)] ?? 0);
   const power = 10 ** Math.floor(Math.log10(most));
   return power * ([1, 2, 5].find((factor) => factor * power >= most) ?? 10);
 }

@@ -11,7 +11,7 @@ import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Health, Text } from '../../api/protocol.ts';
 import { Stories, setBounded } from './stories.ts';
-import { Steps, find, outcomeOf, refusalOf, sameMember, stepOf } from './story.ts';
+import { Steps, find, refusalOf, sameMember, stepOf } from './story.ts';
 import type { Recorded, StepKind, Story } from './story.ts';
 import { noticeOf } from './words.ts';
 
@@ -101,7 +101,7 @@ export class Joiner {
     const { log, slot, at, ms, proposer, forwardedBy } = record;
     // A refusal of a forwarded proposal is told by the proposer that the client asked.
     if (!isShown(log) || (slot === null && forwardedBy !== null)) return;
-    const about = { log, count: 1, atMs: at - ms, isPartial: true };
+    const about = { log, count: 1, atMs: at - ms, hasGap: at < this.#gapUntilMs };
     const isIt = (other: Recorded): boolean =>
       other.proposer === proposer && other.ms === ms && formatProposalId(other.id) === formatProposalId(record.id);
     const isItsRefusal = (story: Story): boolean => {
@@ -122,8 +122,7 @@ export class Joiner {
     this.#gapUntilMs = atMs + GAP_MS;
     this.#threads.clear();
     for (const story of this.stories.all())
-      if (Math.abs(story.atMs - atMs) < GAP_MS || (!story.isChosen && outcomeOf(story) === 'waiting'))
-        story.isPartial = true;
+      if (Math.abs(story.atMs - atMs) < GAP_MS || !story.isChosen) story.hasGap = true;
   }
 
   /** A member's events arrive from now on, or no longer. Nobody will see the answers to what it had taken. */
@@ -131,7 +130,7 @@ export class Joiner {
     const name = memberShort({ role, id });
     setBounded(this.members, name, { role, id, isFollowed }, WAITING_MAX);
     for (const arrivals of this.#threads.get(name)?.arrivals.values() ?? [])
-      for (const { story } of arrivals) if (story !== undefined) story.isPartial = true;
+      for (const { story } of arrivals) if (story !== undefined) story.hasGap = true;
     this.#threads.delete(name);
   }
 
@@ -172,13 +171,11 @@ export class Joiner {
   #inSlots(event: Traced, kind: StepKind, thread: Thread, sync: Traced | undefined): void {
     const { log, first = 0, count, wallMs: atMs } = event;
     const stories = BEGINS.has(kind)
-      ? this.stories.cover({ log, first, count, atMs, isPartial: atMs < this.#gapUntilMs })
+      ? this.stories.cover({ log, first, count, atMs, hasGap: atMs < this.#gapUntilMs })
       : this.stories.within(log, first, count);
     for (const story of stories) {
       story.isChosen ||= PROVES_CHOSEN.has(kind);
-      // Nobody saw it sent, so it began before the console looked.
-      if (story.steps.size === 0 && kind !== 'no-op' && kind !== 'again')
-        story.isPartial ||= kind !== 'accept' || event.kind !== 'sent';
+
       if (sync !== undefined && event.message === 'accepted') story.steps.add(sync, roundKey(event));
       if (kind === 'accept' && event.kind === 'sent') this.#afterRound(story, event);
       const forward = event.message === 'forwarded' ? thread.forwards.get(forwardKey(event)) : undefined;
@@ -206,7 +203,7 @@ export class Joiner {
   /** With the last phase 1 that its proposer began for the log since then. */
   #withoutSlot(event: Traced, count: number): Story {
     const { log, wallMs: atMs, member } = event;
-    const story = this.stories.add({ log, first: undefined, count, atMs, isPartial: atMs < this.#gapUntilMs });
+    const story = this.stories.add({ log, first: undefined, count, atMs, hasGap: atMs < this.#gapUntilMs });
     story.steps.add(event);
     const round = [...this.#rounds.values()].findLast((each) => {
       const [start] = each.values();

@@ -5,7 +5,7 @@ import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import { inOrder, isOf, proposalOf, rowOf } from './shown.ts';
 import type { Source } from './source.ts';
-import { find, idsOf, outcomeOf, tookOf } from './story.ts';
+import { find, idsOf, isPartial, outcomeOf, roleOf, tookOf } from './story.ts';
 import type { Story } from './story.ts';
 import { logNameOf } from './words.ts';
 
@@ -72,7 +72,7 @@ export function listingOf(source: Source, filter: Filter, featured?: string): Li
       .reverse()
       .map(({ number, atMs, health, told, times }) => ({ key: String(number), atMs, health, told, times })),
     logs: logs.map((log) => ({ log, name: logNameOf(log) })),
-    members: inOrder(members.values()).map(({ role, id }) => ({ role, id })),
+    members: inOrder(members.values()).map((member) => ({ role: roleOf(member), id: member.id })),
     coverage: source.coverage(),
     empty: shown.length > 0 ? undefined : isGone ? { isIdle: false, told: GONE } : emptyOf(filter, isLive),
   };
@@ -80,7 +80,7 @@ export function listingOf(source: Source, filter: Filter, featured?: string): Li
 
 /** The newest one whose steps are all known, or else the one with the most steps. */
 function liveliest(stories: readonly Story[]): Story | undefined {
-  const isWhole = (story: Story): boolean => !story.isPartial && (!story.isChosen || tookOf(story) !== undefined);
+  const isWhole = (story: Story): boolean => !isPartial(story) && (!story.isChosen || tookOf(story) !== undefined);
   return stories.find(isWhole) ?? stories.toSorted((a, b) => b.steps.size - a.steps.size)[0];
 }
 

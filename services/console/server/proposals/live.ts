@@ -163,16 +163,17 @@ class Following {
 
   async #poll(onStarted: (value: unknown) => void): Promise<void> {
     const { signal } = this.#stop;
-    const present = shared(ACCEPTORS_MS, async () =>
-      withPresentAcceptors(await this.#setting.reach(), { spares: false }),
-    );
+    // Undefined until the acceptors have been changed.
+    const present = shared(ACCEPTORS_MS, async () => {
+      const reach = await this.#setting.reach();
+      const changed = await withPresentAcceptors(reach, { spares: false });
+      return changed === reach ? undefined : changed;
+    });
     while (!signal.aborted) {
       try {
         const [reach, changed] = await Promise.all([this.#setting.reach(), present()]);
-        // Only after a change of acceptors does it name others than the console's own, fresher addresses.
-        const isChanged = changed.endpoints.of('acceptor').some((place) => !isIn(reach.endpoints.places, place));
         const places = [
-          ...(isChanged ? changed : reach).endpoints.of('acceptor'),
+          ...(changed ?? reach).endpoints.of('acceptor'),
           ...reach.endpoints.places.filter(({ role }) => role !== 'acceptor'),
         ];
         const tried = Promise.all(places.map((place) => this.#try(place, reach)));
@@ -236,6 +237,8 @@ class Following {
   /** `why`: it is not followed. */
   #changed(member: TraceMember, why: string | undefined): void {
     const [name, who, atMs] = [memberShort(member), nameOf(member), Date.now()];
+    // Its last events come first.
+    if (why !== undefined && !this.#lost.has(name)) this.#join(Infinity);
     this.#joiner.follows(member, why === undefined);
     if (why === undefined && this.#lost.delete(name)) {
       const told = sentence(`${who.en} is back`, `${who.zh}已恢复连接`);
@@ -293,10 +296,6 @@ function recordedOf(place: Place, answer: HistoryResponse | undefined, record: P
   const id = { client: Buffer.from(client).toString('hex'), session, sequence };
   const isSession = kind === EntryKind.ENTRY_KIND_OPEN_SESSION;
   return { ...sendingOf(answer?.header?.id ?? place.id, record), log, id, isSession };
-}
-
-function isIn(places: readonly Place[], { id, address }: Place): boolean {
-  return places.some((place) => place.id === id && place.address === address);
 }
 
 function pause(ms: number, signal: AbortSignal): Promise<void> {

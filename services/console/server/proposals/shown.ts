@@ -10,7 +10,19 @@ import type { Lane, Proposal, Row, Step } from '../../api/proposals.ts';
 import type { Role, Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import type { Joiner } from './joiner.ts';
-import { eventsOf, find, idsOf, outcomeOf, recordOf, refusalOf, sameMember, stepOf, tookOf } from './story.ts';
+import {
+  eventsOf,
+  find,
+  idsOf,
+  isPartial,
+  outcomeOf,
+  roleOf,
+  recordOf,
+  refusalOf,
+  sameMember,
+  stepOf,
+  tookOf,
+} from './story.ts';
 import type { StepKind, Story } from './story.ts';
 import { timelineOf } from './timeline.ts';
 import type { Timed } from './timeline.ts';
@@ -21,7 +33,7 @@ const ROLES: readonly Role[] = ['proposer', 'acceptor', 'learner'];
 const SKEW_MS_MIN = 2;
 
 export function inOrder<Member extends TraceMember>(members: Iterable<Member>): Member[] {
-  return [...members].sort((a, b) => ROLES.indexOf(a.role) - ROLES.indexOf(b.role) || a.id - b.id);
+  return [...members].sort((a, b) => ROLES.indexOf(roleOf(a)) - ROLES.indexOf(roleOf(b)) || a.id - b.id);
 }
 
 /** `wanted`: `acceptor`, `acceptor-2`, or undefined for all. */
@@ -30,26 +42,28 @@ export function isOf({ role, id }: TraceMember, wanted: string | undefined): boo
 }
 
 export function rowOf(story: Story, key: string, role?: string): Row {
-  const { atMs, log, isPartial } = story;
+  const { atMs, log } = story;
   const strip = { proposer: [] as number[], acceptor: [] as number[], learner: [] as number[] };
   for (const { event, ms } of timelineOf(eventsOf(story)).timed)
-    if (isOf(event.member, role) && shapeOf(event) !== 'arrival') strip[event.member.role].push(rounded(ms));
+    if (isOf(event.member, role) && shapeOf(event) !== 'arrival') strip[roleOf(event.member)].push(rounded(ms));
   const about = { key, atMs, log, logName: logNameOf(log), slots: slotsOf(story), what: whatOf(story) };
-  return { ...about, ...verdictOf(story), tookMs: tookOf(story), strip, isPartial };
+  return { ...about, ...verdictOf(story), tookMs: tookOf(story), strip, isPartial: isPartial(story) };
 }
 
 export function proposalOf(story: Story, key: string, known: Joiner['members'], role?: string): Proposal {
   const timeline = timelineOf(eventsOf(story));
   const timed = timeline.timed.filter(({ event }) => isOf(event.member, role));
-  const lanes = inOrder(known.values())
+  // It may have steps of a member that has left since.
+  const seen = timed.map(({ event: { member } }) => [memberShort(member), { ...member, isFollowed: false }] as const);
+  const lanes = inOrder(new Map([...seen, ...known]).values())
     .filter((member) => isOf(member, role))
     .map(({ isFollowed, ...member }): Lane => {
       const isEmpty = !timed.some(({ event }) => sameMember(event.member, member));
       const why = isFollowed ? text('no step seen', '未见到步骤') : text('not reached now', '当前无法连接');
-      return { ...member, remark: isEmpty ? why : undefined };
+      return { role: roleOf(member), id: member.id, remark: isEmpty ? why : undefined };
     });
   const caveats = timeline.moved.filter(({ ms }) => Math.abs(ms) >= SKEW_MS_MIN).map(skewOf);
-  if (story.isPartial || story.steps.isCut)
+  if (isPartial(story))
     caveats.unshift(
       text(
         'Steps may be missing: the console did not get every event. A missing mark is not a lost message.',
@@ -112,7 +126,7 @@ function has(story: Story, kind: StepKind): boolean {
 function whatOf(story: Story): Text {
   const { count, log } = story;
   if (has(story, 'no-op')) return text('no-op', '空操作');
-  if (count > 1) return text(`${count} proposals together`, `${count} 个提案（一批）`);
+  if (count > 1) return text(`${count} proposals`, `${count} 个提案`);
   if (recordOf(story)?.isSession ?? find(story, ({ word }) => word === 'session') !== undefined)
     return text('opens a session', '打开会话');
   // The values of a store are not for everybody who may open the console.
@@ -154,7 +168,7 @@ function sentenceOf(story: Story): Text {
       `${who.zh}在${log.zh}中放弃了它${outcome.zh}：${why}`,
     );
   }
-  if (story.isPartial)
+  if (isPartial(story))
     return sentence(
       `it was proposed in ${log.en}, and the console did not see what became of it`,
       `它被提议到${log.zh}，控制台没有看到它的结局`,
@@ -196,8 +210,8 @@ function chosenSentence(story: Story): Text {
     ),
   ];
   // Counts of steps would be too low where events are missing.
-  const votes = story.isPartial ? 0 : votersOf(story);
-  const applied = story.isPartial ? 0 : eventsOf(story).filter(({ kind }) => kind === 'applied').length;
+  const votes = isPartial(story) ? 0 : votersOf(story);
+  const applied = isPartial(story) ? 0 : eventsOf(story).filter(({ kind }) => kind === 'applied').length;
   if (votes > 0) parts.push(text(` with ${countText(votes, 'vote')}`, `，得到 ${votes} 票`));
   if (applied > 0) parts.push(text(`, applied by ${countText(applied, 'learner')}`, `，已由 ${applied} 个学习者应用`));
   if (took !== undefined) parts.push(text(`, and answered after ${msText(took)}`, `，${msText(took)} 后得到答复`));

@@ -43,7 +43,7 @@ export async function recordedSource(path: string): Promise<Source> {
   tellUntil(Infinity);
   joiner.showStuck(Infinity);
   // The file does not say where they are missing.
-  if (dropped > 0) for (const story of joiner.stories.all()) story.isPartial = true;
+  if (dropped > 0) for (const story of joiner.stories.all()) story.hasGap = true;
   const [all, missing] = [events.length, dropped + skipped].map((count) => count.toLocaleString('en'));
   const { forgotten } = joiner.stories;
   const parts = [text(`A recording of ${all} events.`, `一份记录，含 ${all} 个事件。`)];

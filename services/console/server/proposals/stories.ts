@@ -45,7 +45,7 @@ export class Stories {
     setBounded(this.#kept, story.number, story, KEPT_MAX);
   }
 
-  add(about: Pick<Story, 'log' | 'first' | 'count' | 'atMs' | 'isPartial'>): Story {
+  add(about: Pick<Story, 'log' | 'first' | 'count' | 'atMs' | 'hasGap'>): Story {
     const story = { ...about, number: ++this.#last, steps: new Steps(), rounds: [], records: [], isChosen: false };
     const oldest = setBounded(this.#newest, story.number, story, this.#max);
     if (oldest?.first !== undefined) {
@@ -70,7 +70,7 @@ export class Stories {
   }
 
   /** The same, with new stories for the slots that have none. */
-  cover(about: Pick<Story, 'log' | 'count' | 'atMs' | 'isPartial'> & { readonly first: number }): Story[] {
+  cover(about: Pick<Story, 'log' | 'count' | 'atMs' | 'hasGap'> & { readonly first: number }): Story[] {
     const end = about.first + about.count;
     const found = this.within(about.log, about.first, about.count);
     const added: Story[] = [];

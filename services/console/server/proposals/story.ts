@@ -4,6 +4,7 @@ import type { ProposalId, Traced, TraceMember } from '../../../../shared/client/
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Sending } from '../../../../shared/view/history.ts';
 import type { Outcome } from '../../api/proposals.ts';
+import type { Role } from '../../api/protocol.ts';
 
 /** The step that an event or a message is. Others are not drawn. */
 const STEPS = {
@@ -77,7 +78,7 @@ export interface Story {
   readonly records: Recorded[];
   isChosen: boolean;
   /** Events were dropped, or nobody followed, while it went on. */
-  isPartial: boolean;
+  hasGap: boolean;
   /** It waited without a slot, and got one there. */
   movedTo?: Story;
 }
@@ -100,13 +101,20 @@ export function refusalOf(story: Story): Traced | undefined {
   return find(story, ({ kind, word }) => kind === 'answered' && word === 'refused');
 }
 
+/** Whether steps may be missing: events were dropped, or nobody saw how it began. */
+export function isPartial(story: Story): boolean {
+  if (story.hasGap || story.steps.isCut) return true;
+  if (story.first === undefined) return story.steps.size === 0;
+  return find(story, ({ kind, message }) => kind === 'sent' && message === 'accept') === undefined;
+}
+
 export function outcomeOf(story: Story): Outcome {
   if (story.isChosen) return 'chosen';
   const record = recordOf(story);
   if (record !== undefined) return record.outcome === 'none' ? 'refused' : 'unknown';
   const refusal = refusalOf(story);
   if (refusal !== undefined) return refusal.why.startsWith('DEADLINE_EXCEEDED') ? 'unknown' : 'refused';
-  return story.isPartial ? 'unknown' : 'waiting';
+  return isPartial(story) ? 'unknown' : 'waiting';
 }
 
 /** From arrival to answer in milliseconds, both on the clock of the proposer that was asked. Of several, the longest. */
@@ -120,6 +128,11 @@ export function tookOf(story: Story): number | undefined {
 
 export function idsOf(story: Story): ProposalId[] {
   return [...story.records.map(({ id }) => id), ...[...story.steps.values()].flatMap(({ proposal }) => proposal ?? [])];
+}
+
+/** No client reports events. */
+export function roleOf({ role }: TraceMember): Role {
+  return role as Role;
 }
 
 export function sameMember(a: TraceMember, b: TraceMember): boolean {

@@ -7,7 +7,7 @@ import type { Health, Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import type { StepKind } from './story.ts';
 
-const ROLES = { proposer: '提议者', acceptor: '接受者', learner: '学习者' } as const;
+const ROLES = { proposer: '提议者', acceptor: '接受者', learner: '学习者', client: '客户端' } as const;
 
 export function nameOf({ role, id }: TraceMember): Text {
   return id === 0 ? text(`the ${role}s`, `各${ROLES[role]}`) : text(`${role} ${id}`, `${ROLES[role]} ${id} `);
