@@ -91,6 +91,13 @@ test('an fsync that did not release the vote is not drawn', () => {
   expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, vote 4');
 });
 
+test('phase 1 belongs to the proposal that waited for it, and not to the next', () => {
+  const next = write(1).map(([ms, ...rest]): Draft => [ms - 60, ...rest]);
+  const source = sourceOf(eventsOf([[0, P1, 'leader', { ballot, word: 'taken' }], ...write(0), ...next]));
+  expect(pageOf(source, 'run-1')).toMatchObject({ sentence: { en: expect.stringContaining('became the leader') } });
+  expect(laneOf(newest(source), P1)).toMatch(/^propose 0, accept 1/);
+});
+
 test('a forwarded proposal begins and ends at the proposer that was asked', () => {
   const answer = { message: 'forwarded', number: 5, first: 0, count: 1, ballot, word: 'chosen' };
   const drafts: Draft[] = [

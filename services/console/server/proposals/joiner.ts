@@ -69,6 +69,8 @@ export class Joiner {
   readonly #threads = new Map<string, Thread>();
   /** Phase 1, by log and ballot. */
   readonly #rounds = new Map<string, Steps>();
+  /** Those at whose ballot a value has been chosen: later proposals have not waited for them. */
+  readonly #over = new WeakSet<Steps>();
   #gapUntilMs = -Infinity;
   #told = 0;
 
@@ -184,11 +186,14 @@ export class Joiner {
       story.steps.add(event);
     }
     if (event.message === 'forwarded') thread.forwards.delete(forwardKey(event));
+    const round = kind === 'chosen' ? this.#rounds.get(roundKey(event)) : undefined;
+    if (round !== undefined) this.#over.add(round);
   }
 
   #afterRound(story: Story, accept: Traced): void {
     const round = this.#rounds.get(roundKey(accept));
-    if (round === undefined || story.rounds.includes(round) || story.rounds.length >= 4) return;
+    if (round === undefined || this.#over.has(round) || story.rounds.includes(round) || story.rounds.length >= 4)
+      return;
     const own = [...round.values()].filter(({ member }) => sameMember(member, accept.member));
     const end = own.find(({ kind }) => kind === 'leader') ?? own.at(-1);
     if (end !== undefined && accept.atMs - end.atMs < ROUND_MS) story.rounds.push(round);
