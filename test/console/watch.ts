@@ -100,11 +100,13 @@ function lightLoad(cluster: Cluster, client: SynodClient): Load {
   const places = ROLES.flatMap((role) => cluster.addresses(role).map((address) => `${role}=${address}`));
   const load = { endpoints: places.join(','), unit: 'proposals/s', sent: 0 };
   void (async () => {
-    for (; !stop.signal.aborted; await pause(PROPOSE_MS))
+    while (!stop.signal.aborted) {
       await client.propose(LOG, `value ${load.sent}`).then(
         () => load.sent++,
         (error: unknown) => stop.signal.aborted || process.stderr.write(`${String(error)}\n`),
       );
+      await pause(PROPOSE_MS);
+    }
   })();
   return load;
 }
