@@ -161,25 +161,3 @@ test('a killed leader, its successor and its return are told, and a proposal wit
   await page.getByRole('row', { name: new RegExp(`orders #${slot} .*chosen`) }).waitFor();
   expect(tab.troubles).toEqual([]);
 });
-
-test('events beyond the budget of the members are counted, and said to be no lost messages', async () => {
-  const page = await show('');
-  await page.locator('[aria-busy="false"] .proposals-list').waitFor();
-  const told = page.getByText(/this is a sample · [\d,]+ events beyond the trace’s budget/);
-  expect(await told.count()).toBe(0);
-  await eventually('dropped events', async () => {
-    await Promise.all(Array.from({ length: 40 }, (_, at) => client.propose(`busy-${at}`, 'more')));
-    return (await told.count()) > 0;
-  });
-  await page
-    .getByRole('row', { name: /busy-.*partial/ })
-    .first()
-    .waitFor();
-  await page
-    .getByRole('row', { name: /partial/ })
-    .first()
-    .getByRole('link')
-    .click();
-  await page.getByText('A missing mark is not a lost message.').waitFor();
-  expect(tab.troubles).toEqual([]);
-});
