@@ -13,6 +13,8 @@ export const HOST = '127.0.0.1';
 export const DEFAULT_PORT_BASE = 7000;
 /** The gRPC port of the first member of a role, above the port base. */
 export const FIRST_PORT: Readonly<Record<RoleName, number>> = { acceptor: 101, proposer: 201, learner: 301 };
+/** The port of the console, above the port base. */
+export const CONSOLE_PORT = 701;
 /** The number of ports per role where members are looked for. */
 export const LOOKED_AT = 20;
 /** The members that `npm start` runs by default. */

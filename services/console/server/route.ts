@@ -1,6 +1,6 @@
 /** What a view gives the server, and what it gets from it. */
-import type { Logger } from 'pino';
 import type { ZodType } from 'zod';
+import type { Log } from '../../../shared/ports/telemetry.ts';
 import type { Reach } from '../../../shared/view/reach.ts';
 import type { Act, Feed, Query, Right, Role, Text } from '../api/protocol.ts';
 
@@ -17,15 +17,17 @@ export interface Processes {
 export interface Setting {
   /** The members as they are now. Cheap: the answer is kept for a moment. Rejects where a recording is shown. */
   readonly reach: () => Promise<Reach>;
-  /** The console's environment, with SYNOD_ENDPOINTS or SYNOD_PORT_BASE as its flags say. Stores are found by it. */
+  /** The console's environment, with its flags as variables: SYNOD_ENDPOINTS, _PORT_BASE, _ENDPOINT, _TLS_…, _SECRET, _USER, _PASSWORD. */
   readonly env: Readonly<Record<string, string | undefined>>;
   /** A file that `synodctl trace --json` or the simulator wrote. It is shown instead of a cluster. */
   readonly recording?: string | undefined;
   /** Only with `npm start`. */
   readonly processes?: Processes | undefined;
-  readonly log: Logger;
+  readonly log: Log;
   /** Comes when the console stops. */
   readonly stopping: AbortSignal;
+  /** `undo` runs after `stopping` has come, and the console waits for it: for faults that must not outlive the console. */
+  readonly onStop?: (undo: () => Promise<unknown>) => void;
 }
 
 export interface Call {

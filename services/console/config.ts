@@ -1,0 +1,135 @@
+/** The settings of the console, and what they mean for its server. */
+import { readFileSync } from 'node:fs';
+import { z } from 'zod';
+import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { CONSOLE_PORT, DEFAULT_PORT_BASE, HOST } from '../../shared/client/local-ports.ts';
+import { commonSettings } from '../../shared/platform/config/common.ts';
+import { envOf } from '../../shared/platform/config/load.ts';
+import { hostPort, integer, optional, setting, text, yesNo } from '../../shared/platform/config/values.ts';
+import type { Configured } from '../../shared/platform/main.ts';
+import { RIGHTS } from './api/protocol.ts';
+import type { ConsoleOptions } from './server/console.ts';
+import type { Setting } from './server/route.ts';
+
+const TOKEN = { pattern: /^[!-~]{16,256}$/, must: '16 to 256 printable characters without spaces' };
+
+const file = (describe: string) => optional(text({ describe, form: 'FILE' }));
+const hidden = (describe: string) => optional(text({ describe, secret: true }));
+
+const each = z.object({
+  listen: optional(
+    hostPort({ describe: `the address of the page (default: ${HOST}, ${String(CONSOLE_PORT)} above the port base)` }),
+  ),
+  hosts: optional(
+    setting(
+      'NAME[,NAME]',
+      { describe: 'the names by which browsers reach the console, besides localhost and IP addresses' },
+      (given) =>
+        /^[\w.-]+(,[\w.-]+)*$/.test(given)
+          ? { value: given.toLowerCase().split(',') }
+          : { must: 'must be host names without a scheme or a port, such as synod.example.com' },
+    ),
+  ),
+  endpoints: optional(
+    text({ describe: 'the members, as for synodctl: ROLE=HOST:PORT or ROLE=dns:HOST:PORT', form: 'LIST' }),
+  ),
+  'port.base': integer({
+    describe: 'without endpoints: the local cluster on this port base',
+    ...{ default: String(DEFAULT_PORT_BASE), min: 1_024, max: 64_000 },
+  }),
+  endpoint: optional(text({ describe: 'where the store is served, as for synodctl', form: 'HOST:PORT' })),
+  recording: file('a saved trace or a run of the simulator, which is shown instead of a cluster'),
+  allow: setting(
+    'RIGHT[,RIGHT]',
+    {
+      describe: 'what users may do: write (keys and leases), operate (leaders and acceptors), faults (hurt the cluster)',
+      default: 'none',
+    },
+    (given) => {
+      const names = given === 'none' ? [] : given.split(',');
+      const value = RIGHTS.filter((right) => names.includes(right));
+      return value.length === new Set(names).size ? { value } : { must: `must be none, or some of ${RIGHTS.join()}` };
+    },
+  ),
+  open: yesNo({ describe: 'open the page in a browser', default: 'false' }),
+  token: optional(text({ describe: 'what users sign in with (default: drawn and printed)', secret: true, ...TOKEN })),
+  'token.file': file('a file that holds the token'),
+  'tls.ca': file('the authorities that sign the certificates of members'),
+  'tls.cert': file('the certificate with which the console calls members: that of an operator or a reader'),
+  'tls.key': file('its private key'),
+  secret: hidden("without TLS: the cluster's secret, which is needed only to change acceptors"),
+  user: optional(text({ describe: 'the user of the store', form: 'NAME[:PASSWORD]', secret: true })),
+  password: hidden('the password of that user'),
+  'https.cert': file('the certificate that the console shows to browsers; it turns HTTPS on'),
+  'https.key': file('its private key'),
+  'https.users.ca': file('the authorities whose certificates sign users in'),
+  cluster: optional(commonSettings.cluster),
+  'tls.id': commonSettings['tls.id'],
+  'log.level': commonSettings['log.level'],
+  'stop.grace': commonSettings['stop.grace'],
+});
+
+export const consoleSettings = each.superRefine((config, context) => {
+  const fault = (message: string): void => context.addIssue({ code: 'custom', message });
+  const has = (key: keyof typeof config): boolean => config[key] !== undefined;
+  for (const kind of ['tls', 'https'] as const)
+    if (has(`${kind}.cert`) !== has(`${kind}.key`))
+      fault(`a certificate and its key belong together: give both --${kind}-cert and --${kind}-key, or neither`);
+  if (has('https.users.ca') && !(has('https.cert') && has('cluster')))
+    fault('--https-users-ca needs --https-cert, and --cluster with the id that the certificates of users name');
+  if (has('token') && has('token.file')) fault('give --token or --token-file, not both');
+  if (config.user?.includes(':') === false && !has('password'))
+    fault('--user must be NAME:PASSWORD, or NAME with the password in SYNOD_PASSWORD');
+  if (has('recording') && config.allow.length > 0) fault('a recording cannot be changed: leave out --allow');
+});
+
+type Config = z.output<typeof consoleSettings>;
+
+/** The views find and call the cluster by variables, as synodctl does. */
+const FOR_VIEWS = [
+  'endpoints',
+  'port.base',
+  'endpoint',
+  'tls.ca',
+  'tls.cert',
+  'tls.key',
+  'secret',
+  'user',
+  'password',
+] as const;
+
+/** Throws FAILED_PRECONDITION if the file of the token cannot be used. */
+export function optionsOf(
+  { config, shown }: Pick<Configured<Config>, 'config' | 'shown'>,
+  variables: Setting['env'],
+): Omit<ConsoleOptions, 'page' | 'log'> {
+  const env = { ...variables, ...Object.fromEntries(FOR_VIEWS.map((key) => [envOf(key), config[key]?.toString()])) };
+  const isFlag = (key: keyof Config): boolean => shown[key]?.includes('(--') === true;
+  // As with synodctl, the flag --port-base wins over the variable of the endpoints.
+  if (isFlag('port.base') && !isFlag('endpoints')) env['SYNOD_ENDPOINTS'] = undefined;
+  const { 'https.cert': cert, 'https.key': key, 'https.users.ca': ca, cluster = '' } = config;
+  const users = ca === undefined ? undefined : { ca, cluster, idForm: config['tls.id'] };
+  return {
+    ...(config.listen ?? { host: HOST, port: config['port.base'] + CONSOLE_PORT }),
+    env,
+    hosts: config.hosts,
+    rights: config.allow,
+    recording: config.recording,
+    token: config['token.file'] === undefined ? config.token : tokenIn(config['token.file']),
+    https: cert === undefined || key === undefined ? undefined : { cert, key, users },
+  };
+}
+
+function tokenIn(name: string): string {
+  let token: string;
+  try {
+    token = readFileSync(name, 'utf8').trim();
+  } catch (error) {
+    throw new SynodError('FAILED_PRECONDITION', `the file of --token-file cannot be read: ${messageOf(error)}`);
+  }
+  if (TOKEN.pattern.test(token)) return token;
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `${name} (--token-file) must hold ${TOKEN.must}; openssl rand -hex 32 makes such a token`,
+  );
+}

@@ -1,0 +1,43 @@
+/** The console as a program: `synod console --help`. */
+import { spawn } from 'node:child_process';
+import { fileURLToPath } from 'node:url';
+import { Lifecycle } from '../../shared/platform/lifecycle.ts';
+import { configure, runMain } from '../../shared/platform/main.ts';
+import { createLogger } from '../../shared/platform/telemetry/logger.ts';
+import { standardOutput } from '../../shared/platform/telemetry/output.ts';
+import { consoleSettings, optionsOf } from './config.ts';
+import { startConsole } from './server/console.ts';
+import { supervisorOf } from './supervisor.ts';
+
+const SUMMARY = 'serves a web page that shows what a cluster decides, and why.';
+/** Written by the build, beside this file. */
+const PAGE = fileURLToPath(new URL('static', import.meta.url));
+
+runMain(async () => {
+  const configured = configure(consoleSettings, 'synod-console', SUMMARY);
+  const { config, shown, warnings } = configured;
+  const log = createLogger({ role: 'console', id: 1, level: config['log.level'] });
+  const lifecycle = new Lifecycle({ log, graceMs: config['stop.grace'] });
+  lifecycle.install();
+  for (const warning of warnings) log.warn({}, warning);
+  log.info({ settings: shown }, 'starting');
+  const supervisor = supervisorOf(process);
+  const options = optionsOf(configured, process.env);
+  const running = await startConsole({ ...options, page: PAGE, log, processes: supervisor?.processes });
+  lifecycle.onStop('console', running.close);
+  // The output of a supervised console is a log file, where the token does not belong.
+  if (supervisor === undefined) standardOutput().write(`The console is at ${running.signInUrl}\n`);
+  else supervisor.announce(running.signInUrl);
+  if (config.open) openBrowser(running.signInUrl);
+});
+
+function openBrowser(url: string): void {
+  const command = process.platform === 'darwin' ? 'open' : 'xdg-open';
+  const failed = (): void => {
+    standardOutput().write(`${command} could not open a browser. Open the address above yourself.\n`);
+  };
+  spawn(command, [url], { stdio: 'ignore', detached: true })
+    .on('error', failed)
+    .on('exit', (code) => code === 0 || failed())
+    .unref();
+}

@@ -1,0 +1,63 @@
+/**
+ * The channel between a console and the `npm start` that runs it (deploy/local/console.ts). The console is a process of its own, so that
+ * nothing in it can take the cluster down; but only the parent of the members can stop them and bring them back.
+ */
+import { SynodError } from '../../shared/base/errors.ts';
+import type { Code, Outcome } from '../../shared/base/errors.ts';
+import type { Role } from './api/protocol.ts';
+import type { Processes } from './server/route.ts';
+
+export type Hurt = Awaited<ReturnType<Processes['hurt']>>;
+
+export interface Order {
+  readonly what: 'kill' | 'pause' | 'revive';
+  readonly role: Role;
+  readonly id: number;
+}
+
+/** A call without an order only asks who is hurt. */
+export type FromConsole = { readonly url: string } | { readonly call: number; readonly order?: Order | undefined };
+
+export interface FromSupervisor {
+  readonly call: number;
+  readonly hurt: Hurt;
+  readonly error?: { readonly code: Code; readonly message: string; readonly outcome: Outcome };
+}
+
+export interface Supervisor {
+  readonly processes: Processes;
+  readonly announce: (url: string) => void;
+}
+
+/** Undefined unless `npm start` runs this process. */
+export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
+  if (self.send === undefined || self.env['SYNOD_SUPERVISED'] !== '1') return undefined;
+  const waiting = new Map<number, (answer: FromSupervisor) => void>();
+  let calls = 0;
+  const giveUp = (): void => {
+    const error = { code: 'UNAVAILABLE', message: 'the process that runs the cluster is gone', outcome: 'unknown' } as const;
+    for (const [call, answer] of waiting) answer({ call, hurt: [], error });
+  };
+  const send = (message: FromConsole): void => {
+    self.send?.(message, undefined, {}, (error) => error === null || giveUp());
+  };
+  self.on('disconnect', giveUp).on('message', (answer: FromSupervisor) => waiting.get(answer.call)?.(answer));
+  const ask = async (order?: Order): Promise<Hurt> => {
+    const call = calls++;
+    const { hurt, error } = await new Promise<FromSupervisor>((resolve) => {
+      waiting.set(call, resolve);
+      send({ call, order });
+    });
+    waiting.delete(call);
+    if (error !== undefined) throw new SynodError(error.code, error.message, error.outcome);
+    return hurt;
+  };
+  return {
+    announce: (url) => send({ url }),
+    processes: {
+      signal: async (role, id, what) => void (await ask({ what, role, id })),
+      revive: async (role, id) => void (await ask({ what: 'revive', role, id })),
+      hurt: () => ask(),
+    },
+  };
+}
