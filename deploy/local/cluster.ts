@@ -16,6 +16,7 @@ import { standardError, standardOutput } from '../../shared/platform/telemetry/o
 import { IS_INSTALLED, LOOKED_AT, START_WITH } from '../../shared/client/local-ports.ts';
 import { acceptorsIn, checkPortBase, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
+import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
 import { table } from '../../shared/view/table.ts';
 import { claimFolder, refuseRunning } from './folder.ts';
@@ -74,6 +75,8 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly stopMsMax?: number;
   /** Cancels a start that is not complete yet. */
   readonly signal?: AbortSignal;
+  /** Called once the processes are started, and before they are ready. */
+  readonly onStarting?: (cluster: Cluster) => void;
   /** The command of a role, for tests. Default: the built roles. */
   readonly roleCommand?: RoleCommand;
 }
@@ -95,6 +98,8 @@ export interface Cluster {
   pid(role: Role, id: number): number | undefined;
   /** Sends a signal to a member's process; false if it does not run. With `restart`, a process that ends is started again. */
   kill(role: Role, id: number, signal?: NodeJS.Signals): boolean;
+  /** Kills a member, which stays down until `restart`. */
+  keepDown(role: Role, id: number): Promise<void>;
   /** Resolves when the member's process has ended. */
   ended(role: Role, id: number): Promise<void>;
   /** How the member's last process ended, and its last output. */
@@ -184,6 +189,7 @@ class LocalCluster implements Cluster {
   readonly pid = (role: Role, id: number): number | undefined => this.#of(role, id).pid;
   readonly refusal = (role: Role, id: number): string | undefined => this.#of(role, id).refusal;
   readonly kill: Cluster['kill'] = (role, id, signal = 'SIGKILL') => this.#of(role, id).signal(signal);
+  readonly keepDown = (role: Role, id: number): Promise<void> => this.#of(role, id).keepDown();
   readonly ended = (role: Role, id: number): Promise<void> => this.#of(role, id).ended();
   readonly lastEnd = (role: Role, id: number): string => this.#of(role, id).lastEnd;
   readonly restart = (role: Role, id: number): Promise<void> => this.#of(role, id).restartNow();
@@ -195,6 +201,7 @@ class LocalCluster implements Cluster {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
     this.#say(`Starting ${counts.join(', ')} …`);
     for (const each of this.#processes) each.start();
+    this.#options.onStarting?.(this);
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
     this.#isStarted = true;
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
@@ -470,6 +477,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   const abort = new AbortController();
   const asked = stopRequest(abort);
   let cluster: Cluster;
+  let served: LocalConsole | undefined;
   try {
     const options = readOptions(argv, process.env);
     if (typeof options === 'string') {
@@ -478,15 +486,19 @@ export async function main(argv: readonly string[]): Promise<void> {
       );
       process.exit(EXIT.ok);
     }
-    cluster = await startCluster({ ...options, laggardsMsMax: LAGGARDS_MS, watches: true, say, signal: abort.signal });
-    for (const line of readyLines(cluster, options)) say(line);
+    served = options.noConsole === true ? undefined : new LocalConsole({ ...options, say });
+    const own = { laggardsMsMax: LAGGARDS_MS, watches: true, say, signal: abort.signal };
+    cluster = await startCluster({ ...options, ...own, onStarting: (starting) => served?.start(starting) });
+    for (const line of readyLines(cluster, options, await served?.address())) say(line);
   } catch (error) {
+    await served?.stop();
     standardError().write(`${messageOf(error)}\n`);
     process.exit(abort.signal.aborted ? EXIT.ok : EXIT.failed);
   }
   const refusal = await Promise.race([asked, cluster.refused]);
   if (refusal !== undefined) standardError().write(`${refusal}\n`);
   say('Stopping …');
+  await served?.stop();
   await cluster.stop();
   say('Stopped. The data is kept.');
   process.exit(refusal === undefined ? EXIT.ok : EXIT.failed);
@@ -534,6 +546,7 @@ const startFlags = z
       describe: 'encrypt, and know members and people by certificates, see docs/security.md',
       default: 'false',
     }),
+    'no.console': yesNo({ describe: 'do not serve the console, whose port is 701 above the port base', default: 'false' }),
     'replace.after': optional(
       duration({ describe: 'an acceptor whose folder is lost is replaced after this time, such as 5s', min: 1_000 }),
     ),
@@ -553,7 +566,8 @@ const startFlags = z
     }
   });
 
-type StartOptions = Omit<z.output<typeof startFlags>, 'port.base' | 'replace.after'> & {
+type StartOptions = Omit<z.output<typeof startFlags>, 'port.base' | 'replace.after' | 'no.console'> & {
+  readonly noConsole?: true;
   readonly portBase: number;
   readonly replaceAfter?: string;
 };
@@ -565,11 +579,11 @@ export function readOptions(
 ): StartOptions | string {
   const flags = readFlags(START_WITH, startFlags, argv, env);
   if (typeof flags === 'string') return flags;
-  const { 'port.base': base, 'replace.after': ms, ...options } = flags;
-  return { ...options, portBase: base, ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }) };
+  const { 'port.base': base, 'replace.after': ms, 'no.console': noConsole, ...options } = flags;
+  return { ...options, portBase: base, ...(noConsole ? { noConsole } : {}), ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }) };
 }
 
-function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions): string[] {
+function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {
   const scheme = tls ? 'https' : 'http';
   const rows = cluster.members.map((member) => [
     `${member.role} ${String(member.id)}`,
@@ -598,6 +612,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions): stri
     '',
     `Synod is ready. Cluster ${cluster.id}, data in ${data}, logs in ${data}/logs. Next:`,
     '',
+    ...(consoleUrl === undefined ? [] : [`  Open the console, and watch the cluster decide: ${consoleUrl}`, '']),
     ...exportLine(cluster.tls),
     ...commands.map(([command, what]) => `  ${command.padEnd(width)}    ${what}`),
     '',

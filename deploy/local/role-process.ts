@@ -69,6 +69,7 @@ export class RoleProcess {
   #lastEnd = 'it does not run';
   #replacing: Promise<void> | undefined;
   #signalled = false;
+  #isKeptDown = false;
   #refusal: string | undefined;
   #spare: Spare | undefined;
 
@@ -105,6 +106,7 @@ export class RoleProcess {
   }
 
   start(): void {
+    this.#isKeptDown = false;
     this.#spare = undefined;
     this.#refusal = undefined;
     const { command, arguments: first } = (this.#options.command ?? BUILT)(this.member.role, this.member.id);
@@ -176,6 +178,14 @@ export class RoleProcess {
     this.start();
   }
 
+  /** Kills the process, and starts no other until `restartNow`. */
+  keepDown(): Promise<void> {
+    this.#isKeptDown = true;
+    clearTimeout(this.#timer);
+    this.signal('SIGKILL');
+    return this.#exited;
+  }
+
   stopRestarting(): void {
     this.#restart = false;
     clearTimeout(this.#timer);
@@ -234,7 +244,7 @@ export class RoleProcess {
       this.#options.onRefused(this);
       return;
     }
-    if (!this.#restart) return;
+    if (!this.#restart || this.#isKeptDown) return;
     this.#restarts = ranMs > RAN_WELL_MS ? 0 : this.#restarts;
     const waitMs = Math.min(RESTART_MS_MAX, RESTART_MS_MIN * 2 ** this.#restarts);
     if (!this.#signalled) this.#restarts++;
@@ -255,7 +265,7 @@ function failedChecks(body: string): string {
  * Opens a log file. Returns undefined if that is impossible, as on a full disk, or if its place is taken by something else, such as a
  * pipe that no one reads. A role also runs without a log.
  */
-function openLog(file: string): number | undefined {
+export function openLog(file: string): number | undefined {
   try {
     const found = statSync(file, { throwIfNoEntry: false });
     if (found === undefined) return openSync(file, 'a', 0o600);

@@ -107,6 +107,7 @@ export function optionsOf(
   const isFlag = (key: keyof Config): boolean => shown[key]?.includes('(--') === true;
   // As with synodctl, the flag --port-base wins over the variable of the endpoints.
   if (isFlag('port.base') && !isFlag('endpoints')) env['SYNOD_ENDPOINTS'] = undefined;
+  if (!config.allow.includes('operate')) env['SYNOD_SECRET'] = undefined;
   const { 'https.cert': cert, 'https.key': key, 'https.users.ca': ca, cluster = '' } = config;
   const users = ca === undefined ? undefined : { ca, cluster, idForm: config['tls.id'] };
   return {

@@ -1,6 +1,7 @@
 /** The console as a program: `synod console --help`. */
 import { spawn } from 'node:child_process';
 import { fileURLToPath } from 'node:url';
+import { messageOf } from '../../shared/base/errors.ts';
 import { Lifecycle } from '../../shared/platform/lifecycle.ts';
 import { configure, runMain } from '../../shared/platform/main.ts';
 import { createLogger } from '../../shared/platform/telemetry/logger.ts';
@@ -19,6 +20,10 @@ runMain(async () => {
   const log = createLogger({ role: 'console', id: 1, level: config['log.level'] });
   const lifecycle = new Lifecycle({ log, graceMs: config['stop.grace'] });
   lifecycle.install();
+  // The console keeps nothing that a forgotten promise could leave half done.
+  process.removeAllListeners('unhandledRejection').on('unhandledRejection', (error) => {
+    log.error({ stack: error instanceof Error ? error.stack : messageOf(error) }, 'a rejection that nobody caught');
+  });
   for (const warning of warnings) log.warn({}, warning);
   log.info({ settings: shown }, 'starting');
   const supervisor = supervisorOf(process);

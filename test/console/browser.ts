@@ -15,13 +15,13 @@ const require = createRequire(import.meta.url);
 /** Only ends what hangs. */
 const HANGS_MS = 90_000;
 
-/** A console with all rights on a free port. */
+/** A console with all rights on a free port, and without a login. */
 export function testConsole(
   env: ConsoleOptions['env'],
   options: Partial<ConsoleOptions> = {},
 ): Promise<RunningConsole> {
   const page = join(ROOT, 'dist/services/console/static');
-  return startConsole({ port: 0, env, rights: RIGHTS, page, log: pino({ level: 'silent' }), ...options });
+  return startConsole({ port: 0, env, rights: RIGHTS, page, trustsEverybody: true, log: pino({ level: 'silent' }), ...options });
 }
 
 /** SYNOD_CHROMIUM, or the one on the PATH. */

@@ -1,10 +1,11 @@
 /** The frame of the page: its views, the language and the theme. */
 import { render } from 'preact';
 import type { VNode } from 'preact';
-import { useEffect, useErrorBoundary, useRef, useState } from 'preact/hooks';
+import { useEffect, useErrorBoundary, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Session } from '../api/session.ts';
 import { linkTo, useAddress } from './address.ts';
 import { isChinese, t } from './language.ts';
+import { LoginButton, LoginPage } from './login.tsx';
 import { MembersView } from './members/view.tsx';
 import { OverviewView } from './overview/view.tsx';
 import { Await, Failed } from './parts/card.tsx';
@@ -14,6 +15,7 @@ import { ProposalsView } from './proposals/view.tsx';
 import { useQuery } from './requests.ts';
 import { SessionContext } from './session.ts';
 import { StoreView } from './store/view.tsx';
+import { heldToken, onToken } from './token.ts';
 
 interface View {
   readonly name: string;
@@ -61,6 +63,7 @@ function Preferences({ onChange }: { readonly onChange: () => void }): VNode {
       <button type="button" class="quiet" onClick={switchTheme}>
         {isDark ? t('Light', '浅色') : t('Dark', '深色')}
       </button>
+      <LoginButton />
     </div>
   );
 }
@@ -108,14 +111,22 @@ function Frame({ session }: { readonly session: Session }): VNode {
   );
 }
 
-function App(): VNode {
+function Entrance(): VNode {
   const session = useQuery('session', {});
   if (session.value !== undefined) return <Frame session={session.value} />;
+  if (session.failure?.code === 'UNAUTHENTICATED') return <LoginPage why={session.failure.message} />;
   return (
     <main>
       <Await loaded={session}>{() => null}</Await>
     </main>
   );
+}
+
+/** With another login everything begins anew, so that nothing stays on the screen after one has signed out. */
+function App(): VNode {
+  const [token, setToken] = useState(heldToken());
+  useLayoutEffect(() => onToken(() => setToken(heldToken())), []);
+  return <Entrance key={token ?? ''} />;
 }
 
 render(<App />, document.body.appendChild(document.createElement('div')));

@@ -3,6 +3,7 @@ import { useEffect, useRef, useState } from 'preact/hooks';
 import type { InputOf, NameOf, OutputOf } from '../api/index.ts';
 import type { Failure, FeedLine } from '../api/protocol.ts';
 import { t } from './language.ts';
+import { heldToken, holdToken } from './token.ts';
 
 /** Milliseconds until a feed that broke is opened again. */
 const AGAIN_MS = 1_000;
@@ -24,9 +25,11 @@ export function failureOf(error: unknown): Failure {
   return { code: 'UNAVAILABLE', message, outcome: 'unknown' };
 }
 
-async function post(name: string, input: unknown, signal: AbortSignal | null): Promise<Response> {
-  const headers = { 'content-type': 'application/json' };
+async function post(name: string, input: unknown, signal: AbortSignal | null, token = heldToken()): Promise<Response> {
+  const headers = { 'content-type': 'application/json', ...(token === undefined ? {} : { authorization: `Bearer ${token}` }) };
   const response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal });
+  // The console has started again, with another token.
+  if (response.status === 401 && token !== undefined && token === heldToken()) holdToken(undefined);
   if (!response.ok) throw new RequestError(((await response.json()) as { error: Failure }).error);
   return response;
 }
@@ -38,6 +41,12 @@ export async function request<Name extends NameOf<'query' | 'act'>>(
   signal: AbortSignal | null = null,
 ): Promise<OutputOf<Name>> {
   return (await (await post(name, input, signal)).json()) as OutputOf<Name>;
+}
+
+/** Keeps the token if the server takes it. Rejects with an error for `failureOf`. */
+export async function signIn(token: string): Promise<void> {
+  await post('session', {}, null, token);
+  holdToken(token);
 }
 
 /** Resolves when the server ends the feed. */

@@ -1,97 +1,216 @@
-/** The console's server: the files of the page, and the requests of `api/`. */
-import { once } from 'node:events';
+/** The console's server: the files of the page, the probes, and the requests of `api/`. See docs/console/security.md. */
 import { readFile } from 'node:fs/promises';
-import { createServer } from 'node:http';
 import type { IncomingMessage, ServerResponse } from 'node:http';
-import type { AddressInfo } from 'node:net';
-import { json } from 'node:stream/consumers';
-import type { Logger } from 'pino';
-import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { join } from 'node:path';
+import { SynodError, messageOf, shortened } from '../../../shared/base/errors.ts';
+import { HOST } from '../../../shared/client/local-ports.ts';
 import { listens, readTls } from '../../../shared/client/places.ts';
+import { securedBy } from '../../../shared/client/tls.ts';
+import { listen } from '../../../shared/platform/admin/http.ts';
+import { realClock, within } from '../../../shared/platform/clock.ts';
 import { VERSION } from '../../../shared/platform/version.ts';
+import type { Log } from '../../../shared/ports/telemetry.ts';
 import { findEndpoints } from '../../../shared/view/endpoints.ts';
-import type { Failure, Right } from '../api/protocol.ts';
+import type { Right } from '../api/protocol.ts';
+import type { Session } from '../api/session.ts';
+import { Answers, LIMITS } from './answer.ts';
+import type { Limits } from './answer.ts';
+import { errorOf, sendError } from './failure.ts';
+import { HEADERS, Refusal, requireHost, requireOwnPage } from './guard.ts';
+import { serverFor, usersOf } from './listener.ts';
+import type { Https } from './listener.ts';
+import { isLoopback, loginOf } from './login.ts';
+import type { Login, LoginOptions, User } from './login.ts';
 import { shared } from './polled.ts';
 import type { AnyRoute, Processes, Setting } from './route.ts';
-import { allRoutes } from './routes.ts';
+import { allRoutes, recordingRoutes } from './routes.ts';
 
 export interface ConsoleOptions {
+  /** Default 127.0.0.1. */
+  readonly host?: string;
   /** 0: any free one. */
   readonly port: number;
+  /** The names by which browsers reach it, in lower case, besides localhost and IP addresses. */
+  readonly hosts?: readonly string[] | undefined;
+  readonly https?: Https | undefined;
+  /** Default: drawn where a login is needed. */
+  readonly token?: string | undefined;
   readonly env: Setting['env'];
+  /** Of those who have signed in. */
   readonly rights: readonly Right[];
   /** The folder of the built page. */
   readonly page: string;
   readonly recording?: string | undefined;
   readonly processes?: Processes | undefined;
-  readonly log: Logger;
+  readonly log: Log;
+  /** For tests: everybody has all `rights` without a login. No setting leads here. */
+  readonly trustsEverybody?: boolean;
+  /** For tests. */
+  readonly limits?: Partial<Limits>;
+  /** For tests: other routes than those of the views. */
+  readonly routes?: (setting: Setting) => Readonly<Record<string, AnyRoute>>;
 }
 
 export interface RunningConsole {
+  /** It ends with a slash. */
   readonly url: string;
+  /** The same, with the token if the console drew one. */
+  readonly signInUrl: string;
+  /** Ends all requests, and waits until the views have undone their faults. */
   readonly close: () => Promise<void>;
 }
 
-const FILES: Readonly<Record<string, readonly [string, string]>> = {
-  '/': ['index.html', 'text/html; charset=utf-8'],
-  '/main.js': ['main.js', 'text/javascript'],
-  '/main.css': ['main.css', 'text/css'],
-  '/icon.svg': ['icon.svg', 'image/svg+xml'],
-};
-const POLICY =
-  "default-src 'none'; script-src 'self'; style-src 'self'; img-src 'self'; connect-src 'self'; base-uri 'none'; form-action 'none'; frame-ancestors 'none'";
+const FILES = [
+  ['/', 'index.html', 'text/html; charset=utf-8'],
+  ['/main.js', 'main.js', 'text/javascript; charset=utf-8'],
+  ['/main.css', 'main.css', 'text/css; charset=utf-8'],
+  ['/icon.svg', 'icon.svg', 'image/svg+xml'],
+] as const;
+const PROBES = ['/healthz', '/livez', '/readyz'];
+/** How long a stop waits for acts under way, whose faults must be there before they can be undone. Milliseconds. */
+const ACTS_MS = 2_500;
 
+/** Throws a SynodError if a setting is wrong, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {
-  const { env, rights, recording, processes, log } = options;
+  const { host = HOST, https, env, recording, processes, log } = options;
+  const rights = recording === undefined ? options.rights : [];
   const stop = new AbortController();
-  const tls = readTls(env, {});
-  const reach = shared(1_000, async () => ({
-    endpoints: await findEndpoints({}, { env, listens }),
-    timeoutMs: 2_000,
-    tls: tls === 'half' ? undefined : tls,
-  }));
-  const setting: Setting = { reach, env, recording, processes, log, stopping: stop.signal };
-  const source = recording === undefined ? 'cluster' : 'recording';
-  const name = recording ?? (await reach()).endpoints.source;
-  const routes = new Map<string, AnyRoute>(
-    Object.entries(allRoutes(setting, { version: VERSION, source, name, rights })),
-  );
-  const answer = async (request: IncomingMessage, response: ServerResponse): Promise<void> => {
-    const file = FILES[request.url ?? ''];
-    if (file !== undefined) {
-      response.writeHead(200, { 'content-type': file[1], 'content-security-policy': POLICY });
-      return void response.end(await readFile(`${options.page}/${file[0]}`));
-    }
-    const route = routes.get((request.url ?? '').slice('/api/'.length));
-    if (route === undefined) throw new SynodError('NOT_FOUND', 'there is no such request');
-    if (route.kind === 'act' && !rights.includes(route.right))
-      throw new SynodError('PERMISSION_DENIED', `this console lacks the right "${route.right}"`);
-    const gone = new AbortController();
-    response.on('close', () => gone.abort());
-    const call = { signal: gone.signal, who: 'a local user' };
-    const input = route.input.parse(await json(request));
-    if (route.kind !== 'feed') return void response.end(JSON.stringify(await route.run(input, call)));
-    response.flushHeaders();
-    for await (const value of route.run(input, call))
-      if (!response.write(`${JSON.stringify({ value })}\n`)) await once(response, 'drain', { signal: gone.signal });
-    response.end();
+  const undos: (() => Promise<unknown>)[] = [];
+  const { reach, source, name } = await sourceOf(options);
+  const onStop: Setting['onStop'] = (undo) => void undos.push(undo);
+  const setting: Setting = { reach, env, recording, processes, log, stopping: stop.signal, onStop };
+  const session: Session = { version: VERSION, source, name, rights };
+  const routes = (options.routes ?? (source === 'cluster' ? allRoutes : recordingRoutes))(setting, session);
+  const login = loginOf({ rights, visitors: visitorsOf(options), token: options.token, users: usersOf(https, env) });
+  const answers = new Answers({ ...LIMITS, ...options.limits }, log);
+  const site = new Site(options, { session, routes: new Map(Object.entries(routes)), login, answers });
+  const server = serverFor(https, log, (request, response) => void site.serve(request, response));
+  const port = await listen(server, { host, port: options.port }, '--listen');
+  if (https === undefined && !isLoopback(host))
+    log.warn({}, 'the token and all values travel unencrypted: set --https-cert, or reach the console only through a tunnel or a proxy with TLS');
+  const close = async (): Promise<void> => {
+    stop.abort();
+    server.close().closeAllConnections();
+    await within(realClock, ACTS_MS, answers.actsEnded());
+    for (const result of await Promise.allSettled(undos.map(async (undo) => undo())))
+      if (result.status === 'rejected') log.error({ error: messageOf(result.reason) }, 'a fault could not be undone');
   };
-  const server = createServer((request, response) => {
-    answer(request, response).catch((thrown: unknown) => {
-      const { code, outcome } =
-        thrown instanceof SynodError ? thrown : ({ code: 'INTERNAL', outcome: 'unknown' } as const);
-      const error: Failure = { code, message: messageOf(thrown), outcome };
-      if (!response.headersSent) response.statusCode = 400;
-      response.end(`${JSON.stringify({ error })}\n`);
-    });
+  let closing: Promise<void> | undefined;
+  const url = `${https === undefined ? 'http' : 'https'}://${hostInUrl(options)}:${String(port)}/`;
+  const signInUrl = login.drawnToken === undefined ? url : `${url}#token=${login.drawnToken}`;
+  return { url, signInUrl, close: () => (closing ??= close()) };
+}
+
+/** Visitors may look only where they could ask the members themselves, and would get the same answers. */
+function visitorsOf(options: ConsoleOptions): LoginOptions['visitors'] {
+  const { host = HOST, hosts, https, token, env, recording } = options;
+  if (!isLoopback(host)) return 'nothing';
+  if (options.trustsEverybody === true) return 'act';
+  const guarded = [hosts, https?.users, token, recording, readTls(env), env['SYNOD_USER']];
+  return guarded.every((each) => each === undefined) ? 'look' : 'nothing';
+}
+
+function hostInUrl({ host = HOST, hosts = [] }: ConsoleOptions): string {
+  const bare = host.replace(/^\[|\]$/g, '');
+  if (bare === '0.0.0.0' || bare === '::') return hosts[0] ?? HOST;
+  return bare.includes(':') ? `[${bare}]` : bare;
+}
+
+async function sourceOf({ env, recording }: ConsoleOptions): Promise<Pick<Setting, 'reach'> & Pick<Session, 'source' | 'name'>> {
+  if (recording !== undefined) return { source: 'recording', name: recording, reach: () => Promise.reject(noCluster()) };
+  const tls = readTls(env);
+  if (tls === 'half')
+    throw new SynodError('INVALID_ARGUMENT', 'a certificate and its key belong together: give both --tls-cert and --tls-key, or neither');
+  // Files that cannot be used end the start, and not each request.
+  securedBy(tls);
+  const reach = shared(1_000, async () => ({ endpoints: await findEndpoints({}, { env, listens }), timeoutMs: 2_000, tls }));
+  const { endpoints } = await reach().catch((thrown: unknown) => {
+    throw errorOf(thrown, 'none');
   });
-  await once(server.listen(options.port, '127.0.0.1'), 'listening');
-  return {
-    url: `http://127.0.0.1:${(server.address() as AddressInfo).port}/`,
-    close: async () => {
-      stop.abort();
-      server.close().closeAllConnections();
-      await once(server, 'close');
-    },
-  };
+  const named = endpoints.portBase === undefined ? env['SYNOD_ENDPOINTS'] : undefined;
+  return { source: 'cluster', name: named ?? endpoints.source, reach };
+}
+
+function noCluster(): SynodError {
+  return new SynodError('FAILED_PRECONDITION', 'this request needs a cluster, and the console shows a recording');
+}
+
+interface Parts {
+  readonly session: Session;
+  readonly routes: ReadonlyMap<string, AnyRoute>;
+  readonly login: Login;
+  readonly answers: Answers;
+}
+
+/** Takes each request through the checks, in their order. */
+class Site {
+  readonly #parts: Parts;
+  readonly #log: Log;
+  readonly #hosts: readonly string[];
+  readonly #files: ReadonlyMap<string, { readonly type: string; readonly read: () => Promise<Buffer> }>;
+
+  constructor({ page, log, host = HOST, hosts = [] }: ConsoleOptions, parts: Parts) {
+    this.#parts = parts;
+    this.#log = log;
+    this.#hosts = [host.toLowerCase(), ...hosts];
+    this.#files = new Map(FILES.map(([path, name, type]) => [path, { type, read: shared(1_000, () => readPage(page, name)) }]));
+  }
+
+  /** Never rejects. */
+  async serve(request: IncomingMessage, response: ServerResponse): Promise<void> {
+    const [path = ''] = (request.url ?? '').split('?', 1);
+    let user: User | undefined;
+    try {
+      for (const [name, value] of Object.entries(HEADERS)) response.setHeader(name, value);
+      // Probes come by any name, and learn nothing.
+      if (!PROBES.includes(path)) requireHost(request.headers, this.#hosts);
+      const isApi = path.startsWith('/api/');
+      requireMethod(request, response, isApi ? ['POST'] : ['GET', 'HEAD']);
+      if (!isApi) return await this.#get(path, response);
+      requireOwnPage(request.headers);
+      user = this.#parts.login.userOf(request);
+      const name = path.slice('/api/'.length);
+      await this.#parts.answers.answer({ name, route: this.#routeFor(name, user), user, request, response });
+    } catch (thrown) {
+      const error = errorOf(thrown, 'none');
+      const who = user?.name ?? `somebody at ${request.socket.remoteAddress ?? 'an unknown address'}`;
+      if (error.code !== 'NOT_FOUND') this.#log.warn({ path: shortened(path, 100), who, error: error.message }, 'a request is refused');
+      sendError(response, error);
+    }
+  }
+
+  async #get(path: string, response: ServerResponse): Promise<void> {
+    if (PROBES.includes(path)) {
+      // Not the cluster: the console is needed most when that is in trouble.
+      if (path === '/readyz') await this.#files.get('/')?.read();
+      response.writeHead(200, { 'content-type': 'text/plain' }).end('ok\n');
+      return;
+    }
+    const file = this.#files.get(path);
+    if (file === undefined) throw new SynodError('NOT_FOUND', 'there is no such page');
+    const bytes = await file.read();
+    response.writeHead(200, { 'content-type': file.type, 'content-length': bytes.length }).end(bytes);
+  }
+
+  #routeFor(name: string, { rights, afterLogin }: User): AnyRoute {
+    const { routes, session } = this.#parts;
+    const route = routes.get(name);
+    if (route === undefined)
+      throw session.source === 'recording' ? noCluster() : new SynodError('NOT_FOUND', 'there is no such request');
+    if (name !== 'session') return route;
+    return { kind: 'query', input: route.input, run: () => Promise.resolve({ ...session, rights, afterLogin } satisfies Session) };
+  }
+}
+
+function requireMethod({ method = '' }: IncomingMessage, response: ServerResponse, allowed: readonly string[]): void {
+  if (allowed.includes(method)) return;
+  response.setHeader('allow', allowed.join(', '));
+  throw new Refusal(405, 'INVALID_ARGUMENT', `the method must be ${allowed.join(' or ')}, not ${method}`);
+}
+
+function readPage(folder: string, name: string): Promise<Buffer> {
+  return readFile(join(folder, name)).catch((error: unknown) => {
+    const { code = '' } = error as NodeJS.ErrnoException;
+    throw new SynodError('UNAVAILABLE', `${name} of the page cannot be read (${code}): build it with npm run build`);
+  });
 }

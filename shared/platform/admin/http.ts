@@ -149,13 +149,13 @@ interface Visit extends Holder {
  * A new connection always finds a place, at the cost of the caller that gives way: its oldest connection that has not asked for anything yet,
  * and if there is none, its oldest. Otherwise connections that say nothing would keep out those who ask whether the process is alive.
  */
-function makeRoom(server: Server, secured: SecuredPages | undefined): void {
+export function makeRoom(server: Server, secured: SecuredPages | undefined, max = CONNECTIONS_MAX): void {
   server.maxConnections = SOCKETS_MAX;
   // By their peers: over TLS, a request comes from another socket than the one that was accepted.
   const open = new Map<string, Visit>();
   server.on('connection', (socket: Socket) => {
     const peer = peerOf(socket);
-    const losers = open.size < CONNECTIONS_MAX ? [] : whoGivesWay(open.values(), () => 1, CONNECTIONS_MAX);
+    const losers = open.size < max ? [] : whoGivesWay(open.values(), () => 1, max);
     const loser = losers.find(({ hasAsked }) => !hasAsked) ?? losers[0];
     if (loser !== undefined) {
       loser.socket.destroy();
@@ -237,18 +237,19 @@ function text(code: number, body: string): Page {
   return { code, type: 'text/plain; charset=utf-8', body };
 }
 
-function listen(server: Server, { host, port }: HostPort): Promise<number> {
+/** Resolves with the port that was bound. Throws as `serveAdmin` does, and names `flag`. */
+export function listen(server: Server, { host, port }: HostPort, flag = '--http'): Promise<number> {
   return new Promise((resolve, reject) => {
     server.once('error', (error: NodeJS.ErrnoException) => {
       if (isShortage(error)) {
-        const why = `cannot listen on ${hostPortText({ host, port })} (--http): ${error.message}`;
+        const why = `cannot listen on ${hostPortText({ host, port })} (${flag}): ${error.message}`;
         reject(new SynodError('RESOURCE_EXHAUSTED', why, 'none', error));
         return;
       }
       const inUse = error.code === 'EADDRINUSE';
       const why = inUse ? 'is in use by another process' : `cannot be bound (${error.message})`;
       const code = inUse ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
-      reject(new SynodError(code, `${hostPortText({ host, port })} ${why}; choose another with --http`, 'none', error));
+      reject(new SynodError(code, `${hostPortText({ host, port })} ${why}; choose another with ${flag}`, 'none', error));
     });
     server.listen(port, host.replace(/^\[|\]$/g, ''), () => {
       resolve((server.address() as AddressInfo).port);

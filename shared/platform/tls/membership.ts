@@ -126,7 +126,7 @@ export class TlsMembership implements Membership {
 
   /** At the port of members. Throws for everybody else. */
   #member(socket: TLSSocket): Known {
-    const known = this.#known(socket);
+    const known = knownAt(socket, this.#identities);
     if ('unknown' in known) throw new Error(known.unknown);
     if (isMember(known.caller.role)) return known;
     throw new Error(
@@ -137,22 +137,11 @@ export class TlsMembership implements Membership {
   /** At the port of clients. */
   #client(socket: TLSSocket): Known {
     if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
-    const known = this.#known(socket);
+    const known = knownAt(socket, this.#identities);
     if ('unknown' in known || !isMember(known.caller.role)) return known;
     return {
       unknown: `members call at the port ${String(MEMBERS_PORT)} above this one, and its certificate is of ${known.caller.name}`,
     };
-  }
-
-  #known(socket: TLSSocket): Known {
-    if (!hasCertificate(socket)) return { unknown: 'it showed no certificate' };
-    if (!socket.authorized)
-      return { unknown: `its certificate is not valid here: ${String(socket.authorizationError)}` };
-    const certificate = socket.getPeerCertificate();
-    // A session that is resumed is not checked again.
-    if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
-    const caller = this.#identities.read(certificate.subjectaltname);
-    return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
   }
 
   admit(call: CallHead, rights: Rights = RIGHTS): Caller | undefined {
@@ -199,6 +188,18 @@ export class TlsMembership implements Membership {
     );
   }
 }
+
+/** The owner of the certificate that the other side has shown. */
+export function knownAt(socket: TLSSocket, identities: Identities): Known {
+    if (!hasCertificate(socket)) return { unknown: 'it showed no certificate' };
+    if (!socket.authorized)
+      return { unknown: `its certificate is not valid here: ${String(socket.authorizationError)}` };
+    const certificate = socket.getPeerCertificate();
+    // A session that is resumed is not checked again.
+    if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
+    const caller = identities.read(certificate.subjectaltname);
+    return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
+  }
 
 /** Without TLS everybody is one. */
 export function isOperator({ caller }: { readonly caller: Caller | undefined }): boolean {

@@ -1,0 +1,98 @@
+/** The form for the token, and the button that leads to it or signs out. */
+import type { VNode } from 'preact';
+import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
+import type { Failure } from '../api/protocol.ts';
+import { t } from './language.ts';
+import { Failed } from './parts/card.tsx';
+import { failureOf, signIn } from './requests.ts';
+import { useSession } from './session.ts';
+import { heldToken, holdToken } from './token.ts';
+
+function TokenForm({ onCancel }: { readonly onCancel?: () => void }): VNode {
+  const field = useRef<HTMLInputElement>(null);
+  const id = useId();
+  const [failure, setFailure] = useState<Failure>();
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    // The whole address may be pasted, too.
+    const token = (field.current?.value ?? '').trim().replace(/^http.*#token=/, '');
+    signIn(token).catch((error: unknown) => {
+      const { code, message, outcome } = failureOf(error);
+      const wrong = t('This is not the token of this console.', '这不是此控制台的令牌。');
+      setFailure({ code, outcome, message: code === 'UNAUTHENTICATED' ? wrong : message });
+    });
+  };
+  return (
+    <form class="stack" onSubmit={submit}>
+      <p id={id} class="hint">
+        {t(
+          'The token is in the address that the console printed when it started, unless its operator has set one.',
+          '令牌在控制台启动时打印的地址里，除非运维人员另行设置了令牌。',
+        )}
+      </p>
+      <label>
+        {t('Token', '令牌')}
+        <input ref={field} type="password" autocomplete="current-password" aria-describedby={id} pattern=" *[!-~]+ *" required />
+      </label>
+      {failure !== undefined && <Failed failure={failure} />}
+      <div class="row">
+        <button type="submit" class="primary">
+          {t('Sign in', '登录')}
+        </button>
+        {onCancel !== undefined && (
+          <button type="button" onClick={onCancel}>
+            {t('Cancel', '取消')}
+          </button>
+        )}
+      </div>
+    </form>
+  );
+}
+
+/** In the place of the whole page. `why`: what the server said, which matters to those who have a certificate. */
+export function LoginPage({ why }: { readonly why: string }): VNode {
+  return (
+    <main class="login">
+      <div class="card stack">
+        <h1>{t('Sign in to Synod', '登录 Synod')}</h1>
+        <TokenForm />
+        <details class="hint">
+          <summary>{t('What the server said', '服务器的答复')}</summary>
+          {why}
+        </details>
+      </div>
+    </main>
+  );
+}
+
+function LoginDialog({ onClose }: { readonly onClose: () => void }): VNode {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const id = useId();
+  useLayoutEffect(() => dialog.current?.showModal(), []);
+  return (
+    <dialog ref={dialog} aria-labelledby={id} onClose={onClose}>
+      <h2 id={id}>{t('Sign in to make changes', '登录后才能修改')}</h2>
+      <TokenForm onCancel={() => dialog.current?.close()} />
+    </dialog>
+  );
+}
+
+export function LoginButton(): VNode | null {
+  const { afterLogin = [] } = useSession();
+  const [isOpen, setIsOpen] = useState(false);
+  if (heldToken() !== undefined)
+    return (
+      <button type="button" class="quiet" onClick={() => holdToken(undefined)}>
+        {t('Sign out', '退出')}
+      </button>
+    );
+  if (afterLogin.length === 0) return null;
+  return (
+    <>
+      <button type="button" class="quiet" onClick={() => setIsOpen(true)}>
+        {t('Sign in', '登录')}
+      </button>
+      {isOpen && <LoginDialog onClose={() => setIsOpen(false)} />}
+    </>
+  );
+}

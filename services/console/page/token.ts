@@ -1,0 +1,51 @@
+/**
+ * The token with which the user has signed in. It is no cookie, because a browser sends cookies to all ports of a host. It is kept in the
+ * browser's storage, so that a link works in a new tab.
+ */
+const NAME = `synod.token ${location.pathname}`;
+
+let token = stored();
+const listeners = new Set<() => void>();
+
+takeFromAddress();
+addEventListener('hashchange', takeFromAddress);
+
+export function heldToken(): string | undefined {
+  return token;
+}
+
+/** Undefined signs out. */
+export function holdToken(next: string | undefined): void {
+  const before = token;
+  token = next;
+  try {
+    if (next !== undefined) localStorage.setItem(NAME, next);
+    // Another tab may have signed in with a newer one.
+    else if (stored() === before) localStorage.removeItem(NAME);
+  } catch {
+    // A browser may forbid storage. The login then lasts until the page is closed.
+  }
+  for (const listener of listeners) listener();
+}
+
+/** Returns what ends the listening. */
+export function onToken(listener: () => void): () => void {
+  listeners.add(listener);
+  return () => listeners.delete(listener);
+}
+
+/** `#token=TOKEN`, and a view may follow: `#token=TOKEN#/proposals`. No link that is copied later holds the token. */
+function takeFromAddress(): void {
+  const [, given, view = '#/'] = /^#token=([\w-]+)(#\/.*)?$/s.exec(location.hash) ?? [];
+  if (given === undefined) return;
+  history.replaceState(null, '', view);
+  holdToken(given);
+}
+
+function stored(): string | undefined {
+  try {
+    return localStorage.getItem(NAME) ?? undefined;
+  } catch {
+    return undefined;
+  }
+}

@@ -1,0 +1,169 @@
+/** Runs the routes: checks the right and the input, bounds the work, logs acts, and writes answers as fast as they are read. */
+import { once } from 'node:events';
+import type { IncomingMessage, ServerResponse } from 'node:http';
+import { json } from 'node:stream/consumers';
+import { SynodError, shortened } from '../../../shared/base/errors.ts';
+import { sizeText } from '../../../shared/platform/config/values.ts';
+import type { Log } from '../../../shared/ports/telemetry.ts';
+import { errorOf, sendError } from './failure.ts';
+import { Refusal } from './guard.ts';
+import type { User } from './login.ts';
+import type { AnyRoute, Call } from './route.ts';
+
+type Kind = AnyRoute['kind'];
+
+export interface Limits {
+  /** Requests at a time. Each kind has its own, so that those who only look cannot keep an operator from acting. */
+  readonly running: Readonly<Record<Kind, number>>;
+  /** Of a request. An act may hold a value of the store, written out as text. */
+  readonly bytes: Readonly<Record<Kind, number>>;
+  /** A feed has a line at least this often. */
+  readonly beatMs: number;
+  /** A reader is cut off that takes longer for one answer, or for one value of a feed. */
+  readonly readMs: number;
+}
+
+export const LIMITS: Limits = {
+  running: { query: 64, feed: 128, act: 8 },
+  bytes: { query: 256 * 1024, feed: 256 * 1024, act: 8 * 1024 * 1024 },
+  beatMs: 4_000,
+  readMs: 30_000,
+};
+
+export interface Asked {
+  readonly name: string;
+  readonly route: AnyRoute;
+  readonly user: User;
+  readonly request: IncomingMessage;
+  readonly response: ServerResponse;
+}
+
+export class Answers {
+  readonly #limits: Limits;
+  readonly #log: Log;
+  readonly #running: Readonly<Record<Kind, Set<Promise<void>>>> = { query: new Set(), feed: new Set(), act: new Set() };
+
+  constructor(limits: Limits, log: Log) {
+    this.#limits = limits;
+    this.#log = log;
+  }
+
+  /** Throws a SynodError if the request is refused before its body is read. All later errors are sent. */
+  async answer(asked: Asked): Promise<void> {
+    const { kind } = asked.route;
+    requireRight(asked);
+    requireLength(asked.request, this.#limits.bytes[kind]);
+    const [running, max] = [this.#running[kind], this.#limits.running[kind]];
+    if (running.size >= max)
+      throw new SynodError(
+        'RESOURCE_EXHAUSTED',
+        `the console serves ${String(max)} requests of the kind "${kind}", which is its limit: close some tabs, or try again`,
+      );
+    const work = this.#serve(asked);
+    running.add(work);
+    await work.finally(() => running.delete(work));
+  }
+
+  /** Resolves when the acts that run now have ended. */
+  actsEnded(): Promise<unknown> {
+    return Promise.allSettled(this.#running.act);
+  }
+
+  /** Resolves once the route has ended and the answer has left, so that callers who hang up cannot pile up work. */
+  async #serve(asked: Asked): Promise<void> {
+    const { name, route, user, request, response } = asked;
+    const gone = new AbortController();
+    response.once('close', () => gone.abort());
+    const call = { signal: gone.signal, who: user.name };
+    try {
+      const input = await inputOf(request, route);
+      if (route.kind === 'feed') await this.#feed(route.run(input, call), response, call);
+      else {
+        const run = (): Promise<unknown> => route.run(input, call);
+        const output = await (route.kind === 'act' ? this.#audited(asked, input, run) : run());
+        const body = JSON.stringify(output ?? null);
+        response.writeHead(200, { 'content-type': 'application/json' }).end(body);
+      }
+    } catch (thrown) {
+      const error = errorOf(thrown, route.kind === 'act' ? 'unknown' : 'none');
+      if (error !== thrown && error.code === 'INTERNAL' && !gone.signal.aborted)
+        this.#log.error({ request: name, stack: thrown instanceof Error ? thrown.stack : error.message }, 'a request failed');
+      sendError(response, error);
+    }
+    await this.#waitFor('close', response, call);
+  }
+
+  async #audited({ name, user }: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
+    const fields = { audit: true, act: name, who: user.name, input: forLog(input) };
+    this.#log.info(fields, 'an act begins');
+    try {
+      const output = await run();
+      this.#log.info(fields, 'an act is done');
+      return output;
+    } catch (thrown) {
+      const { code, outcome, message } = errorOf(thrown, 'unknown');
+      this.#log.warn({ ...fields, code, outcome, error: message }, 'an act failed');
+      throw thrown;
+    }
+  }
+
+  async #feed(values: AsyncIterable<unknown>, response: ServerResponse, call: Call): Promise<void> {
+    // The second header asks nginx to pass each line on at once.
+    response.writeHead(200, { 'content-type': 'application/x-ndjson', 'x-accel-buffering': 'no' }).flushHeaders();
+    const beat = setInterval(() => {
+      if (!response.writableNeedDrain && !response.destroyed) response.write('{}\n');
+    }, this.#limits.beatMs);
+    try {
+      for await (const value of values) {
+        if (!response.write(`${JSON.stringify({ value })}\n`)) await this.#waitFor('drain', response, call);
+        if (call.signal.aborted) return;
+      }
+      response.end();
+    } finally {
+      clearInterval(beat);
+    }
+  }
+
+  /** Also resolves when the reader is gone, or was cut off. */
+  async #waitFor(event: 'drain' | 'close', response: ServerResponse, { signal, who }: Call): Promise<void> {
+    const { readMs } = this.#limits;
+    const timer = setTimeout(() => {
+      this.#log.warn({ who, readMs }, 'a reader is too slow, and is cut off');
+      response.destroy();
+    }, readMs);
+    await once(response, event, { signal }).catch(() => undefined);
+    clearTimeout(timer);
+  }
+}
+
+function requireRight({ route, user }: Asked): void {
+  if (route.kind !== 'act' || user.rights.includes(route.right)) return;
+  const remedy = user.afterLogin.includes(route.right)
+    ? "sign in with the console's token"
+    : `it takes a console with --allow ${route.right}, and a user who is no reader`;
+  throw new SynodError('PERMISSION_DENIED', `you lack the right "${route.right}": ${remedy}`);
+}
+
+/** Node reads no more of a body than this header says. */
+function requireLength({ headers }: IncomingMessage, max: number): void {
+  const given = headers['content-length'];
+  if (given === undefined) throw new Refusal(411, 'INVALID_ARGUMENT', 'the request must have a content-length');
+  if (Number(given) > max)
+    throw new Refusal(413, 'INVALID_ARGUMENT', `the request has ${given} bytes, and the limit is ${sizeText(max)}`);
+}
+
+async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unknown> {
+  const body = await json(request).catch(() => {
+    throw new SynodError('INVALID_ARGUMENT', 'the body of the request is not JSON');
+  });
+  const result = route.input.safeParse(body);
+  if (result.success) return result.data;
+  const faults = result.error.issues.slice(0, 3).map(({ path, message }) => `${path.join('.') || 'input'}: ${message}`);
+  throw new SynodError('INVALID_ARGUMENT', shortened(faults.join('; ')));
+}
+
+/** Who reads the log need not be allowed to read the store. */
+function forLog(input: unknown): string {
+  const hidden = (name: string, value: unknown): unknown => (/value|password|secret/i.test(name) ? '(hidden)' : value);
+  return shortened(JSON.stringify(input ?? null, hidden));
+}

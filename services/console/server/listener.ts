@@ -1,0 +1,81 @@
+/** The console's port: HTTP or HTTPS, with the same bounds as the HTTP port of a member. */
+import { X509Certificate } from 'node:crypto';
+import { readFileSync } from 'node:fs';
+import { createServer } from 'node:http';
+import type { RequestListener, Server } from 'node:http';
+import { createServer as createTlsServer } from 'node:https';
+import type { TlsOptions } from 'node:tls';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { boundHandshakes } from '../../../shared/grpc-server/handshakes.ts';
+import { makeRoom } from '../../../shared/platform/admin/http.ts';
+import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
+import { Certificates } from '../../../shared/platform/tls/certificates.ts';
+import { Identities } from '../../../shared/platform/tls/identity.ts';
+import type { Log } from '../../../shared/ports/telemetry.ts';
+import type { CertifiedUsers } from './login.ts';
+import type { Setting } from './route.ts';
+
+/** PEM files. They are read again while the console runs. */
+export interface Https {
+  readonly cert: string;
+  readonly key: string;
+  /** Users sign in with certificates of these authorities for this cluster. `idForm`: see the setting `tls.id`. */
+  readonly users?: { readonly ca: string; readonly cluster: string; readonly idForm?: string } | undefined;
+}
+
+const CONNECTIONS_MAX = 256;
+/** Milliseconds. They limit the arrival of a request, and not its answer. */
+const TIMEOUTS = { headersTimeout: 10_000, requestTimeout: 30_000, connectionsCheckingInterval: 2_000 };
+
+/** A server that does not listen yet. Throws a SynodError if the files of `https` cannot be used. */
+export function serverFor(https: Https | undefined, log: Log, listener: RequestListener): Server {
+  const server = https === undefined ? createServer({ ...BOUNDED, ...TIMEOUTS }) : secureServer(https, log);
+  server.on('request', inOrder(listener));
+  makeRoom(server, undefined, CONNECTIONS_MAX);
+  return server;
+}
+
+function secureServer({ cert, key, users }: Https, log: Log): Server {
+  const certificates = withOwnNames(
+    () =>
+      new Certificates({
+        files: { cert, key, clientsCa: users?.ca },
+        onRenewed: () => server.setSecureContext(tls()),
+        onTrouble: (error) => {
+          log.error({ error: ownNames(error) }, 'new certificates cannot be used, and the old ones stay in use');
+        },
+      }),
+  );
+  const tls = (): TlsOptions => ({
+    cert: certificates.own?.cert,
+    key: certificates.own?.key,
+    minVersion: 'TLSv1.3',
+    // The login refuses, and says why. Probes have no certificate.
+    ...(users === undefined ? {} : { ca: certificates.clientsCa, requestCert: true, rejectUnauthorized: false }),
+  });
+  const server = createTlsServer({ ...BOUNDED, ...TIMEOUTS, handshakeTimeout: 10_000, ...tls() });
+  boundHandshakes(server);
+  return server.once('close', () => certificates.close());
+}
+
+/** `Certificates` names the settings of a member. */
+function ownNames(message: string): string {
+  return message.replaceAll('tls.clients.ca', 'https.users.ca').replaceAll(/\btls\.(cert|key)(?=[) ])/g, 'https.$1');
+}
+
+function withOwnNames<T>(run: () => T): T {
+  try {
+    return run();
+  } catch (error) {
+    throw error instanceof SynodError ? new SynodError(error.code, ownNames(error.message)) : error;
+  }
+}
+
+/** Undefined if users do not sign in with certificates. */
+export function usersOf(https: Https | undefined, env: Setting['env']): CertifiedUsers | undefined {
+  if (https?.users === undefined) return undefined;
+  const identities = new Identities(https.users.cluster, https.users.idForm);
+  const { SYNOD_TLS_CERT: own, SYNOD_USER: user } = env;
+  const caller = own === undefined ? '' : identities.read(new X509Certificate(readFileSync(own)).subjectAltName);
+  return { identities, admitsReaders: user === undefined && typeof caller !== 'string' && caller.role === 'reader' };
+}
