@@ -120,8 +120,9 @@ export class LocalConsole {
       if (order !== undefined && !this.#options.faults)
         throw new SynodError('PERMISSION_DENIED', 'the cluster was started without --faults');
       // A cluster that stops starts nobody, and pauses nobody.
-      if (order !== undefined && this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
-      if (order !== undefined && (await members.obey(order)))
+      if (order === undefined || (this.#isStopping && order.what === 'revive')) return { hurt: members.all };
+      if (this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
+      if (await members.obey(order))
         this.#options.say(`The console has ${DONE[order.what]} ${order.role} ${String(order.id)}.`);
       return { hurt: members.all };
     } catch (error) {
@@ -142,7 +143,7 @@ export class LocalConsole {
 const DONE = { kill: 'killed', pause: 'paused', revive: 'brought back' } as const;
 
 /** The members that the console has killed or paused. */
-class HurtMembers {
+export class HurtMembers {
   readonly #cluster: Supervised;
   #hurt: readonly (Hurt[number] & { readonly pid: number })[] = [];
 

@@ -8,8 +8,9 @@ import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { claimPortBase } from '../../deploy/local/layout.ts';
+import { claimPortBase, isFree } from '../../deploy/local/layout.ts';
 import type { PortClaim } from '../../deploy/local/layout.ts';
+import { send } from '../console/http.ts';
 import { ROOT, built, eventually, isAlive, runToEnd, scratch, synodctl } from './cluster.ts';
 import type { Ended } from './cluster.ts';
 
@@ -44,8 +45,8 @@ interface Started {
 
 const flags = (...more: string[]): string[] => [SCRIPT, '--data', data, '--port-base', String(portBase), ...more];
 
-function start(): Started {
-  const child = spawn(process.execPath, flags(), { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
+function start(...more: string[]): Started {
+  const child = spawn(process.execPath, flags(...more), { cwd: ROOT, stdio: ['ignore', 'pipe', 'pipe'] });
   let out = '';
   let err = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
@@ -87,6 +88,11 @@ describe('npm start', () => {
   test('on a fresh folder gets ready, takes a proposal, shows it, and stops all on SIGTERM', async () => {
     const run = start();
     const pids = await ready(run);
+    const [address, url = ''] = await eventually('the console', () => /(http:\S+)#token=\S+/.exec(run.out()) ?? false);
+    expect(url).toBe(`http://127.0.0.1:${portBase + 701}/`);
+    expect((await send(url, '')).body).toContain('<title>Synod</title>');
+    expect((await send(url, 'api/session')).body).toContain('"rights":[]');
+    expect((await send(address, 'api/session')).body).toContain('"rights":["write","operate"]');
     expect(run.out()).toContain(`npx synodctl propose hello --port-base ${portBase}`);
     const proposed = await synodctl(portBase, ['propose', 'hello']);
     expect(proposed).toMatchObject({ code: 0, err: '' });
@@ -105,16 +111,18 @@ describe('npm start', () => {
     run.child.kill('SIGTERM');
     expect(await run.ended).toMatchObject({ code: 0, err: '' });
     expect(run.out()).toContain('Stopped. The data is kept.');
+    await expect(send(url, 'healthz')).rejects.toThrow('ECONNREFUSED');
     expect(run.out()).not.toContain('starting it again');
     expect(pids.filter(isAlive)).toEqual([]);
   });
 
   test('goes on with the same data, and stops all on Ctrl-C', async () => {
-    const run = start();
+    const run = start('--no-console');
     const pids = await ready(run);
     expect(await synodctl(portBase, ['propose', 'again'])).toMatchObject({ err: '', code: 0 });
     const [hello, again, ...more] = await logged();
     expect([hello?.value, again?.value, more]).toEqual(['hello', 'again', []]);
+    await expect(send(`http://127.0.0.1:${portBase + 701}/`, 'healthz')).rejects.toThrow('ECONNREFUSED');
     // No role died on the way.
     expect(run.out()).not.toContain('starting it again');
     expect(again!.slot).toBeGreaterThan(hello!.slot);
@@ -129,6 +137,7 @@ describe('npm start', () => {
     run.child.kill('SIGKILL');
     await run.ended;
     await eventually('the roles have ended', () => !pids.some(isAlive));
+    await eventually('the console has ended', () => isFree(portBase + 701));
     const again = start();
     const pidsAgain = await ready(again);
     expect((await logged()).map(({ value }) => value)).toEqual(['hello', 'again']);

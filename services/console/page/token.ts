@@ -36,7 +36,7 @@ export function onToken(listener: () => void): () => void {
 
 /** `#token=TOKEN`, and a view may follow: `#token=TOKEN#/proposals`. No link that is copied later holds the token. */
 function takeFromAddress(): void {
-  const [, given, view = '#/'] = /^#token=([\w-]+)(#\/.*)?$/s.exec(location.hash) ?? [];
+  const [, given, view = '#/'] = /^#token=([^#]+)(#\/.*)?$/s.exec(location.hash) ?? [];
   if (given === undefined) return;
   history.replaceState(null, '', view);
   holdToken(given);

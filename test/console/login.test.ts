@@ -1,0 +1,114 @@
+/** Goal: users sign in with a token or a certificate, and get what is theirs. Method: a real browser, and real TLS, before consoles without a cluster. */
+import { once } from 'node:events';
+import { readFileSync } from 'node:fs';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { join } from 'node:path';
+import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
+import type { Browser } from 'playwright-core';
+import { certify, filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
+import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
+import { scratch } from '../e2e/cluster.ts';
+import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import { send } from './http.ts';
+
+jest.setTimeout(240_000);
+
+const TOKEN = 'a-token-of-the-test';
+const env = { SYNOD_ENDPOINTS: 'proposer=127.0.0.1:1' };
+const LEARNER = { role: 'learner', id: 1 } as const;
+const { path: folder, remove } = scratch();
+const [ours, theirs] = [join(folder, 'ours'), join(folder, 'theirs')];
+const running: RunningConsole[] = [];
+let browser: Browser;
+
+beforeAll(async () => {
+  browser = await launchBrowser();
+  await certify(ours, 'prod', [LEARNER]);
+  await certify(theirs, 'prod', []);
+});
+afterEach(async () => {
+  for (const context of browser.contexts()) await context.close();
+  for (const each of running.splice(0)) await each.close();
+});
+afterAll(async () => {
+  await browser.close();
+  remove();
+});
+
+async function start(options: Partial<ConsoleOptions> = {}): Promise<RunningConsole> {
+  const served = await testConsole(env, { trustsEverybody: false, ...options });
+  running.push(served);
+  return served;
+}
+
+test('the printed address signs in, loses its token, and a reload stays signed in', async () => {
+  const { url, signInUrl } = await start();
+  const { page, troubles } = await openTab(browser, `${signInUrl}#/members`);
+  await page.getByRole('link', { name: 'Try to break it' }).waitFor();
+  expect(page.url()).toBe(`${url}#/members`);
+  await page.reload();
+  await page.getByRole('button', { name: 'Sign out' }).click();
+  await page.getByRole('button', { name: 'Sign in' }).waitFor();
+  expect(await page.getByRole('link', { name: 'Try to break it' }).count()).toBe(0);
+  expect(troubles).toEqual([]);
+});
+
+test('the bare address looks on, also with the token of an earlier start, and takes a pasted address', async () => {
+  const { url, signInUrl } = await start();
+  const { page, troubles } = await openTab(browser, `${url}#token=${TOKEN}`);
+  await page.getByRole('banner').getByText('read-only').waitFor();
+  await page.getByRole('button', { name: 'Sign in' }).click();
+  expect(await barriersOf(page)).toEqual([]);
+  await page.getByLabel('Token').fill(signInUrl);
+  await page.keyboard.press('Enter');
+  await page.getByRole('link', { name: 'Try to break it' }).waitFor();
+  expect(troubles).toEqual([]);
+});
+
+test('below a path of a proxy, the page shows only a form until the token is right, and then the view of its link', async () => {
+  const { url } = await start({ token: TOKEN });
+  const proxy = createServer((asked, answer) => {
+    const { method, headers, url: path = '' } = asked;
+    if (!path.startsWith('/synod/')) return void answer.writeHead(404).end();
+    const passed = request(url + path.slice('/synod/'.length), { method, headers }, (got) => {
+      got.pipe(answer.writeHead(got.statusCode ?? 502, got.headers));
+    });
+    asked.pipe(passed.on('error', () => answer.destroy()));
+  }).unref();
+  await once(proxy.listen(0, '127.0.0.1'), 'listening');
+  const link = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/synod/#/members`;
+  const { page, troubles } = await openTab(browser, link, { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
+  await page.getByLabel('Token').fill('a-wrong-token');
+  await page.keyboard.press('Enter');
+  await page.getByText('This is not the token of this console.').waitFor();
+  expect(await page.getByRole('navigation').count()).toBe(0);
+  expect(await barriersOf(page)).toEqual([]);
+  await page.getByLabel('Token').fill(TOKEN);
+  await page.keyboard.press('Enter');
+  expect(await page.getByRole('link', { name: 'Members', exact: true }).getAttribute('aria-current')).toBe('page');
+  expect(troubles).toEqual([]);
+  proxy.close().closeAllConnections();
+});
+
+test('a console that has files for TLS shows nothing without a login', async () => {
+  const { url, signInUrl } = await start({ env: { ...env, ...tlsVariables(filesFor(ours, 'operator/admin')) } });
+  expect([(await send(url, 'api/session')).status, (await send(signInUrl, 'api/session')).status]).toEqual([401, 200]);
+});
+
+test.each(['operator/admin', 'reader/prometheus'] as const)('a console that calls as %s admits operators, and readers only if it is one', async (own) => {
+  const { ca, cert, key } = filesFor(ours, LEARNER);
+  const https = { cert, key, users: { ca, cluster: 'prod' } };
+  const { url, signInUrl } = await start({ env: { ...env, ...tlsVariables(filesFor(ours, own)) }, https, rights: ['write'] });
+  const rightsOf = async (files?: { cert: string; key: string }): Promise<unknown> => {
+    const shown = files === undefined ? {} : { cert: readFileSync(files.cert), key: readFileSync(files.key) };
+    const { status, body } = await send(url, 'api/session', { ca: readFileSync(ca), ...shown });
+    return status === 200 ? (JSON.parse(body) as { rights: unknown }).rights : status;
+  };
+  expect(signInUrl).toBe(url);
+  expect(await rightsOf(filesFor(ours, 'operator/admin'))).toEqual(['write']);
+  expect(await rightsOf(filesFor(ours, 'reader/prometheus'))).toEqual(own === 'operator/admin' ? 401 : []);
+  for (const files of [undefined, filesFor(ours, 'client/app'), filesFor(ours, LEARNER), filesFor(theirs, 'operator/admin')])
+    expect(await rightsOf(files)).toBe(401);
+  expect((await send(url, 'readyz', { ca: readFileSync(ca) })).status).toBe(200);
+});
