@@ -546,7 +546,10 @@ const startFlags = z
       describe: 'encrypt, and know members and people by certificates, see docs/security.md',
       default: 'false',
     }),
-    'no.console': yesNo({ describe: 'do not serve the console, whose port is 701 above the port base', default: 'false' }),
+    'no.console': yesNo({
+      describe: 'do not serve the console, whose port is 701 above the port base',
+      default: 'false',
+    }),
     'replace.after': optional(
       duration({ describe: 'an acceptor whose folder is lost is replaced after this time, such as 5s', min: 1_000 }),
     ),
@@ -580,7 +583,12 @@ export function readOptions(
   const flags = readFlags(START_WITH, startFlags, argv, env);
   if (typeof flags === 'string') return flags;
   const { 'port.base': base, 'replace.after': ms, 'no.console': noConsole, ...options } = flags;
-  return { ...options, portBase: base, ...(noConsole ? { noConsole } : {}), ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }) };
+  return {
+    ...options,
+    portBase: base,
+    ...(noConsole ? { noConsole } : {}),
+    ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }),
+  };
 }
 
 function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {

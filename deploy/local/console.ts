@@ -83,14 +83,19 @@ export class LocalConsole {
     this.#child = child;
     this.#ended = new Promise<string>((resolve) => {
       child.on('error', (error) => resolve(`could not be run (${error.message})`));
-      child.on('exit', (code, signal) => resolve(signal === null ? `ended with code ${String(code)}` : `was ended by ${signal}`));
+      child.on('exit', (code, signal) =>
+        resolve(signal === null ? `ended with code ${String(code)}` : `was ended by ${signal}`),
+      );
     }).then((how) => this.#onEnd(how, logBegin));
     return new Promise((resolve) => {
       void this.#ended.then(() => resolve(undefined));
       child.on('message', (message: FromConsole) => {
         if ('url' in message) resolve(message.url);
         // With a callback, an answer to a console that is gone is no error.
-        else void this.#obey(members, message.order).then((answer) => child.send({ ...answer, call: message.call }, () => undefined));
+        else
+          void this.#obey(members, message.order).then((answer) =>
+            child.send({ ...answer, call: message.call }, () => undefined),
+          );
       });
     });
   }
@@ -108,7 +113,11 @@ export class LocalConsole {
     try {
       const logBegin = log === undefined ? 0 : fstatSync(log).size;
       // As with the roles: the pipe ends it with this process, and Ctrl-C does not reach it.
-      const child = spawn(process.execPath, [MAIN, ...flags], { stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', 'ipc'], detached: true, env });
+      const child = spawn(process.execPath, [MAIN, ...flags], {
+        stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', 'ipc'],
+        detached: true,
+        env,
+      });
       return { child, logBegin };
     } finally {
       if (log !== undefined) closeSync(log);
@@ -126,7 +135,8 @@ export class LocalConsole {
         this.#options.say(`The console has ${DONE[order.what]} ${order.role} ${String(order.id)}.`);
       return { hurt: members.all };
     } catch (error) {
-      const { code, outcome } = error instanceof SynodError ? error : ({ code: 'INTERNAL', outcome: 'unknown' } as const);
+      const { code, outcome } =
+        error instanceof SynodError ? error : ({ code: 'INTERNAL', outcome: 'unknown' } as const);
       return { hurt: members.all, error: { code, message: messageOf(error), outcome } };
     }
   }
@@ -134,7 +144,9 @@ export class LocalConsole {
   async #onEnd(how: string, logBegin: number): Promise<void> {
     if (this.#isStopping) return;
     const said = lastWords(this.#logFile, logBegin).replaceAll('\n', ' ').slice(0, 500);
-    this.#options.say(`The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`);
+    this.#options.say(
+      `The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`,
+    );
     // Nobody else would bring them back.
     await this.#members?.reviveAll();
   }
@@ -143,7 +155,7 @@ export class LocalConsole {
 const DONE = { kill: 'killed', pause: 'paused', revive: 'brought back' } as const;
 
 /** The members that the console has killed or paused. */
-export class HurtMembers {
+class HurtMembers {
   readonly #cluster: Supervised;
   #hurt: readonly (Hurt[number] & { readonly pid: number })[] = [];
 
@@ -178,7 +190,8 @@ export class HurtMembers {
       else await cluster.restart(role, id);
       return true;
     }
-    if (pid === undefined || was === 'kill') throw new SynodError('FAILED_PRECONDITION', `${role} ${String(id)} does not run`);
+    if (pid === undefined || was === 'kill')
+      throw new SynodError('FAILED_PRECONDITION', `${role} ${String(id)} does not run`);
     this.#hurt = [...others, { role, id, what, pid }];
     if (what === 'pause') cluster.kill(role, id, 'SIGSTOP');
     else await cluster.keepDown(role, id);

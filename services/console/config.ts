@@ -42,7 +42,8 @@ const each = z.object({
   allow: setting(
     'RIGHT[,RIGHT]',
     {
-      describe: 'what users may do: write (keys and leases), operate (leaders and acceptors), faults (hurt the cluster)',
+      describe:
+        'what users may do: write (keys and leases), operate (leaders and acceptors), faults (hurt the cluster)',
       default: 'none',
     },
     (given) => {

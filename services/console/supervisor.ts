@@ -35,7 +35,11 @@ export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
   const waiting = new Map<number, (answer: FromSupervisor) => void>();
   let calls = 0;
   const giveUp = (): void => {
-    const error = { code: 'UNAVAILABLE', message: 'the process that runs the cluster is gone', outcome: 'unknown' } as const;
+    const error = {
+      code: 'UNAVAILABLE',
+      message: 'the process that runs the cluster is gone',
+      outcome: 'unknown',
+    } as const;
     for (const [call, answer] of waiting) answer({ call, hurt: [], error });
   };
   const send = (message: FromConsole): void => {

@@ -21,7 +21,15 @@ export function testConsole(
   options: Partial<ConsoleOptions> = {},
 ): Promise<RunningConsole> {
   const page = join(ROOT, 'dist/services/console/static');
-  return startConsole({ port: 0, env, rights: RIGHTS, page, trustsEverybody: true, log: pino({ level: 'silent' }), ...options });
+  return startConsole({
+    port: 0,
+    env,
+    rights: RIGHTS,
+    page,
+    trustsEverybody: true,
+    log: pino({ level: 'silent' }),
+    ...options,
+  });
 }
 
 /** SYNOD_CHROMIUM, or the one on the PATH. */

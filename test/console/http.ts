@@ -20,11 +20,24 @@ export interface Answer {
 }
 
 /** Resolves with the head of the answer. Below `api/`, it posts `{}` as JSON unless told otherwise. A token in `url` signs in. */
-export async function open(url: string, path: string, { body, headers, ...options }: Sent = {}): Promise<IncomingMessage> {
+export async function open(
+  url: string,
+  path: string,
+  { body, headers, ...options }: Sent = {},
+): Promise<IncomingMessage> {
   const [base = '', token] = url.split('#token=');
   const isApi = path.startsWith('api/');
-  const usual = { ...(isApi ? { 'content-type': 'application/json' } : {}), ...(token === undefined ? {} : { authorization: `Bearer ${token}` }) };
-  const all = { method: isApi ? 'POST' : 'GET', path: `/${path}`, agent: false, headers: { ...usual, ...headers }, ...options };
+  const usual = {
+    ...(isApi ? { 'content-type': 'application/json' } : {}),
+    ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+  };
+  const all = {
+    method: isApi ? 'POST' : 'GET',
+    path: `/${path}`,
+    agent: false,
+    headers: { ...usual, ...headers },
+    ...options,
+  };
   const sent = (base.startsWith('https') ? secureRequest : request)(base, all);
   sent.on('error', () => undefined).end(body ?? (all.method === 'POST' ? '{}' : undefined));
   return ((await once(sent, 'response')) as [IncomingMessage])[0];

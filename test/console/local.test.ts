@@ -16,13 +16,31 @@ test('with TLS and its port in use, it takes another and needs the token; and th
   const [{ path: data, remove }, { base, release }] = [scratch(), await claimPortBase()];
   const busy = createServer().unref();
   await once(busy.listen(base + 701, '127.0.0.1'), 'listening');
-  const flags = ['--data', data, '--port-base', String(base), '--tls', '--faults', '--proposers', '1', '--learners', '1'];
-  const child = spawn(process.execPath, ['bin/synod.mjs', 'start', ...flags], { cwd: ROOT, stdio: ['ignore', 'pipe', 'inherit'] });
+  const flags = [
+    '--data',
+    data,
+    '--port-base',
+    String(base),
+    '--tls',
+    '--faults',
+    '--proposers',
+    '1',
+    '--learners',
+    '1',
+  ];
+  const child = spawn(process.execPath, ['bin/synod.mjs', 'start', ...flags], {
+    cwd: ROOT,
+    stdio: ['ignore', 'pipe', 'inherit'],
+  });
   const ended = once(child, 'close');
   let out = '';
   child.stdout.setEncoding('utf8').on('data', (text: string) => (out += text));
   try {
-    const [address, url = '', token = ''] = await eventually('the address is printed', () => /(http:\S+)#token=(\S+)\n/.exec(out) ?? false, 200_000);
+    const [address, url = '', token = ''] = await eventually(
+      'the address is printed',
+      () => /(http:\S+)#token=(\S+)\n/.exec(out) ?? false,
+      200_000,
+    );
     expect(out).toContain(`Port ${base + 701} is in use, so the console takes another one.`);
     expect((await send(url, 'api/session')).status).toBe(401);
     expect((await send(address.trim(), 'api/session')).body).toContain('"rights":["write","operate","faults"]');

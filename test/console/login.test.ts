@@ -78,7 +78,10 @@ test('below a path of a proxy, the page shows only a form until the token is rig
   }).unref();
   await once(proxy.listen(0, '127.0.0.1'), 'listening');
   const link = `http://127.0.0.1:${(proxy.address() as AddressInfo).port}/synod/#/members`;
-  const { page, troubles } = await openTab(browser, link, { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
+  const { page, troubles } = await openTab(browser, link, {
+    viewport: { width: 360, height: 700 },
+    colorScheme: 'dark',
+  });
   await page.getByLabel('Token').fill('a-wrong-token');
   await page.keyboard.press('Enter');
   await page.getByText('This is not the token of this console.').waitFor();
@@ -96,19 +99,31 @@ test('a console that has files for TLS shows nothing without a login', async () 
   expect([(await send(url, 'api/session')).status, (await send(signInUrl, 'api/session')).status]).toEqual([401, 200]);
 });
 
-test.each(['operator/admin', 'reader/prometheus'] as const)('a console that calls as %s admits operators, and readers only if it is one', async (own) => {
-  const { ca, cert, key } = filesFor(ours, LEARNER);
-  const https = { cert, key, users: { ca, cluster: 'prod' } };
-  const { url, signInUrl } = await start({ env: { ...env, ...tlsVariables(filesFor(ours, own)) }, https, rights: ['write'] });
-  const rightsOf = async (files?: { cert: string; key: string }): Promise<unknown> => {
-    const shown = files === undefined ? {} : { cert: readFileSync(files.cert), key: readFileSync(files.key) };
-    const { status, body } = await send(url, 'api/session', { ca: readFileSync(ca), ...shown });
-    return status === 200 ? (JSON.parse(body) as { rights: unknown }).rights : status;
-  };
-  expect(signInUrl).toBe(url);
-  expect(await rightsOf(filesFor(ours, 'operator/admin'))).toEqual(['write']);
-  expect(await rightsOf(filesFor(ours, 'reader/prometheus'))).toEqual(own === 'operator/admin' ? 401 : []);
-  for (const files of [undefined, filesFor(ours, 'client/app'), filesFor(ours, LEARNER), filesFor(theirs, 'operator/admin')])
-    expect(await rightsOf(files)).toBe(401);
-  expect((await send(url, 'readyz', { ca: readFileSync(ca) })).status).toBe(200);
-});
+test.each(['operator/admin', 'reader/prometheus'] as const)(
+  'a console that calls as %s admits operators, and readers only if it is one',
+  async (own) => {
+    const { ca, cert, key } = filesFor(ours, LEARNER);
+    const https = { cert, key, users: { ca, cluster: 'prod' } };
+    const { url, signInUrl } = await start({
+      env: { ...env, ...tlsVariables(filesFor(ours, own)) },
+      https,
+      rights: ['write'],
+    });
+    const rightsOf = async (files?: { cert: string; key: string }): Promise<unknown> => {
+      const shown = files === undefined ? {} : { cert: readFileSync(files.cert), key: readFileSync(files.key) };
+      const { status, body } = await send(url, 'api/session', { ca: readFileSync(ca), ...shown });
+      return status === 200 ? (JSON.parse(body) as { rights: unknown }).rights : status;
+    };
+    expect(signInUrl).toBe(url);
+    expect(await rightsOf(filesFor(ours, 'operator/admin'))).toEqual(['write']);
+    expect(await rightsOf(filesFor(ours, 'reader/prometheus'))).toEqual(own === 'operator/admin' ? 401 : []);
+    for (const files of [
+      undefined,
+      filesFor(ours, 'client/app'),
+      filesFor(ours, LEARNER),
+      filesFor(theirs, 'operator/admin'),
+    ])
+      expect(await rightsOf(files)).toBe(401);
+    expect((await send(url, 'readyz', { ca: readFileSync(ca) })).status).toBe(200);
+  },
+);

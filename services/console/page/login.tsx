@@ -32,7 +32,14 @@ function TokenForm({ onCancel }: { readonly onCancel?: () => void }): VNode {
       </p>
       <label>
         {t('Token', '令牌')}
-        <input ref={field} type="password" autocomplete="current-password" aria-describedby={id} pattern=" *[!-~]+ *" required />
+        <input
+          ref={field}
+          type="password"
+          autocomplete="current-password"
+          aria-describedby={id}
+          pattern=" *[!-~]+ *"
+          required
+        />
       </label>
       {failure !== undefined && <Failed failure={failure} />}
       <div class="row">

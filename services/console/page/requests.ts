@@ -26,7 +26,10 @@ export function failureOf(error: unknown): Failure {
 }
 
 async function post(name: string, input: unknown, signal: AbortSignal | null, token = heldToken()): Promise<Response> {
-  const headers = { 'content-type': 'application/json', ...(token === undefined ? {} : { authorization: `Bearer ${token}` }) };
+  const headers = {
+    'content-type': 'application/json',
+    ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
+  };
   const response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal });
   // The console has started again, with another token.
   if (response.status === 401 && token !== undefined && token === heldToken()) holdToken(undefined);

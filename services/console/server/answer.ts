@@ -87,7 +87,10 @@ export class Answers {
     } catch (thrown) {
       const error = errorOf(thrown, route.kind === 'act' ? 'unknown' : 'none');
       if (error !== thrown && error.code === 'INTERNAL' && !gone.signal.aborted)
-        this.#log.error({ request: name, stack: thrown instanceof Error ? thrown.stack : error.message }, 'a request failed');
+        this.#log.error(
+          { request: name, stack: thrown instanceof Error ? thrown.stack : error.message },
+          'a request failed',
+        );
       sendError(response, error);
     }
     await this.#waitFor('close', response, call);
@@ -164,6 +167,7 @@ async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unkno
 
 /** Who reads the log need not be allowed to read the store. */
 function forLog(input: unknown): string {
-  const hidden = (name: string, value: unknown): unknown => (/value|password|secret/i.test(name) ? '(hidden)' : value);
+  const hidden = (name: string, value: unknown): unknown =>
+    /value|text|password|secret/i.test(name) ? '(hidden)' : value;
   return shortened(JSON.stringify(input ?? null, hidden));
 }

@@ -87,7 +87,10 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const server = serverFor(https, log, (request, response) => void site.serve(request, response));
   const port = await listen(server, { host, port: options.port }, '--listen');
   if (https === undefined && !isLoopback(host))
-    log.warn({}, 'the token and all values travel unencrypted: set --https-cert, or reach the console only through a tunnel or a proxy with TLS');
+    log.warn(
+      {},
+      'the token and all values travel unencrypted: set --https-cert, or reach the console only through a tunnel or a proxy with TLS',
+    );
   const close = async (): Promise<void> => {
     stop.abort();
     server.close().closeAllConnections();
@@ -116,14 +119,25 @@ function hostInUrl({ host = HOST, hosts = [] }: ConsoleOptions): string {
   return bare.includes(':') ? `[${bare}]` : bare;
 }
 
-async function sourceOf({ env, recording }: ConsoleOptions): Promise<Pick<Setting, 'reach'> & Pick<Session, 'source' | 'name'>> {
-  if (recording !== undefined) return { source: 'recording', name: recording, reach: () => Promise.reject(noCluster()) };
+async function sourceOf({
+  env,
+  recording,
+}: ConsoleOptions): Promise<Pick<Setting, 'reach'> & Pick<Session, 'source' | 'name'>> {
+  if (recording !== undefined)
+    return { source: 'recording', name: recording, reach: () => Promise.reject(noCluster()) };
   const tls = readTls(env);
   if (tls === 'half')
-    throw new SynodError('INVALID_ARGUMENT', 'a certificate and its key belong together: give both --tls-cert and --tls-key, or neither');
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      'a certificate and its key belong together: give both --tls-cert and --tls-key, or neither',
+    );
   // Files that cannot be used end the start, and not each request.
   securedBy(tls);
-  const reach = shared(1_000, async () => ({ endpoints: await findEndpoints({}, { env, listens }), timeoutMs: 2_000, tls }));
+  const reach = shared(1_000, async () => ({
+    endpoints: await findEndpoints({}, { env, listens }),
+    timeoutMs: 2_000,
+    tls,
+  }));
   const { endpoints } = await reach().catch((thrown: unknown) => {
     throw errorOf(thrown, 'none');
   });
@@ -153,7 +167,9 @@ class Site {
     this.#parts = parts;
     this.#log = log;
     this.#hosts = [host.toLowerCase(), ...hosts];
-    this.#files = new Map(FILES.map(([path, name, type]) => [path, { type, read: shared(1_000, () => readPage(page, name)) }]));
+    this.#files = new Map(
+      FILES.map(([path, name, type]) => [path, { type, read: shared(1_000, () => readPage(page, name)) }]),
+    );
   }
 
   /** Never rejects. */
@@ -174,7 +190,8 @@ class Site {
     } catch (thrown) {
       const error = errorOf(thrown, 'none');
       const who = user?.name ?? `somebody at ${request.socket.remoteAddress ?? 'an unknown address'}`;
-      if (error.code !== 'NOT_FOUND') this.#log.warn({ path: shortened(path, 100), who, error: error.message }, 'a request is refused');
+      if (error.code !== 'NOT_FOUND')
+        this.#log.warn({ path: shortened(path, 100), who, error: error.message }, 'a request is refused');
       sendError(response, error);
     }
   }
@@ -198,7 +215,11 @@ class Site {
     if (route === undefined)
       throw session.source === 'recording' ? noCluster() : new SynodError('NOT_FOUND', 'there is no such request');
     if (name !== 'session') return route;
-    return { kind: 'query', input: route.input, run: () => Promise.resolve({ ...session, rights, afterLogin } satisfies Session) };
+    return {
+      kind: 'query',
+      input: route.input,
+      run: () => Promise.resolve({ ...session, rights, afterLogin } satisfies Session),
+    };
   }
 }
 

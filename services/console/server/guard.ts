@@ -31,7 +31,11 @@ export function requireHost({ host = '' }: IncomingHttpHeaders, hosts: readonly 
   const name = inBrackets ?? plain ?? '';
   if (isIP(name) !== 0 || name === 'localhost' || hosts.includes(name)) return;
   const shown = JSON.stringify(shortened(name || host, 100));
-  throw new Refusal(421, 'PERMISSION_DENIED', `${shown} is not a name of this console: if it is yours, add it to --hosts`);
+  throw new Refusal(
+    421,
+    'PERMISSION_DENIED',
+    `${shown} is not a name of this console: if it is yours, add it to --hosts`,
+  );
 }
 
 /** Lets the console's own page pass, and programs, which name no origin. */

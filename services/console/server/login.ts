@@ -57,7 +57,9 @@ export function loginOf({ rights, visitors, token: given, users }: LoginOptions)
     // Who comes through a proxy may be anywhere.
     const isForwarded = headers.forwarded !== undefined || headers['x-forwarded-for'] !== undefined;
     if (visitors === 'nothing' || isForwarded)
-      throw refusal(token === undefined ? 'a console behind a proxy needs --token-file' : "sign in with the console's token");
+      throw refusal(
+        token === undefined ? 'a console behind a proxy needs --token-file' : "sign in with the console's token",
+      );
     const name = `a visitor ${from}`;
     return visitors === 'act' ? { name, rights, afterLogin: [] } : { name, rights: [], afterLogin: rights };
   };
@@ -70,7 +72,10 @@ function certified(socket: TLSSocket, users: CertifiedUsers): { name: string; is
   const { role, name } = known.caller;
   if (role === 'operator' || (role === 'reader' && users.admitsReaders))
     return { name, isOperator: role === 'operator' };
-  const why = role === 'reader' ? ": it shows more than a reader may see. One with a reader's --tls-cert and no --user admits readers" : '';
+  const why =
+    role === 'reader'
+      ? ": it shows more than a reader may see. One with a reader's --tls-cert and no --user admits readers"
+      : '';
   throw refusal(`this console does not admit ${name}${why}`);
 }
 

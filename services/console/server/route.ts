@@ -46,7 +46,10 @@ type Route<Of> =
         ? { kind: 'act'; right: Right; input: ZodType<Input>; run(input: Input, call: Call): Promise<Output> }
         : never;
 
-/** The server checks the right and the input before `run`, and takes the next value of a feed only when the page has room for it. */
+/**
+ * The server checks the right and the input before `run`, and takes the next value of a feed only when the page has room for it. It logs the
+ * input of an act, without fields whose names have `value`, `text`, `password` or `secret` in them.
+ */
 export type Routes<Part> = { readonly [Name in keyof Part]: Route<Part[Name]> };
 
 export type AnyRoute = Route<Query<unknown, unknown> | Feed<unknown, unknown> | Act<unknown, unknown>>;

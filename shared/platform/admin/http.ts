@@ -249,7 +249,9 @@ export function listen(server: Server, { host, port }: HostPort, flag = '--http'
       const inUse = error.code === 'EADDRINUSE';
       const why = inUse ? 'is in use by another process' : `cannot be bound (${error.message})`;
       const code = inUse ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
-      reject(new SynodError(code, `${hostPortText({ host, port })} ${why}; choose another with ${flag}`, 'none', error));
+      reject(
+        new SynodError(code, `${hostPortText({ host, port })} ${why}; choose another with ${flag}`, 'none', error),
+      );
     });
     server.listen(port, host.replace(/^\[|\]$/g, ''), () => {
       resolve((server.address() as AddressInfo).port);

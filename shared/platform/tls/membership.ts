@@ -191,15 +191,14 @@ export class TlsMembership implements Membership {
 
 /** The owner of the certificate that the other side has shown. */
 export function knownAt(socket: TLSSocket, identities: Identities): Known {
-    if (!hasCertificate(socket)) return { unknown: 'it showed no certificate' };
-    if (!socket.authorized)
-      return { unknown: `its certificate is not valid here: ${String(socket.authorizationError)}` };
-    const certificate = socket.getPeerCertificate();
-    // A session that is resumed is not checked again.
-    if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
-    const caller = identities.read(certificate.subjectaltname);
-    return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
-  }
+  if (!hasCertificate(socket)) return { unknown: 'it showed no certificate' };
+  if (!socket.authorized) return { unknown: `its certificate is not valid here: ${String(socket.authorizationError)}` };
+  const certificate = socket.getPeerCertificate();
+  // A session that is resumed is not checked again.
+  if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
+  const caller = identities.read(certificate.subjectaltname);
+  return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
+}
 
 /** Without TLS everybody is one. */
 export function isOperator({ caller }: { readonly caller: Caller | undefined }): boolean {

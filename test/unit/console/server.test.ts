@@ -47,7 +47,7 @@ async function serving(routes: Record<string, AnyRoute>, options: Partial<Consol
   return (await start({ rights: RIGHTS, routes: () => routes, ...options })).signInUrl;
 }
 
-const input = z.strictObject({ key: z.string().optional(), value: z.string().optional() });
+const input = z.strictObject({ key: z.string().optional(), text: z.string().optional() });
 const query = (run: (input: unknown, call: Call) => Promise<unknown>): AnyRoute => ({ kind: 'query', input, run });
 const act = (run: () => Promise<unknown>): AnyRoute => ({ kind: 'act', right: 'write', input, run });
 const feed = (run: (input: unknown, call: Call) => AsyncIterable<unknown>): AnyRoute => ({ kind: 'feed', input, run });
@@ -94,7 +94,9 @@ describe('other web sites', () => {
     const { url } = await start();
     const asked = [send(url, ''), send(url, 'nothing'), send(url, 'readyz'), send(url, 'api/session')];
     for (const { headers } of await Promise.all([...asked, send(url, 'api/session', { method: 'OPTIONS' })])) {
-      expect(headers['content-security-policy']).toMatch(/^default-src 'none'; script-src 'self';.*frame-ancestors 'none'$/);
+      expect(headers['content-security-policy']).toMatch(
+        /^default-src 'none'; script-src 'self';.*frame-ancestors 'none'$/,
+      );
       expect(headers).toMatchObject({ 'x-content-type-options': 'nosniff', 'cache-control': 'no-store' });
       expect(headers['access-control-allow-origin']).toBeUndefined();
     }
@@ -138,7 +140,10 @@ describe('rights', () => {
   /** The table of the views, and an act for each right, so that no right is left untried. */
   function table(setting: Setting): Record<string, AnyRoute> {
     const own = RIGHTS.map((right): [string, AnyRoute] => [`test.${right}`, { kind: 'act', right, input, run: done }]);
-    return { ...allRoutes(setting, { version: '', source: 'cluster', name: '', rights: [] }), ...Object.fromEntries(own) };
+    return {
+      ...allRoutes(setting, { version: '', source: 'cluster', name: '', rights: [] }),
+      ...Object.fromEntries(own),
+    };
   }
 
   test.each(RIGHTS)('every act that needs "%s" is refused without it, and to a visitor', async (right) => {
@@ -149,7 +154,10 @@ describe('rights', () => {
     expect(acts.length).toBeGreaterThan(0);
     for (const [name] of acts) {
       // No act takes this input, so none runs where it is let through.
-      const ask = async (url: string): Promise<unknown> => [name, (await send(url, `api/${name}`, { body: '0' })).error?.code];
+      const ask = async (url: string): Promise<unknown> => [
+        name,
+        (await send(url, `api/${name}`, { body: '0' })).error?.code,
+      ];
       expect(await ask(without.signInUrl)).toEqual([name, 'PERMISSION_DENIED']);
       expect(await ask(withIt.url)).toEqual([name, 'PERMISSION_DENIED']);
       expect(await ask(withIt.signInUrl)).toEqual([name, 'INVALID_ARGUMENT']);
@@ -173,9 +181,16 @@ describe('rights', () => {
   });
 
   test('an act is logged before and after with who asked, and without its value', async () => {
-    const url = await serving({ put: act(done), drop: act(() => Promise.reject(new SynodError('UNAVAILABLE', 'no', 'unknown'))) });
-    for (const name of ['put', 'drop']) await send(url, `api/${name}`, { body: '{"key":"door","value":"sesame"}' });
-    const each = { audit: true, who: 'the holder of the token at 127.0.0.1', input: '{"key":"door","value":"(hidden)"}' };
+    const url = await serving({
+      put: act(done),
+      drop: act(() => Promise.reject(new SynodError('UNAVAILABLE', 'no', 'unknown'))),
+    });
+    for (const name of ['put', 'drop']) await send(url, `api/${name}`, { body: '{"key":"door","text":"sesame"}' });
+    const each = {
+      audit: true,
+      who: 'the holder of the token at 127.0.0.1',
+      input: '{"key":"door","text":"(hidden)"}',
+    };
     expect(lines).toMatchObject([
       { ...each, act: 'put', msg: 'an act begins' },
       { ...each, act: 'put', msg: 'an act is done' },
@@ -213,8 +228,15 @@ describe('errors', () => {
 
   test('the console outlives bytes that are no HTTP, and requests that break off', async () => {
     const { url } = await start();
-    const head = 'POST /api/session HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n';
-    for (const bytes of ['\0\xff', 'CONNECT a:1 HTTP/1.1\r\n\r\n', 'GET / HTTP/1.0\r\n\r\n', `${head}{`, `${head}{}`.repeat(200)]) {
+    const head =
+      'POST /api/session HTTP/1.1\r\nhost: localhost\r\ncontent-type: application/json\r\ncontent-length: 2\r\n\r\n';
+    for (const bytes of [
+      '\0\xff',
+      'CONNECT a:1 HTTP/1.1\r\n\r\n',
+      'GET / HTTP/1.0\r\n\r\n',
+      `${head}{`,
+      `${head}{}`.repeat(200),
+    ]) {
       const socket = connect(Number(new URL(url).port), '127.0.0.1').on('error', () => undefined);
       await new Promise((resolve) => socket.end(bytes).resume().once('close', resolve));
     }
@@ -311,6 +333,8 @@ describe('settings', () => {
 
   test('wrong endpoints and a port in use end the start', async () => {
     await expect(start({ env: { SYNOD_ENDPOINTS: 'x' } })).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
-    await expect(start({ port: Number(new URL((await start()).url).port) })).rejects.toThrow('choose another with --listen');
+    await expect(start({ port: Number(new URL((await start()).url).port) })).rejects.toThrow(
+      'choose another with --listen',
+    );
   });
 });
