@@ -12,7 +12,7 @@ export const LONG = {
   'test/sim/trace.test.ts': 18,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
-  'test/console/local.test.ts': 25,
+  'test/console/local.test.ts': 35,
   'test/console/login.test.ts': 12,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.

@@ -29,6 +29,8 @@ interface Options {
   readonly data: string;
   readonly faults: boolean;
   readonly say: (line: string) => void;
+  /** Another program, for tests. */
+  readonly main?: string;
 }
 
 /** Compiled, this file is dist/deploy/local/console.js. */
@@ -113,7 +115,7 @@ export class LocalConsole {
     try {
       const logBegin = log === undefined ? 0 : fstatSync(log).size;
       // As with the roles: the pipe ends it with this process, and Ctrl-C does not reach it.
-      const child = spawn(process.execPath, [MAIN, ...flags], {
+      const child = spawn(process.execPath, [this.#options.main ?? MAIN, ...flags], {
         stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', 'ipc'],
         detached: true,
         env,

@@ -5,8 +5,9 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, jest, test } from '@jest/globals';
+import { LocalConsole } from '../../deploy/local/console.ts';
 import { claimPortBase } from '../../deploy/local/layout.ts';
-import { ROOT, built, eventually, isAlive, scratch, synodctl } from '../e2e/cluster.ts';
+import { Harness, ROOT, built, eventually, isAlive, scratch, synodctl } from '../e2e/cluster.ts';
 import { send } from './http.ts';
 
 jest.setTimeout(300_000);
@@ -62,4 +63,53 @@ test('with TLS and its port in use, it takes another and needs the token; and th
     remove();
   }
   expect(child.exitCode).toBe(0);
+});
+
+test('a killed member stays down until it is revived or the console ends, and a paused one goes on at the stop', async () => {
+  await built();
+  const said: string[] = [];
+  const say = (line: string): void => void said.push(line);
+  const harness = await Harness.start({ restart: true, proposers: 1, learners: 1, say });
+  const { cluster } = harness;
+  const consoles: LocalConsole[] = [];
+  const start = async (faults: boolean): Promise<(order: string) => Promise<unknown>> => {
+    const served = new LocalConsole({
+      data: harness.folder,
+      faults,
+      say,
+      main: join(ROOT, 'test/console/hurting.mjs'),
+    });
+    consoles.push(served);
+    served.start(cluster);
+    const url = await eventually('it listens', () => served.address());
+    return async (order) => JSON.parse((await send(url, order)).body) as unknown;
+  };
+  const stateOf = (id: number): string =>
+    execFileSync('ps', ['-o', 'stat=', '-p', String(cluster.pid('acceptor', id))], { encoding: 'utf8' }).trim();
+  const restarts = (): string[] => said.filter((line) => line.includes('starting it again'));
+  try {
+    expect(await (await start(false))('kill/acceptor/1')).toBe('PERMISSION_DENIED');
+    const order = await start(true);
+    expect(await order('kill/acceptor/9')).toBe('NOT_FOUND');
+    expect(await order('kill/acceptor/1')).toEqual([{ role: 'acceptor', id: 1, what: 'kill' }]);
+    expect([cluster.pid('acceptor', 1), restarts()]).toEqual([undefined, []]);
+    expect(await order('pause/acceptor/1')).toBe('FAILED_PRECONDITION');
+    expect(await order('revive/acceptor/1')).toEqual([]);
+    await cluster.ready();
+    // The control: any other death is followed by a start, also of a member that was kept down before.
+    cluster.kill('acceptor', 1);
+    await eventually('it is started again', () => restarts().length === 1);
+
+    await order('kill/acceptor/2');
+    await expect(order('crash')).rejects.toThrow();
+    await eventually('it is back', () => cluster.pid('acceptor', 2));
+
+    expect(await (await start(true))('pause/acceptor/3')).toEqual([{ role: 'acceptor', id: 3, what: 'pause' }]);
+    await eventually('it stands still', () => stateOf(3).startsWith('T'));
+    await consoles.at(-1)?.stop();
+    await eventually('it goes on', () => !stateOf(3).startsWith('T'));
+  } finally {
+    for (const served of consoles) await served.stop();
+    await harness.stop();
+  }
 });
