@@ -79,6 +79,7 @@ export const LONG = {
 export const USUAL = {
   'test/deploy/startup.test.ts': 5,
   'test/e2e/start.test.ts': 38,
+  'test/unit/console/server.test.ts': 2,
   'test/etcd/kv.test.ts': 5,
   'test/etcd/served.test.ts': 8,
   'test/hostile/messages.test.ts': 6,

@@ -55,6 +55,17 @@ export function tlsVariables({ ca, cert, key }: Required<TlsFiles>): Readonly<Re
   return { SYNOD_TLS_CA: ca, SYNOD_TLS_CERT: cert, SYNOD_TLS_KEY: key };
 }
 
+/** What a shell needs for `synodctl` and `etcdctl`. */
+export function exportLine(files: TlsFiles | undefined): string[] {
+  if (files === undefined) return [];
+  const { ca, cert, key } = files as Required<TlsFiles>;
+  const variables = Object.entries({
+    ...tlsVariables({ ca, cert, key }),
+    ...{ ETCDCTL_CACERT: ca, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
+  });
+  return [`  export ${variables.map(([name, file]) => `${name}='${file}'`).join(' ')}`, ''];
+}
+
 /** A shell may still have the variables of another cluster. */
 export const NO_TLS = { SYNOD_TLS_CA: undefined, SYNOD_TLS_CERT: undefined, SYNOD_TLS_KEY: undefined } as const;
 

@@ -15,7 +15,7 @@ import { duration, durationText, integer, optional, text, yesNo } from '../../sh
 import { standardError, standardOutput } from '../../shared/platform/telemetry/output.ts';
 import { IS_INSTALLED, LOOKED_AT, START_WITH } from '../../shared/client/local-ports.ts';
 import { acceptorsIn, checkPortBase, spareLine } from './acceptors.ts';
-import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
+import { NO_TLS, certify, exportLine, filesFor, tlsVariables } from './certificates.ts';
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
 import { table } from '../../shared/view/table.ts';
@@ -632,17 +632,6 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
 function etcdFlag({ members }: Cluster): string {
   const addresses = members.flatMap(({ etcd }) => etcd ?? []);
   return addresses[0]?.endsWith(':2379') === true ? '' : `--endpoints ${addresses.join(',')} `;
-}
-
-/** What a shell needs for `synodctl` and `etcdctl`. */
-function exportLine(files: TlsFiles | undefined): string[] {
-  if (files === undefined) return [];
-  const { ca, cert, key } = files as Required<TlsFiles>;
-  const variables = Object.entries({
-    ...tlsVariables({ ca, cert, key }),
-    ...{ ETCDCTL_CACERT: ca, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
-  });
-  return [`  export ${variables.map(([name, file]) => `${name}='${file}'`).join(' ')}`, ''];
 }
 
 function plural(count: number, role: Role): string {

@@ -59,8 +59,8 @@ export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
   return {
     announce: (url) => send({ url }),
     processes: {
-      signal: async (role, id, what) => void (await ask({ what, role, id })),
-      revive: async (role, id) => void (await ask({ what: 'revive', role, id })),
+      signal: (role, id, what) => ask({ what, role, id }).then(() => undefined),
+      revive: (role, id) => ask({ what: 'revive', role, id }).then(() => undefined),
       hurt: () => ask(),
     },
   };

@@ -139,7 +139,8 @@ async function sourceOf({
     tls,
   }));
   const { endpoints } = await reach().catch((thrown: unknown) => {
-    throw errorOf(thrown, 'none');
+    const { code, message } = errorOf(thrown, 'none');
+    throw new SynodError(code, message.replace(/^SYNOD_ENDPOINTS/, '--endpoints (SYNOD_ENDPOINTS)'));
   });
   const named = endpoints.portBase === undefined ? env['SYNOD_ENDPOINTS'] : undefined;
   return { source: 'cluster', name: named ?? endpoints.source, reach };
@@ -182,7 +183,10 @@ class Site {
       if (!PROBES.includes(path)) requireHost(request.headers, this.#hosts);
       const isApi = path.startsWith('/api/');
       requireMethod(request, response, isApi ? ['POST'] : ['GET', 'HEAD']);
-      if (!isApi) return await this.#get(path, response);
+      if (!isApi) {
+        await this.#get(path, response);
+        return;
+      }
       requireOwnPage(request.headers);
       user = this.#parts.login.userOf(request);
       const name = path.slice('/api/'.length);

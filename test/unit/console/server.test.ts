@@ -324,6 +324,7 @@ describe('settings', () => {
     ['--allow write,all', '--allow must be none, or some of write,operate,faults, not "write,all"'],
     ['--token short', '--token must be 16 to 256 printable characters without spaces, not (hidden)'],
     [`--token-file ${join(page, 'index.html')}`, '(--token-file) must hold 16 to 256'],
+    [`--recording ${join(page, 'none')}`, 'the file of --recording cannot be read'],
     ['--tls-cert a', 'give both --tls-cert and --tls-key'],
     ['--https-users-ca a', '--https-users-ca needs --https-cert'],
     ['--recording a --allow write', 'a recording cannot be changed'],
