@@ -1,1 +1,121 @@
-export interface OverviewApi {}
+/** The overview: whether the cluster can decide, and who is the trouble. Times named `…AtMs` or `sinceMs` are milliseconds since 1970. */
+import type { Feed, Health, Role, Text } from './protocol.ts';
+
+export interface Who {
+  readonly role: Role;
+  readonly id: number;
+}
+
+/** `acceptor-2`, as addresses name a member. */
+export function keyOf({ role, id }: Who): string {
+  return `${role}-${id}`;
+}
+
+export interface Verdict {
+  readonly health: Health;
+  /** Null: the members that answer do not tell. */
+  readonly canDecide: boolean | null;
+  readonly title: Text;
+  readonly why: Text;
+}
+
+/** Since when something lasts. */
+export interface Since {
+  readonly sinceMs: number;
+  /** It was so already when the console began to look. */
+  readonly orEarlier: boolean;
+}
+
+export type TroubleKind =
+  'down' | 'full' | 'cut' | 'slow-disk' | 'slow-link' | 'leaderless' | 'lag' | 'stopped' | 'not-ready';
+
+export interface Trouble extends Since {
+  /** The same for as long as the trouble lasts. */
+  readonly key: string;
+  readonly kind: TroubleKind;
+  readonly health: 'warn' | 'bad';
+  /** The member to look at, if one is to blame. */
+  readonly member?: Who;
+  readonly log?: string;
+  /** Names the member. */
+  readonly title: Text;
+  readonly detail: Text;
+}
+
+export interface MemberState extends Who {
+  readonly health: Health;
+  /** One or two words: `ready`, `down`, `slow disk`. */
+  readonly word: Text;
+  /** One figure: logs led, time of a sync, slots behind. */
+  readonly fact: Text;
+  /** An acceptor that can vote now. */
+  readonly counts: boolean;
+}
+
+export interface Quorum {
+  readonly health: Health;
+  readonly acceptors: number;
+  /** Those that can vote now. */
+  readonly voting: number;
+  /** The fewest votes that choose a value. Null: not known, or it matters whose they are. */
+  readonly needed: number | null;
+  readonly words: Text;
+}
+
+/** One direction between two members that talk to each other. */
+export interface Hearing {
+  readonly from: Who;
+  readonly to: Who;
+  /** `unknown`: `to` does not say. */
+  readonly state: 'heard' | 'slow' | 'silent' | 'unknown';
+  /** There and back, in milliseconds, where it is measured. */
+  readonly roundTripMs?: number;
+  /** Of a silence. */
+  readonly sinceMs?: number;
+}
+
+export interface LogLine {
+  readonly log: string;
+  readonly health: Health;
+  /** The id of a proposer. */
+  readonly leader: number | null;
+  /** Stands in for a leader, or says more of it. */
+  readonly note: Text;
+  readonly ballot: string | null;
+  /** Slots that are chosen. */
+  readonly chosen: number;
+}
+
+export interface Wait extends Since {
+  readonly key: string;
+  readonly member: Who;
+  readonly log?: string;
+  readonly what: Text;
+  readonly forWhat: Text;
+}
+
+/** The first of a list, and how many there are. */
+export interface Some<T> {
+  readonly shown: readonly T[];
+  readonly total: number;
+}
+
+export interface Overview {
+  readonly atMs: number;
+  readonly verdict: Verdict;
+  /** The worst first. */
+  readonly troubles: Some<Trouble>;
+  /** Proposers, acceptors, learners, each by id. */
+  readonly members: readonly MemberState[];
+  readonly quorum: Quorum;
+  readonly hearings: readonly Hearing[];
+  readonly logs: Some<LogLine>;
+  readonly waits: Some<Wait>;
+  /** Of a recording: its first and its last event. */
+  readonly span?: { readonly firstAtMs: number; readonly lastAtMs: number };
+}
+
+export interface OverviewApi {
+  /** `at`: only for a recording, in milliseconds after its first event. Default: its end. */
+  readonly overview: Feed<{ readonly at?: number | undefined }, Overview>;
+}

@@ -1,0 +1,106 @@
+/** Who hears whom. A cell is one direction: from the member of its row to the member of its column. */
+import type { VNode } from 'preact';
+import { keyOf } from '../../api/overview.ts';
+import type { Hearing, Overview, Who } from '../../api/overview.ts';
+import type { Health } from '../../api/protocol.ts';
+import { t } from '../language.ts';
+import { Scroll } from '../parts/card.tsx';
+import { MemberName, Shape, roleName } from '../parts/state.tsx';
+import { duration } from '../units.ts';
+
+interface MatrixProps {
+  readonly overview: Pick<Overview, 'members' | 'hearings'>;
+  /** Makes a button of each cell between members that talk to each other. */
+  readonly onCell?: ((from: Who, to: Who) => void) | undefined;
+  /** Whether this direction is cut on purpose. */
+  readonly isCut?: ((from: Who, to: Who) => boolean) | undefined;
+}
+
+const HEALTHS: Readonly<Record<Hearing['state'], Health>> = {
+  heard: 'good',
+  slow: 'warn',
+  silent: 'bad',
+  unknown: 'unknown',
+};
+
+function nameOf({ role, id }: Who): string {
+  return `${roleName(role)} ${id}`;
+}
+
+function wordsOf({ from, to, state, roundTripMs }: Hearing): string {
+  const [speaker, hearer] = [nameOf(from), nameOf(to)];
+  const words = {
+    heard: t(`${hearer} hears ${speaker}`, `${hearer} 听得到${speaker}`),
+    slow: t(`${hearer} hears ${speaker} late`, `${hearer} 听到${speaker} 有延迟`),
+    silent: t(`${hearer} does not hear ${speaker}`, `${hearer} 听不到${speaker}`),
+    unknown: t(`not known whether ${hearer} hears ${speaker}`, `不知道${hearer} 是否听得到${speaker}`),
+  }[state];
+  return roundTripMs === undefined ? words : `${words}, ${t('round trip', '往返')} ${duration(roundTripMs)}`;
+}
+
+function Cell({ hearing, onCell, isCut }: { readonly hearing: Hearing } & Omit<MatrixProps, 'overview'>): VNode {
+  const { from, to, state, roundTripMs } = hearing;
+  const cut = isCut?.(from, to) ?? false;
+  const words = `${wordsOf(hearing)}${cut ? t(' (cut)', '（已切断）') : ''}`;
+  const figure = state === 'silent' ? t('silent', '无声') : roundTripMs === undefined ? '' : duration(roundTripMs);
+  const shared = {
+    class: `ov-cell ${HEALTHS[state]}${cut ? ' ov-cut' : ''}`,
+    title: words,
+    'data-from': keyOf(from),
+    'data-to': keyOf(to),
+    'data-state': state,
+  };
+  const inside = (
+    <>
+      <Shape health={HEALTHS[state]} />
+      <span aria-hidden="true">{cut ? t('cut', '切断') : figure}</span>
+      <span class="unseen">{words}</span>
+    </>
+  );
+  if (onCell === undefined) return <div {...shared}>{inside}</div>;
+  return (
+    <button type="button" {...shared} onClick={() => onCell(from, to)}>
+      {inside}
+    </button>
+  );
+}
+
+export function Matrix({ overview: { members, hearings }, onCell, isCut }: MatrixProps): VNode {
+  const byPair = new Map(hearings.map((hearing) => [`${keyOf(hearing.from)} ${keyOf(hearing.to)}`, hearing]));
+  const edge = (at: number): string => (members[at]?.role === members[at - 1]?.role ? '' : 'ov-first');
+  return (
+    <Scroll label={t('The matrix of who hears whom', '谁听得到谁的矩阵')}>
+      <table class="ov-matrix" style={{ minWidth: `${92 + members.length * 54}px` }}>
+        <thead>
+          <tr>
+            <th scope="col">{t('from ↓ to →', '从 ↓ 到 →')}</th>
+            {members.map((to, at) => (
+              <th key={keyOf(to)} scope="col" class={edge(at)}>
+                <span class={`member ${to.role}`}>
+                  <small>{roleName(to.role)}</small> {to.id}
+                </span>
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>
+          {members.map((from, row) => (
+            <tr key={keyOf(from)} class={edge(row)}>
+              <th scope="row">
+                <MemberName role={from.role} id={from.id} />
+              </th>
+              {members.map((to, at) => {
+                const hearing = byPair.get(`${keyOf(from)} ${keyOf(to)}`);
+                return (
+                  <td key={keyOf(to)} class={edge(at)}>
+                    {hearing !== undefined && <Cell hearing={hearing} onCell={onCell} isCut={isCut} />}
+                  </td>
+                );
+              })}
+            </tr>
+          ))}
+        </tbody>
+      </table>
+    </Scroll>
+  );
+}

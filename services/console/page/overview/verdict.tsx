@@ -1,0 +1,62 @@
+/** The answer to the first question, and who is to blame. */
+import type { VNode } from 'preact';
+import { keyOf } from '../../api/overview.ts';
+import type { Overview, Since, Trouble, Verdict } from '../../api/overview.ts';
+import { linkTo } from '../address.ts';
+import { said, t } from '../language.ts';
+import { Shape, State } from '../parts/state.tsx';
+import { useSession } from '../session.ts';
+import { clock, duration } from '../units.ts';
+
+/** Its title is an h2. Screen readers hear it when it changes. */
+export function VerdictBanner({ verdict }: { readonly verdict: Verdict }): VNode {
+  return (
+    <div class={`ov-verdict ${verdict.health}`} role="status">
+      <Shape health={verdict.health} />
+      <div>
+        <h2>{said(verdict.title)}</h2>
+        <p>{said(verdict.why)}</p>
+      </div>
+    </div>
+  );
+}
+
+/** `for 12 s`, with the time of day as its tooltip. */
+export function Lasting({ since, atMs }: { readonly since: Since; readonly atMs: number }): VNode {
+  const ms = Math.max(0, atMs - since.sinceMs);
+  const long = ms < 10_000 ? `${Math.floor(ms / 1_000)} s` : duration(ms);
+  const from = clock(since.sinceMs);
+  return (
+    <span class="ov-lasting" title={t(`since ${from}`, `自 ${from} 起`)}>
+      {since.orEarlier ? t(`for at least ${long}`, `至少已 ${long}`) : t(`for ${long}`, `已 ${long}`)}
+    </span>
+  );
+}
+
+function Onward({ trouble: { member, log } }: { readonly trouble: Trouble }): VNode | null {
+  const isLive = useSession().source === 'cluster';
+  if (log !== undefined) return <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提议')}</a>;
+  if (member === undefined || !isLive) return null;
+  return <a href={linkTo('members', { member: keyOf(member) })}>{t('See the member', '查看该成员')}</a>;
+}
+
+export function Troubles({ overview }: { readonly overview: Pick<Overview, 'troubles' | 'atMs'> }): VNode {
+  const { shown, total } = overview.troubles;
+  if (total === 0) return <p class="empty">{t('No trouble is seen.', '未发现问题。')}</p>;
+  return (
+    <ol class="ov-troubles">
+      {shown.map((trouble) => (
+        <li key={trouble.key} data-kind={trouble.kind}>
+          <State health={trouble.health}>{said(trouble.title)}</State>
+          <Lasting since={trouble} atMs={overview.atMs} />
+          <p>
+            {said(trouble.detail)} <Onward trouble={trouble} />
+          </p>
+        </li>
+      ))}
+      {total > shown.length && (
+        <li class="muted">{t(`and ${total - shown.length} more`, `另有 ${total - shown.length} 项`)}</li>
+      )}
+    </ol>
+  );
+}
