@@ -401,6 +401,7 @@ class AcceptorProcess implements RunningAcceptor {
       journalBytesMax: this.#config['journal.bytes.max'],
       queues: this.#queues(own.core),
       links: this.#links(),
+      syncMs: this.#disk?.syncMs,
       silentBecause: own.silentBecause ?? this.#diskTrouble,
     });
   }
@@ -426,10 +427,12 @@ class AcceptorProcess implements RunningAcceptor {
 
   #links(): Link[] {
     const links = this.#others().map((peer) => peer.link(peer.heardMsAgo !== undefined));
-    for (const { proposer, peer, queuedBytes } of this.sessions.status())
-      links.push({ role: Role.ROLE_PROPOSER, id: proposer, address: peer, connected: true, queuedBytes });
-    for (const { learner, peer, queuedBytes, doubt } of this.followers.status())
-      links.push({ role: Role.ROLE_LEARNER, id: learner, address: peer, connected: true, queuedBytes, doubt });
+    const now = this.#host.clock.now();
+    const heard = (at: number) => ({ connected: true, heardMsAgo: Math.max(0, Math.round(now - at)) });
+    for (const { proposer, peer, queuedBytes, heardAt } of this.sessions.status())
+      links.push({ role: Role.ROLE_PROPOSER, id: proposer, address: peer, ...heard(heardAt), queuedBytes });
+    for (const { learner, peer, queuedBytes, doubt, heardAt } of this.followers.status())
+      links.push({ role: Role.ROLE_LEARNER, id: learner, address: peer, ...heard(heardAt), queuedBytes, doubt });
     return links;
   }
 

@@ -24,6 +24,7 @@ import {
   encodeToLearner,
 } from '../../shared/wire/codec/learner.ts';
 import type { FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
+import { Echo } from './echo.ts';
 import { isLater, receiveFrames } from './frames.ts';
 import type { Claim, ListedLearners } from './listed-learners.ts';
 import { newerThan } from './sessions.ts';
@@ -61,6 +62,7 @@ interface Follower {
   incarnation: string | undefined;
   /** From the hello until the learner is confirmed. */
   doubted: Doubted | undefined;
+  readonly echo: Echo;
   /** When its last frame came. */
   heardAt: number;
   values: boolean;
@@ -75,6 +77,8 @@ interface Follower {
 export interface FollowerStatus extends Greeted {
   readonly peer: string;
   readonly queuedBytes: number;
+  /** When its last frame came. */
+  readonly heardAt: number;
   /** Why it is not confirmed, once that has lasted. */
   readonly doubt?: string | undefined;
 }
@@ -146,9 +150,9 @@ export class Followers {
   }
 
   *status(): IterableIterator<FollowerStatus> {
-    for (const { greeted, context, writer, doubted } of this.#byToken.values())
+    for (const { greeted, context, writer, doubted, heardAt } of this.#byToken.values())
       if (greeted !== undefined)
-        yield { ...greeted, peer: context.peer, queuedBytes: writer.queuedBytes, doubt: doubted?.reason };
+        yield { ...greeted, peer: context.peer, queuedBytes: writer.queuedBytes, heardAt, doubt: doubted?.reason };
   }
 
   /** Serves one stream. It may be refused only after the hello, because the learner's record of this acceptor counts before the acceptor is ready. */
@@ -173,6 +177,7 @@ export class Followers {
       greeted: undefined,
       incarnation: undefined,
       doubted: undefined,
+      echo: new Echo(stream, this.#ports.clock),
       heardAt: -Infinity,
       values: false,
       dirty: new Set<string>(),
@@ -314,11 +319,12 @@ export class Followers {
   }
 
   #onFrame(follower: Follower, bytes: Buffer): void {
-    const { hello, messages } = decodeFollowRequest(bytes);
+    const { hello, messages, pulse } = decodeFollowRequest(bytes);
     follower.heardAt = this.#ports.clock.now();
     const newest = follower.greeted === undefined && hello !== undefined ? this.#newerThan(hello, follower) : undefined;
     if (newest !== undefined) return this.#dismiss(follower, newest);
     const greeted = follower.greeted ?? this.#greet(follower, hello);
+    if (pulse !== undefined) follower.echo.answer(pulse);
     for (const message of messages) this.#onMessage(follower, greeted, message);
   }
 
@@ -506,6 +512,7 @@ export class Followers {
   #close(follower: Follower): void {
     if (follower.closed) return;
     follower.closed = true;
+    follower.echo.stop();
     this.#endDoubt(follower);
     this.#byToken.delete(follower.token);
     if (follower.greeted !== undefined)

@@ -21,6 +21,7 @@ import {
 } from '../../shared/wire/codec/acceptor.ts';
 import { checkHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../shared/wire/codec/header.ts';
+import { Echo } from './echo.ts';
 import { isLater, receiveFrames } from './frames.ts';
 import type { AcceptorMetrics } from './metrics.ts';
 
@@ -50,6 +51,7 @@ interface Session {
   configuration?: string;
   /** Its proposer could not follow a change of configuration. */
   isEarlier?: boolean;
+  readonly echo: Echo;
   /** When its last frame came. */
   heardAt: number;
   closed: boolean;
@@ -59,6 +61,8 @@ export interface SessionStatus {
   readonly proposer: number;
   readonly peer: string;
   readonly queuedBytes: number;
+  /** When its last frame came. */
+  readonly heardAt: number;
 }
 
 /** Tokens of sessions begin with this. */
@@ -82,7 +86,7 @@ export class Sessions {
 
   *status(): IterableIterator<SessionStatus> {
     for (const [proposer, session] of this.#byProposer)
-      yield { proposer, peer: session.context.peer, queuedBytes: session.writer.queuedBytes };
+      yield { proposer, peer: session.context.peer, queuedBytes: session.writer.queuedBytes, heardAt: session.heardAt };
   }
 
   /** For people: the proposers that could not follow a change of configuration. */
@@ -112,6 +116,7 @@ export class Sessions {
       writer,
       stream,
       owner: undefined,
+      echo: new Echo(stream, this.#ports.clock),
       heardAt: -Infinity,
       closed: false,
     };
@@ -154,13 +159,14 @@ export class Sessions {
   }
 
   #onFrame(session: Session, bytes: Buffer): void {
-    const { hello, messages } = decodeSessionRequest(bytes);
+    const { hello, messages, pulse } = decodeSessionRequest(bytes);
     session.heardAt = this.#ports.clock.now();
     const newest = session.owner === undefined ? newerThan(hello, this.#ports, 'proposer', session.context) : undefined;
     if (newest !== undefined) return this.#dismiss(session, newest);
     // Its configuration has closed, and it is about to be told.
     if (session.owner !== undefined && session.configuration !== this.#ports.expected.configuration) return;
     const owner = session.owner ?? this.#greet(session, hello);
+    if (pulse !== undefined) session.echo.answer(pulse);
     for (const message of messages) checkOwner(message, owner);
     const core = this.#ports.core();
     for (const message of messages) {
@@ -216,6 +222,7 @@ export class Sessions {
   #close(session: Session): void {
     if (session.closed) return;
     session.closed = true;
+    session.echo.stop();
     this.#byToken.delete(session.token);
     const { owner } = session;
     // If the session was replaced, its proposer is still connected.

@@ -24,6 +24,7 @@ export interface StatusParts {
   readonly journalBytesMax: number;
   readonly queues: Queue[];
   readonly links: Link[];
+  readonly syncMs?: number | undefined;
   /** Why it neither promises nor votes; undefined if it does. */
   readonly silentBecause: string | undefined;
 }
@@ -31,7 +32,7 @@ export interface StatusParts {
 export function statusResponse(
   host: Host,
   { acceptor, disk, core }: Configurations,
-  { journalBytesMax, queues, links, silentBecause }: StatusParts,
+  { journalBytesMax, queues, links, syncMs, silentBecause }: StatusParts,
 ): AcceptorServiceStatusResponse {
   // A spare has no part in the configuration, and no starts are counted for it.
   const spare = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
@@ -47,6 +48,7 @@ export function statusResponse(
       bytesMax: journalBytesMax,
       hasRoom: core.journal.hasRoom,
       keptBecause: oldestKept(core.machine, core.journal.hasRoom),
+      syncUs: syncMs === undefined ? undefined : Math.round(syncMs * 1_000),
     },
     logs: core?.machine.logs ?? 0,
     queues,

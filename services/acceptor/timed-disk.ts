@@ -5,7 +5,12 @@ import type { Disk, DiskFile, OpenMode } from '../../shared/ports/disk.ts';
 export interface TimedDisk extends Disk {
   /** How long the oldest sync has been under way, 0 if none is. Milliseconds. */
   readonly syncingMs: number;
+  /** How long a sync takes now: the median of the last three, or the age of one that is overdue. Undefined before the first. */
+  readonly syncMs: number | undefined;
 }
+
+/** Milliseconds. */
+const OVERDUE_MS = 1_000;
 
 /** `segment` says whether a file of this name is part of the journal; one that is only being prepared is not. */
 export function timedDisk(
@@ -18,7 +23,12 @@ export function timedDisk(
   const opened = new Map<string, { live: boolean }>();
   /** When each sync under way began, the oldest first. */
   const syncs = new Set<{ readonly began: number }>();
+  const recent: number[] = [];
   return {
+    get syncMs() {
+      const median = [...recent].sort((a, b) => a - b)[(recent.length - 1) >> 1];
+      return this.syncingMs < OVERDUE_MS ? median : Math.max(this.syncingMs, median ?? 0);
+    },
     get syncingMs() {
       const [oldest] = syncs;
       return oldest === undefined ? 0 : clock.now() - oldest.began;
@@ -43,7 +53,9 @@ export function timedDisk(
           } finally {
             syncs.delete(sync);
           }
-          onSync(clock.now() - sync.began);
+          const ms = clock.now() - sync.began;
+          if (recent.push(ms) > 3) recent.shift();
+          onSync(ms);
         },
       };
     },

@@ -144,10 +144,14 @@ export class AcceptorStreams {
     const stream: AcceptorStream['stream'] = member.stream({
       method: raw(AcceptorServiceService.follow),
       hello: () => encodeFollowHello({ header, learnerDisk, key, ...acceptors().hello(position) }),
-      frame: encodeFromLearner,
+      frame: (messages) => {
+        const frame = encodeFromLearner(messages);
+        return messages.includes(PROBE) ? Buffer.concat([frame, member.pulse()]) : frame;
+      },
       bytesOf: (message) => 32 + ('log' in message ? message.log.length : 0),
       queueBytesMax: QUEUE_BYTES,
       read: decodeFollowResponse,
+      pulse: ({ pulse }) => pulse,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
       onDown: (reason) => {
         acceptors().lost(position, reason.message);

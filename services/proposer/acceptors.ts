@@ -46,6 +46,8 @@ interface AcceptorLink {
 const FRAME_BYTES = 1024 * 1024;
 /** Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another start. Milliseconds. */
 const PULSE_MS = 250;
+/** One of so many measures the round trip. */
+const TIMED_EVERY = 4;
 
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
@@ -66,8 +68,10 @@ export class AcceptorLinks {
 
   start(): void {
     for (const { stream } of this.#links) stream.start();
+    let pulses = 0;
     this.#stopPulse = everyMs(this.#ports.clock, PULSE_MS, () => {
-      this.#transmit(undefined, encodeToAcceptor([]));
+      const isTimed = pulses++ % TIMED_EVERY === 0;
+      for (const { member, stream } of this.#links) stream.send(isTimed ? member.pulse() : encodeToAcceptor([]));
     });
   }
 
@@ -231,6 +235,7 @@ export class AcceptorLinks {
       bytesOf: (frame: Buffer) => frame.length,
       queueBytesMax,
       read: decodeSessionResponse,
+      pulse: ({ pulse }) => pulse,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
       objection: ({ welcome }) => this.#objection(id, welcome?.roster),
       onUp: ({ welcome }) => {

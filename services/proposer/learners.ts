@@ -282,6 +282,7 @@ export class LearnerLinks {
     link.asking = true;
     const { member } = link;
     const request = { header: writeHeader(this.#ports.header) };
+    const askedAt = this.#ports.clock.now();
     member.connection
       .unary(LearnerServiceService.status, request, { timeoutMs: LOOK_MS })
       .then(
@@ -294,6 +295,7 @@ export class LearnerLinks {
             return;
           }
           member.heard();
+          member.answered(askedAt);
           member.works();
           if (process?.configuration !== undefined) this.#onConfiguration(process.configuration);
           link.said = {

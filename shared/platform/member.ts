@@ -9,6 +9,7 @@ import type { Clock } from '../ports/clock.ts';
 import type { Log } from '../ports/telemetry.ts';
 import { writeHeader, writeRole } from '../wire/codec/header.ts';
 import type { Header } from '../wire/codec/header.ts';
+import { encodePulse } from '../wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
 import type { Link } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
@@ -48,6 +49,7 @@ export class Member {
   readonly #tuning: ChannelTuning;
   readonly #connections: Connection[] = [];
   #heardAt: number | undefined;
+  #roundTripUs: number | undefined;
   #trouble: string | undefined = 'not connected yet';
   /** The failure that the log names; undefined while it names none. */
   #logged: SynodError['code'] | undefined;
@@ -97,6 +99,16 @@ export class Member {
     this.#heardAt = this.#ports.clock.now();
   }
 
+  /** A frame that an acceptor sends back. */
+  pulse(): Buffer {
+    return encodePulse(Math.max(1, Math.round(this.#ports.clock.now() * 1_000)));
+  }
+
+  /** What was sent at this time has been answered. */
+  answered(sentAt: number): void {
+    this.#roundTripUs = Math.max(0, Math.round((this.#ports.clock.now() - sentAt) * 1_000));
+  }
+
   /** The member answered as it should. */
   works(): void {
     this.#trouble = undefined;
@@ -107,6 +119,8 @@ export class Member {
 
   /** A stream ended that had worked. Most are opened again at once, so the log hears of it only if that fails. */
   lost({ message }: SynodError): void {
+    // Its next start may be of a version that sends no pulses back.
+    this.#roundTripUs = undefined;
     this.#trouble = message;
   }
 
@@ -149,6 +163,7 @@ export class Member {
       connected,
       heardMsAgo: heardMsAgo === undefined ? undefined : Math.round(heardMsAgo),
       queuedBytes,
+      roundTripUs: connected ? this.#roundTripUs : undefined,
     };
   }
 
@@ -195,6 +210,8 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly welcome: (frame: Frame) => Pick<Header, 'role' | 'id'> | undefined;
   /** Why the member that sent this welcome must not count, although its role and id are right. */
   readonly objection?: (frame: Frame) => SynodError | undefined;
+  /** The pulse of a frame that is nothing else. Such a frame goes no further. */
+  readonly pulse?: (frame: Frame) => number | undefined;
   /** The member sent its welcome. `onFrame` gets the same frame next. */
   readonly onUp?: (frame: Frame) => void;
   readonly onFrame?: (frame: Frame) => void;
@@ -276,6 +293,11 @@ export class MemberStream<Message, Req, Res, Frame> {
     } catch (error) {
       const { role, id } = this.#member;
       this.#log.error({ [role]: id, error: messageOf(error) }, 'a message of a member cannot be read and is dropped');
+      return;
+    }
+    const pulse = this.#options.pulse?.(frame);
+    if (pulse !== undefined) {
+      if (pulse > 0) this.#member.answered(pulse / 1_000);
       return;
     }
     if (from !== undefined && this.#isRight(from, frame)) {

@@ -1,7 +1,7 @@
 /** Which members there should be, as those that answer are configured: one that has no address here is part of the answer, too. */
-import { Role } from '../wire/gen/synod/v1/common.ts';
 import { ROLES } from './endpoints.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
+import { ON_WIRE } from './hearing.ts';
 import { laterOf } from './later.ts';
 import type { Member } from './member.ts';
 
@@ -12,11 +12,6 @@ interface Known {
   readonly heardBy: string | undefined;
 }
 
-const ON_WIRE: Readonly<Record<RoleName, Role>> = {
-  acceptor: Role.ROLE_ACCEPTOR,
-  proposer: Role.ROLE_PROPOSER,
-  learner: Role.ROLE_LEARNER,
-};
 /** Whoever is configured with all members of a role. Links of others are those that came to them by themselves. */
 const TELLERS: Readonly<Record<RoleName, readonly RoleName[]>> = {
   acceptor: ['acceptor', 'proposer', 'learner'],

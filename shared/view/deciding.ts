@@ -6,6 +6,7 @@ import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
+import { isHeard, linkOf } from './hearing.ts';
 import { laterOf, waitingSpares } from './later.ts';
 import type { Member, Said } from './member.ts';
 
@@ -70,24 +71,54 @@ function identityOf(said: Said): Uint8Array | undefined {
 }
 
 function verdictOf(all: readonly Member[]): Deciding {
-  const members = all.filter(({ spare }) => spare !== 'unlisted');
-  const said = members.flatMap((member) => (typeof member.said === 'string' ? [] : [member.said]));
   if (all.every((member) => typeof member.said === 'string'))
     return { canDecide: null, summary: 'UNKNOWN: no member answers' };
+  const { members, said, settings, acceptors, quorum } = inForce(all);
+  if (settings.size > 1)
+    return no('QUORUMS DIFFER: members with different quorum systems refuse one another; see below');
+  if (quorum === undefined)
+    return { canDecide: null, summary: 'UNKNOWN: the members that answer do not tell whether there is a quorum' };
+  return judge(quorum, acceptors, members, said);
+}
+
+/** The acceptors and the quorum system, as the members tell them. */
+function inForce(all: readonly Member[]) {
+  const members = all.filter(({ spare }) => spare !== 'unlisted');
+  const said = members.flatMap((member) => (typeof member.said === 'string' ? [] : [member.said]));
   // R17: members that have not heard of a change yet follow it by themselves.
   const later = laterOf(all);
   const settings = new Set(
     later === undefined ? said.map(settingOf).filter((setting) => setting !== '') : [later.quorum],
   );
-  if (settings.size > 1)
-    return no('QUORUMS DIFFER: members with different quorum systems refuse one another; see below');
   const heard = acceptorsOf(members, said);
   const acceptors = later === undefined ? heard : new Map(idsOf(later).map((id) => [id, heard.get(id) ?? false]));
   const [setting = ''] = settings;
-  const quorum = systemOf(setting, [...acceptors.keys()]);
-  if (quorum === undefined)
-    return { canDecide: null, summary: 'UNKNOWN: the members that answer do not tell whether there is a quorum' };
-  return judge(quorum, acceptors, members, said);
+  const quorum = settings.size > 1 ? undefined : systemOf(setting, [...acceptors.keys()]);
+  return { members, said, settings, acceptors, quorum };
+}
+
+export interface Voters {
+  /** Of all acceptors. */
+  readonly ids: readonly number[];
+  /** Those that take part, have room, and talk with the proposer that reaches most, if any proposer answers. */
+  readonly voting: readonly number[];
+  /** Undefined: the members do not tell, or differ. */
+  readonly quorum: QuorumSystem | undefined;
+  /** They are enough to choose a value. */
+  readonly isEnough: boolean;
+}
+
+/** Which acceptors can vote now. */
+export function votersOf(all: readonly Member[]): Voters {
+  const { members, acceptors, quorum } = inForce(all);
+  const ids = [...acceptors.keys()];
+  const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
+  const able = ids.filter((id) => acceptors.get(id) === true && !full.includes(id));
+  const isEnough = (some: readonly number[]): boolean => quorum?.isPhase2(maskOf(ids, some)) ?? false;
+  const [voting = able] = reachedByProposers(members)
+    .map((reached) => able.filter((id) => reached.includes(id)))
+    .sort((a, b) => Number(isEnough(b)) - Number(isEnough(a)) || b.length - a.length);
+  return { ids, voting, quorum, isEnough: isEnough(voting) };
 }
 
 function judge(
@@ -125,14 +156,14 @@ function judge(
   )
     return no(`NO ROOM: ${countText(full.length, ids.length, 'acceptor', 'full')}; nothing can be chosen`);
   if (proposers.all) return no(`NO PROPOSER: ${proposers.text}; nothing can be proposed`);
-  const reached = said.flatMap((each) => (each.role === 'proposer' ? [maskOf(ids, heardBy(each))] : []));
+  const reached = reachedByProposers(members).map((some) => maskOf(ids, some));
   if (reached.length > 0 && !reached.some((mask) => quorum.isPhase2(mask)))
     return no('NO QUORUM: no proposer is connected to enough acceptors; nothing can be chosen');
   if (!quorum.isPhase1(maskOf(ids, up)))
     return isLed
       ? yes(`NO ELECTIONS: ${silent}; logs with a leader go on, and no other leader can be elected`)
       : no(`NO QUORUM: ${silent}, and no log has a leader; nothing can be chosen`);
-  // A connection can stand while nothing gets through. A proposer finds that out with its probes.
+  // Pulses may get through while votes do not, and earlier versions send none. A proposer finds that out with its probes.
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
     return no('NO QUORUM: no proposer gets answers from enough acceptors; nothing can be chosen');
   if (learners.all) {
@@ -211,7 +242,20 @@ function linksOf({ status }: Said) {
 }
 
 function heardBy(said: Said): number[] {
-  return linksOf(said).flatMap(({ id, connected }) => (connected ? [id] : []));
+  return linksOf(said).flatMap((link) => (isHeard(link) ? [link.id] : []));
+}
+
+/** For each proposer that answers, the acceptors that it hears and that do not say that they miss it. */
+function reachedByProposers(members: readonly Member[]): number[][] {
+  const misses = (acceptor: number, proposer: number): boolean =>
+    members.some(({ id, said }) => {
+      if (id !== acceptor || typeof said === 'string' || said.role !== 'acceptor') return false;
+      const link = linkOf(said, 'proposer', proposer);
+      return link !== undefined && !isHeard(link);
+    });
+  return members.flatMap(({ id, said }) =>
+    typeof said !== 'string' && said.role === 'proposer' ? [heardBy(said).filter((each) => !misses(each, id))] : [],
+  );
 }
 
 /** Positions in the list of all ids, as quorum systems take them. */

@@ -26,10 +26,10 @@ export interface Wanted {
 /** For questions that a command can do without. Milliseconds. */
 const BRIEF_MS = 2_000;
 
-/** Asks every member, and adds those that the others are configured with; never fails. */
-export async function gather(reach: Reach, wanted: Wanted): Promise<Member[]> {
+/** Asks every member, and adds those that the others are configured with; never fails. `ask`: how one is asked. */
+export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Promise<Member[]> {
   const { endpoints } = reach;
-  const asked = await Promise.all(endpoints.places.map((place) => askPlace(place, wanted, reach)));
+  const asked = await Promise.all(endpoints.places.map((place) => ask(place, wanted, reach)));
   const later = laterOf(asked);
   const unasked = (endpoints.roles.includes('acceptor') ? (later?.members ?? []) : []).filter(
     ({ acceptor, address }) =>
@@ -38,7 +38,7 @@ export async function gather(reach: Reach, wanted: Wanted): Promise<Member[]> {
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, BRIEF_MS) };
   const found = await Promise.all(
     unasked.map(({ acceptor: id, address }) =>
-      askPlace({ role: 'acceptor', id, address, listening: true }, wanted, brief),
+      ask({ role: 'acceptor', id, address, listening: true }, wanted, brief),
     ),
   );
   const all = [...asked, ...found.filter(({ said }) => typeof said !== 'string')];
@@ -69,7 +69,8 @@ function isMember({ place, id, said, spare }: Member, acceptor: number): boolean
   return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && spare === undefined;
 }
 
-async function askPlace(place: Place, wanted: Wanted, reach: Reach): Promise<Member> {
+/** What one member says, or why it says nothing; never fails. */
+export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Promise<Member> {
   const { role, id, address, listening } = place;
   if (!listening) return { place, id, said: 'down: nothing listens there' };
   let connection: Connection | undefined;

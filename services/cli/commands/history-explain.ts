@@ -15,7 +15,7 @@ import type { Context } from '../context.ts';
 import type { Place } from '../../../shared/view/endpoints.ts';
 import { showLine, showName, timeText, countText } from '../../../shared/view/text.ts';
 import { gather } from '../../../shared/view/gather.ts';
-import { ballotText } from './log-rows.ts';
+import { ballotText } from '../../../shared/view/log-rows.ts';
 import { keptText } from './history-ask.ts';
 import type { Told } from './history-ask.ts';
 import { historyJson } from './history-rows.ts';

@@ -10,7 +10,7 @@ import type { ProposalCount, ProposalRecord } from '../../../shared/wire/gen/syn
 import { EntryKind } from '../../../shared/wire/gen/synod/v1/values.ts';
 import { codeOf } from '../../../shared/wire/status.ts';
 import { showName, timeText } from '../../../shared/view/text.ts';
-import { ballotText } from './log-rows.ts';
+import { ballotText } from '../../../shared/view/log-rows.ts';
 
 /** How it was proposed; a log's leader may have taken it all the same. */
 export function protocolOf({ protocol }: Pick<ProposalRecord, 'protocol'>): Protocol {

@@ -9,7 +9,7 @@ import { ask, askAny } from '../../../shared/view/reach.ts';
 import type { Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { showLine, showName } from '../../../shared/view/text.ts';
-import { ballotText } from './log-rows.ts';
+import { ballotText } from '../../../shared/view/log-rows.ts';
 
 export async function moveLeader(log: string, proposer: string, context: Context): Promise<number> {
   readClientLog(log);

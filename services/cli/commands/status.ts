@@ -17,8 +17,10 @@ import { ageText, bytesText, showLine, showName } from '../../../shared/view/tex
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
+import { isHeard } from '../../../shared/view/hearing.ts';
 import { laterOf, numberOf, waitingSpares } from '../../../shared/view/later.ts';
-import { logRows, logsSummary, printLogs } from './log-rows.ts';
+import { logRows } from '../../../shared/view/log-rows.ts';
+import { logsSummary, printLogs } from './log-rows.ts';
 import { spareAdvice, spareNote } from './spares.ts';
 
 export interface StatusOptions extends CommonOptions {
@@ -288,7 +290,7 @@ function queuesOf(said: Said): { name: string; length: number; limit: number }[]
 /** `all`: also of Synod's own logs. */
 function notesOf(said: Said, all: boolean): string[] {
   const unheard = said.status.links
-    .filter((link) => !link.connected)
+    .filter((link) => !isHeard(link))
     .map(
       (link) =>
         `does not hear ${['', 'proposer', 'acceptor', 'learner', 'client'][link.role] ?? ''} ${String(link.id)}`,

@@ -4,8 +4,8 @@ import type { Endpoints } from '../../../shared/view/endpoints.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import type { Deciding } from '../../../shared/view/deciding.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
-import { logRows } from './log-rows.ts';
-import type { LogRow } from './log-rows.ts';
+import { logRows } from '../../../shared/view/log-rows.ts';
+import type { LogRow } from '../../../shared/view/log-rows.ts';
 
 /** What all members said at one moment. */
 export interface Sample {

@@ -56,6 +56,8 @@ import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readWelcome, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
+import { readPulse } from './pulse.ts';
+import type { Pulsed } from './pulse.ts';
 
 // ── frames ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
@@ -82,11 +84,12 @@ function encodeOne(m: ToAcceptor): Buffer {
 }
 
 /** Decodes a proposer's frame. Throws INVALID_ARGUMENT; one bad message refuses the whole frame. */
-export function decodeSessionRequest(bytes: Uint8Array): { hello: Header | undefined; messages: ToAcceptor[] } {
+export function decodeSessionRequest(bytes: Uint8Array): { hello: Header | undefined; messages: ToAcceptor[] } & Pulsed {
   const frame = parse('synod.v1.SessionRequest', (b) => SessionRequest.decode(b), bytes);
   return {
     hello: frame.hello === undefined ? undefined : readHeader(frame.hello),
     messages: frame.messages.map(readToAcceptor),
+    ...readPulse(frame),
   };
 }
 
@@ -106,7 +109,7 @@ export function encodeSessionNotice(newest: Configuration): Buffer {
 }
 
 /** One frame from an acceptor. */
-export interface SessionFrame {
+export interface SessionFrame extends Pulsed {
   /** In the first frame of a stream. */
   readonly welcome: Welcome | undefined;
   readonly messages: FromAcceptor[];
@@ -121,6 +124,7 @@ export function decodeSessionResponse(bytes: Uint8Array): SessionFrame {
     welcome: frame.welcome === undefined ? undefined : readWelcome(frame.welcome),
     messages: frame.messages.map(readFromAcceptor),
     ...readNotice(frame.configuration),
+    ...readPulse(frame),
   };
 }
 

@@ -43,6 +43,8 @@ import { readHeader, writeHeader } from './header.ts';
 import type { Header } from './header.ts';
 import { readDisks, readRemembered, readWelcome, writeDisks, writeRemembered, writeWelcome } from './introduction.ts';
 import type { Welcome } from './introduction.ts';
+import { readPulse } from './pulse.ts';
+import type { Pulsed } from './pulse.ts';
 
 /** The first message of a learner to an acceptor. */
 export interface FollowHello {
@@ -65,7 +67,7 @@ export type FromLearner = LearnerToAcceptor | TipQuestion;
 export type ToLearnerOrTip = ToLearner | Tip | Ended;
 
 /** One frame from an acceptor. */
-export interface FollowFrame {
+export interface FollowFrame extends Pulsed {
   /** In the first frame of a stream. */
   readonly welcome: Welcome | undefined;
   /** The newest journal position that the messages depend on, −1 for none (R3). */
@@ -96,11 +98,12 @@ export function encodeFromLearner(messages: readonly FromLearner[]): Buffer {
 }
 
 /** Reads a learner's frame. Throws INVALID_ARGUMENT; one bad message refuses its whole frame. */
-export function decodeFollowRequest(bytes: Uint8Array): { hello: FollowHello | undefined; messages: FromLearner[] } {
+export function decodeFollowRequest(bytes: Uint8Array): { hello: FollowHello | undefined; messages: FromLearner[] } & Pulsed {
   const frame = parse('synod.v1.FollowRequest', (b) => FollowRequest.decode(b), bytes);
   return {
     hello: frame.hello === undefined ? undefined : readHello(frame.hello),
     messages: frame.messages.map(readFromLearner),
+    ...readPulse(frame),
   };
 }
 
@@ -154,6 +157,7 @@ export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
     position: readOrNone(frame.position, 'position'),
     messages: frame.messages.map(readToLearner),
     ...readNotice(frame.configuration),
+    ...readPulse(frame),
   };
 }
 

@@ -1,7 +1,7 @@
 /** Goal: what people read fits their terminal, loses nothing, and has colours only where they are wanted. */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { logsSummary } from '../../../services/cli/commands/log-rows.ts';
-import type { LogRow } from '../../../services/cli/commands/log-rows.ts';
+import type { LogRow } from '../../../shared/view/log-rows.ts';
 import { processIo } from '../../../services/cli/io.ts';
 import { Sheet, painted } from '../../../services/cli/sheet.ts';
 

@@ -104,3 +104,22 @@ export function Matrix({ overview: { members, hearings }, onCell, isCut }: Matri
     </Scroll>
   );
 }
+
+export function MatrixLegend(): VNode {
+  const words = [
+    ['good', t('heard', '听得到')],
+    ['warn', t('slow', '慢')],
+    ['bad', t('silent', '无声')],
+    ['unknown', t('not known', '未知')],
+  ] as const;
+  return (
+    <p class="hint ov-legend">
+      {words.map(([health, word]) => (
+        <span key={health}>
+          <Shape health={health} /> {word}
+        </span>
+      ))}
+      <span>{t('empty: they need not talk', '空白：无需通信')}</span>
+    </p>
+  );
+}

@@ -1,5 +1,89 @@
+/** The overview: can the cluster decide, and who is the trouble. */
 import type { VNode } from 'preact';
+import { useRef } from 'preact/hooks';
+import type { Overview } from '../../api/overview.ts';
+import { useAddress } from '../address.ts';
+import { t } from '../language.ts';
+import { Await, Card } from '../parts/card.tsx';
+import { useFeed } from '../requests.ts';
+import { useSession } from '../session.ts';
+import { Logs, Waits } from './lists.tsx';
+import { Matrix, MatrixLegend } from './matrix.tsx';
+import { MembersPicture } from './picture.tsx';
+import { Troubles, VerdictBanner } from './verdict.tsx';
 
 export function OverviewView(): VNode {
-  return <h1>Overview</h1>;
+  const { params } = useAddress();
+  const wanted = Number(params['at'] ?? NaN);
+  const at = useSession().source === 'recording' && wanted >= 0 && Number.isFinite(wanted) ? wanted : undefined;
+  const { value, failure } = useFeed('overview', { at });
+  // While the slider moves, the moment before stays until the next has come.
+  const last = useRef(value);
+  last.current = value ?? last.current;
+  return (
+    <>
+      <h1 class="unseen">{t('Overview', '概览')}</h1>
+      <Await loaded={{ value: last.current, failure }}>{(overview) => <Body overview={overview} at={at} />}</Await>
+    </>
+  );
+}
+
+function Body({ overview, at }: { readonly overview: Overview; readonly at: number | undefined }): VNode {
+  const { span } = overview;
+  const troubles = t('Troubles', '问题');
+  return (
+    <>
+      <VerdictBanner verdict={overview.verdict} />
+      {span !== undefined && <Moment lengthMs={Math.ceil(span.lastAtMs - span.firstAtMs)} at={at} />}
+      <div class="ov-grid">
+        <Card title={troubles} class="ov-trouble-card">
+          <div class="ov-trouble-list" role="group" aria-label={troubles} tabIndex={0}>
+            <Troubles overview={overview} />
+          </div>
+        </Card>
+        <Card title={t('Members', '成员')}>
+          <MembersPicture overview={overview} />
+        </Card>
+        <Card
+          title={t('Who hears whom', '谁听得到谁')}
+          hint={t(
+            'Messages from the member of a row to the member of a column, with the time of a round trip.',
+            '从每行的成员发往每列的成员的消息，以及一次往返的时间。',
+          )}
+        >
+          <Matrix overview={overview} />
+          <MatrixLegend />
+        </Card>
+        <div class="ov-side">
+          <Card title={t('Who leads what', '谁领导什么')}>
+            <Logs logs={overview.logs} />
+          </Card>
+          {span === undefined && (
+            <Card title={t('What waits', '什么在等待')}>
+              <Waits overview={overview} />
+            </Card>
+          )}
+        </div>
+      </div>
+    </>
+  );
+}
+
+/** Chooses the moment of a recording. */
+function Moment({ lengthMs, at = lengthMs }: { readonly lengthMs: number; readonly at: number | undefined }): VNode {
+  const { set } = useAddress();
+  const seconds = (ms: number): string => `${(ms / 1_000).toFixed(2)} s`;
+  return (
+    <label class="card ov-moment">
+      {t('Moment', '时刻')}
+      <input
+        type="range"
+        min={0}
+        max={lengthMs}
+        value={at}
+        onInput={({ currentTarget }) => set({ at: currentTarget.value }, { replace: true })}
+      />
+      <span class="muted">{`${seconds(Math.min(at, lengthMs))} / ${seconds(lengthMs)}`}</span>
+    </label>
+  );
 }

@@ -264,6 +264,11 @@ export interface SessionRequest {
    */
   hello: Header | undefined;
   messages: ToAcceptor[];
+  /**
+   * Any number above 0, about once a second. The acceptor sends it back, so that the sender can tell people the time of a round trip.
+   * No decision depends on pulses, and they may be left out.
+   */
+  pulse?: number | undefined;
 }
 
 export interface ToAcceptor {
@@ -282,7 +287,14 @@ export interface SessionResponse {
   welcome: Welcome | undefined;
   messages: FromAcceptor[];
   /** Only in the last frame: the stream's configuration is closed, and this is the newest one (R17). */
-  configuration?: Configuration | undefined;
+  configuration?:
+    | Configuration
+    | undefined;
+  /**
+   * In a frame of its own, and only on a stream that has brought a pulse: that pulse, or 0 while no further one comes. So a cut in one
+   * direction can be told from a cut in both.
+   */
+  pulse?: number | undefined;
 }
 
 export interface FromAcceptor {
@@ -341,6 +353,8 @@ export interface FollowRequest {
   /** Only in the first frame. */
   hello: FollowHello | undefined;
   messages: FromLearner[];
+  /** As SessionRequest.pulse. */
+  pulse?: number | undefined;
 }
 
 export interface FromLearner {
@@ -395,7 +409,11 @@ export interface FollowResponse {
   position?: number | undefined;
   messages: ToLearner[];
   /** Only in the last frame: the stream's configuration is closed, and this is the newest one (R17). */
-  configuration?: Configuration | undefined;
+  configuration?:
+    | Configuration
+    | undefined;
+  /** As SessionResponse.pulse. */
+  pulse?: number | undefined;
 }
 
 export interface ToLearner {
@@ -531,6 +549,8 @@ export interface JournalStatus {
   hasRoom: boolean;
   /** For people: what keeps the oldest segment from being deleted. */
   keptBecause: string;
+  /** How long a sync takes now, in microseconds: the median of the last three, or the age of one that is overdue. Absent: none yet. */
+  syncUs?: number | undefined;
 }
 
 function createBasePrepare(): Prepare {
@@ -1631,7 +1651,7 @@ export const Alive: MessageFns<Alive> = {
 };
 
 function createBaseSessionRequest(): SessionRequest {
-  return { hello: undefined, messages: [] };
+  return { hello: undefined, messages: [], pulse: undefined };
 }
 
 export const SessionRequest: MessageFns<SessionRequest> = {
@@ -1641,6 +1661,9 @@ export const SessionRequest: MessageFns<SessionRequest> = {
     }
     for (const v of message.messages) {
       ToAcceptor.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.pulse !== undefined) {
+      writer.uint32(120).uint64(message.pulse);
     }
     return writer;
   },
@@ -1672,6 +1695,14 @@ export const SessionRequest: MessageFns<SessionRequest> = {
             }
 
             message.messages.push(ToAcceptor.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.pulse = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -1791,7 +1822,7 @@ export const ToAcceptor: MessageFns<ToAcceptor> = {
 };
 
 function createBaseSessionResponse(): SessionResponse {
-  return { welcome: undefined, messages: [], configuration: undefined };
+  return { welcome: undefined, messages: [], configuration: undefined, pulse: undefined };
 }
 
 export const SessionResponse: MessageFns<SessionResponse> = {
@@ -1804,6 +1835,9 @@ export const SessionResponse: MessageFns<SessionResponse> = {
     }
     if (message.configuration !== undefined) {
       Configuration.encode(message.configuration, writer.uint32(26).fork()).join();
+    }
+    if (message.pulse !== undefined) {
+      writer.uint32(120).uint64(message.pulse);
     }
     return writer;
   },
@@ -1843,6 +1877,14 @@ export const SessionResponse: MessageFns<SessionResponse> = {
             }
 
             message.configuration = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.pulse = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -2150,7 +2192,7 @@ export const FollowHello: MessageFns<FollowHello> = {
 };
 
 function createBaseFollowRequest(): FollowRequest {
-  return { hello: undefined, messages: [] };
+  return { hello: undefined, messages: [], pulse: undefined };
 }
 
 export const FollowRequest: MessageFns<FollowRequest> = {
@@ -2160,6 +2202,9 @@ export const FollowRequest: MessageFns<FollowRequest> = {
     }
     for (const v of message.messages) {
       FromLearner.encode(v!, writer.uint32(18).fork()).join();
+    }
+    if (message.pulse !== undefined) {
+      writer.uint32(120).uint64(message.pulse);
     }
     return writer;
   },
@@ -2191,6 +2236,14 @@ export const FollowRequest: MessageFns<FollowRequest> = {
             }
 
             message.messages.push(FromLearner.decode(reader, reader.uint32()));
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.pulse = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -2560,7 +2613,7 @@ export const TipQuestion: MessageFns<TipQuestion> = {
 };
 
 function createBaseFollowResponse(): FollowResponse {
-  return { welcome: undefined, position: undefined, messages: [], configuration: undefined };
+  return { welcome: undefined, position: undefined, messages: [], configuration: undefined, pulse: undefined };
 }
 
 export const FollowResponse: MessageFns<FollowResponse> = {
@@ -2576,6 +2629,9 @@ export const FollowResponse: MessageFns<FollowResponse> = {
     }
     if (message.configuration !== undefined) {
       Configuration.encode(message.configuration, writer.uint32(34).fork()).join();
+    }
+    if (message.pulse !== undefined) {
+      writer.uint32(120).uint64(message.pulse);
     }
     return writer;
   },
@@ -2623,6 +2679,14 @@ export const FollowResponse: MessageFns<FollowResponse> = {
             }
 
             message.configuration = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 15: {
+            if (tag !== 120) {
+              break;
+            }
+
+            message.pulse = longToNumber(reader.uint64());
             continue;
           }
         }
@@ -3553,7 +3617,7 @@ export const HolderReport: MessageFns<HolderReport> = {
 };
 
 function createBaseJournalStatus(): JournalStatus {
-  return { first: 0, synced: undefined, bytes: 0, bytesMax: 0, hasRoom: false, keptBecause: "" };
+  return { first: 0, synced: undefined, bytes: 0, bytesMax: 0, hasRoom: false, keptBecause: "", syncUs: undefined };
 }
 
 export const JournalStatus: MessageFns<JournalStatus> = {
@@ -3575,6 +3639,9 @@ export const JournalStatus: MessageFns<JournalStatus> = {
     }
     if (message.keptBecause !== "") {
       writer.uint32(50).string(message.keptBecause);
+    }
+    if (message.syncUs !== undefined) {
+      writer.uint32(56).uint64(message.syncUs);
     }
     return writer;
   },
@@ -3638,6 +3705,14 @@ export const JournalStatus: MessageFns<JournalStatus> = {
             }
 
             message.keptBecause = reader.string();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.syncUs = longToNumber(reader.uint64());
             continue;
           }
         }

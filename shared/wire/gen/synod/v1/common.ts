@@ -222,7 +222,11 @@ export interface Link {
   /** Bytes waiting to be written to it. */
   queuedBytes: number;
   /** Of a learner at an acceptor: why it is not confirmed at its address, so that its disk does not count. Absent: it is, or has just come. */
-  doubt?: string | undefined;
+  doubt?:
+    | string
+    | undefined;
+  /** The last round trip, in microseconds. Absent: none was measured. Where it is present, a message is due about every second. */
+  roundTripUs?: number | undefined;
 }
 
 function createBaseBallot(): Ballot {
@@ -926,7 +930,16 @@ export const Times: MessageFns<Times> = {
 };
 
 function createBaseLink(): Link {
-  return { role: 0, id: 0, address: "", connected: false, heardMsAgo: undefined, queuedBytes: 0, doubt: undefined };
+  return {
+    role: 0,
+    id: 0,
+    address: "",
+    connected: false,
+    heardMsAgo: undefined,
+    queuedBytes: 0,
+    doubt: undefined,
+    roundTripUs: undefined,
+  };
 }
 
 export const Link: MessageFns<Link> = {
@@ -951,6 +964,9 @@ export const Link: MessageFns<Link> = {
     }
     if (message.doubt !== undefined) {
       writer.uint32(58).string(message.doubt);
+    }
+    if (message.roundTripUs !== undefined) {
+      writer.uint32(64).uint64(message.roundTripUs);
     }
     return writer;
   },
@@ -1022,6 +1038,14 @@ export const Link: MessageFns<Link> = {
             }
 
             message.doubt = reader.string();
+            continue;
+          }
+          case 8: {
+            if (tag !== 64) {
+              break;
+            }
+
+            message.roundTripUs = longToNumber(reader.uint64());
             continue;
           }
         }

@@ -1,0 +1,95 @@
+/** Who leads what, and what waits. */
+import type { VNode } from 'preact';
+import type { Overview, Some } from '../../api/overview.ts';
+import { linkTo } from '../address.ts';
+import { said, t } from '../language.ts';
+import { Scroll } from '../parts/card.tsx';
+import { MemberName, State } from '../parts/state.tsx';
+import { count } from '../units.ts';
+import { Lasting } from './verdict.tsx';
+
+function LogLink({ log }: { readonly log: string }): VNode {
+  return (
+    <a class="ov-log" href={linkTo('proposals', { log })} title={log}>
+      <bdi>{log}</bdi>
+    </a>
+  );
+}
+
+function More({ of: { shown, total } }: { readonly of: Some<unknown> }): VNode | null {
+  if (total <= shown.length) return null;
+  const more = count(total - shown.length);
+  return <p class="hint">{t(`and ${more} more: see synodctl logs`, `另有 ${more} 项：见 synodctl logs`)}</p>;
+}
+
+export function Logs({ logs }: Pick<Overview, 'logs'>): VNode {
+  if (logs.total === 0)
+    return (
+      <p class="empty">
+        {t('No log is seen. The first proposal creates one:', '没有看到日志。第一个提议会建立日志：')}{' '}
+        <code>synodctl propose orders hello</code>
+      </p>
+    );
+  return (
+    <Scroll label={t('Logs and their leaders', '日志及其领导者')}>
+      <table class="ov-logs">
+        <thead>
+          <tr>
+            <th scope="col">{t('Log', '日志')}</th>
+            <th scope="col">{t('Leader', '领导者')}</th>
+            <th scope="col">{t('Ballot', '编号')}</th>
+            <th scope="col" class="number">
+              {t('Slots chosen', '已选定槽位')}
+            </th>
+          </tr>
+        </thead>
+        <tbody>
+          {logs.shown.map(({ log, health, leader, note, ballot, chosen }) => (
+            <tr key={log}>
+              <th scope="row">
+                <LogLink log={log} />
+              </th>
+              <td>
+                {leader !== null && <MemberName role="proposer" id={leader} />}{' '}
+                {health === 'bad' ? <State health={health}>{said(note)}</State> : <span class="hint">{said(note)}</span>}
+              </td>
+              <td class="mono muted">{ballot ?? '–'}</td>
+              <td class="number">{count(chosen)}</td>
+            </tr>
+          ))}
+        </tbody>
+      </table>
+      <More of={logs} />
+    </Scroll>
+  );
+}
+
+export function Waits({ overview: { waits, atMs } }: { readonly overview: Pick<Overview, 'waits' | 'atMs'> }): VNode {
+  if (waits.total === 0)
+    return <p class="empty">{t('Nothing has waited for more than a second.', '没有等待超过一秒的事项。')}</p>;
+  return (
+    <>
+      <ul class="ov-troubles ov-waits">
+        {waits.shown.map((wait) => (
+          <li key={wait.key}>
+            <span>
+              <MemberName role={wait.member.role} id={wait.member.id} /> · {said(wait.what)}
+              {wait.log !== undefined && (
+                <>
+                  {' · '}
+                  <LogLink log={wait.log} />
+                </>
+              )}
+            </span>
+            <Lasting since={wait} atMs={atMs} />
+            <p>
+              {t('Waiting for: ', '等待：')}
+              {said(wait.forWhat)}
+            </p>
+          </li>
+        ))}
+      </ul>
+      <More of={waits} />
+    </>
+  );
+}

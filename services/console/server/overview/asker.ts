@@ -1,0 +1,39 @@
+/** Asks all members, and does not wait for one that hangs: its last answer stands in until its request has ended. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { askPlace, gather } from '../../../../shared/view/gather.ts';
+import type { Member } from '../../../../shared/view/gather.ts';
+import type { Reach } from '../../../../shared/view/reach.ts';
+
+/** Logs that are looked at: the first by name. */
+export const LOGS_MAX = 100;
+/** How long a look waits for a request that it began. Milliseconds. */
+const PATIENCE_MS = 300;
+/** An older answer stands in for nothing. Milliseconds. */
+const KEPT_MS = 4_000;
+
+export class Asker {
+  readonly #ask: typeof askPlace;
+  /** By role and address. */
+  readonly #asking = new Set<string>();
+  readonly #answers = new Map<string, { readonly member: Member; readonly at: number }>();
+
+  constructor(ask = askPlace) {
+    this.#ask = ask;
+  }
+
+  gather(reach: Reach): Promise<Member[]> {
+    for (const [key, { at }] of this.#answers) if (performance.now() - at > KEPT_MS) this.#answers.delete(key);
+    return gather(reach, { all: true, logsMax: LOGS_MAX }, async (place, ...how) => {
+      const key = `${place.role} ${place.address}`;
+      if (!this.#asking.has(key)) {
+        this.#asking.add(key);
+        const answered = this.#ask(place, ...how).then((member) => {
+          this.#asking.delete(key);
+          this.#answers.set(key, { member, at: performance.now() });
+        });
+        await Promise.race([answered, sleep(PATIENCE_MS)]);
+      }
+      return this.#answers.get(key)?.member ?? { place, id: place.id, said: 'no answer yet', absent: 'not asked' };
+    });
+  }
+}

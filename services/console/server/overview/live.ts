@@ -1,0 +1,101 @@
+/** The overview of a running cluster, from what its members say now and said a moment ago. */
+import { decidingOf, votersOf } from '../../../../shared/view/deciding.ts';
+import type { RoleName } from '../../../../shared/view/endpoints.ts';
+import type { Member } from '../../../../shared/view/member.ts';
+import { countText } from '../../../../shared/view/text.ts';
+import { keyOf } from '../../api/overview.ts';
+import type { MemberState, Overview, Trouble } from '../../api/overview.ts';
+import type { Text } from '../../api/protocol.ts';
+import { text } from '../route.ts';
+import { LOGS_MAX } from './asker.ts';
+import { memberFindings, stateOf, troublesOf } from './findings.ts';
+import { hearingsOf, linkFindings, whoOf } from './hearings.ts';
+import { Lasting } from './lasting.ts';
+import { LogWatch, waitsOf } from './logs.ts';
+import { quorumOf, verdictOf } from './verdict.ts';
+import { NOTHING, byRoleAndId, firstOf, isSame, msText } from './words.ts';
+
+export const SHOWN = { troubles: 6, logs: 12, waits: 8 } as const;
+/** After so long without a look, what the last one saw says nothing of what lasts. Milliseconds. */
+const GAP_MS = 10_000;
+
+export class Live {
+  #lasting = new Lasting();
+  #logs = new LogWatch();
+
+  overview(all: readonly Member[], notFound: ReadonlyMap<RoleName, Error>, nowMs: number): Overview {
+    if (nowMs - this.#lasting.nowMs > GAP_MS) [this.#lasting, this.#logs] = [new Lasting(), new LogWatch()];
+    this.#lasting.next(nowMs);
+    const members = membersOf(all);
+    const hearings = hearingsOf(members, nowMs);
+    const logs = this.#logs.look(members, nowMs);
+    const away = members.filter(isAway).map(whoOf);
+    const findings = [
+      ...members.flatMap((member) => memberFindings(member, hearings, nowMs)),
+      ...linkFindings(hearings, away, nowMs),
+      ...logs.findings,
+    ];
+    const voters = votersOf(all);
+    const quorum = quorumOf(voters);
+    const troubles = troublesOf(findings, this.#lasting);
+    const causes = troubles.filter((trouble) => !isEffect(trouble, troubles, voters.isEnough));
+    const stateFor = (member: Member): MemberState => ({
+      ...whoOf(member),
+      ...(stateOf(whoOf(member), troubles) ?? untroubled(member)),
+      fact: factOf(member, logs.lags.get(member.id)),
+      counts: member.place.role === 'acceptor' && voters.voting.includes(member.id),
+    });
+    return {
+      atMs: nowMs,
+      verdict: verdictOf(decidingOf(all, notFound), quorum, causes),
+      troubles: firstOf(causes, SHOWN.troubles),
+      members: members.map(stateFor),
+      quorum,
+      hearings,
+      logs: firstOf(logs.lines, SHOWN.logs, Math.max(logs.lines.length, ...members.map(logsBeyond))),
+      waits: firstOf(waitsOf(members, this.#lasting), SHOWN.waits),
+    };
+  }
+}
+
+/** One for each role and id. Spares that are no members are left to the view "members". */
+function membersOf(all: readonly Member[]): Member[] {
+  const rank = ({ said, spare }: Member): number => (typeof said === 'string' ? 0 : spare === undefined ? 2 : 1);
+  const listed = all.filter(({ spare }) => spare !== 'unlisted').sort((a, b) => rank(a) - rank(b));
+  const byKey = new Map(listed.map((member) => [keyOf(whoOf(member)), member]));
+  return [...byKey.values()].sort((a, b) => byRoleAndId(whoOf(a), whoOf(b)));
+}
+
+function isAway({ said }: Member): boolean {
+  return typeof said === 'string' || (said.role === 'acceptor' && !said.status.speaks);
+}
+
+/** A member is not ready because of another trouble of its own, or because acceptors are missing. */
+function isEffect({ kind, member, detail }: Trouble, troubles: readonly Trouble[], hasQuorum: boolean): boolean {
+  if (kind !== 'not-ready' || member === undefined) return false;
+  const causes = troubles.filter((other) => other.kind !== 'not-ready');
+  if (causes.some((other) => isSame(other.member, member))) return true;
+  return !hasQuorum && causes.length > 0 && detail.en.startsWith('acceptors: ');
+}
+
+function untroubled({ said }: Member): Pick<MemberState, 'health' | 'word'> {
+  return typeof said === 'string'
+    ? { health: 'unknown', word: text('not known', '未知') }
+    : { health: 'good', word: text('ready', '就绪') };
+}
+
+function factOf({ said }: Member, lag: number | undefined): Text {
+  if (typeof said === 'string') return NOTHING;
+  if (said.role === 'proposer') return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
+  if (said.role === 'learner')
+    return lag === undefined
+      ? text('keeps up', '没有落后')
+      : text(`${countText(lag, 'slot')} behind`, `落后 ${lag} 个槽位`);
+  const us = said.status.journal?.syncUs;
+  return us === undefined ? NOTHING : text(`fsync ${msText(us / 1_000)}`);
+}
+
+/** How many logs a member has, if it has more than it was asked for. */
+function logsBeyond({ said }: Member): number {
+  return typeof said !== 'string' && said.logs.length >= LOGS_MAX ? said.status.logs : 0;
+}

@@ -1,0 +1,146 @@
+/** The overview of a recording at one moment, as far as its events tell. */
+import type { Traced } from '../../../../shared/client/trace-merge.ts';
+import { formatBallot } from '../../../../shared/paxos/ballot.ts';
+import type { Recording } from '../../../../shared/view/trace/recording.ts';
+import { keyOf } from '../../api/overview.ts';
+import type { Hearing, LogLine, MemberState, Overview, Quorum, Verdict, Who } from '../../api/overview.ts';
+import { text } from '../route.ts';
+import { stateOf, troublesOf } from './findings.ts';
+import { linkFindings, talk } from './hearings.ts';
+import { SHOWN } from './live.ts';
+import { PROBES, sortedLines, tookOver } from './logs.ts';
+import { NOTHING, byRoleAndId, firstOf, isSame, msText, quoted } from './words.ts';
+
+/** So many messages in a row that do not arrive within so long are a silence. */
+const LOST_MIN = 3;
+const LOST_MS = 1_000;
+/** A file may name any number of members. */
+const MEMBERS_MAX = 50;
+
+/** One direction between two members. */
+interface Way {
+  isHeard: boolean;
+  /** Messages that were sent since the last one arrived, and when the first of them was. */
+  lost: number;
+  lostAtMs: number;
+}
+
+/** `at`: milliseconds after the first event. Default: the end. */
+export function recordedOverview({ events: all, remarks }: Recording, at = Infinity): Overview {
+  const firstAtMs = all.reduce((first, { wallMs }) => Math.min(first, wallMs), Infinity);
+  const lastAtMs = all.reduce((last, { wallMs }) => Math.max(last, wallMs), 0);
+  const atMs = Math.min(lastAtMs, firstAtMs + at);
+  const events = all.filter(({ wallMs }) => wallMs <= atMs);
+  const members = [...new Map(all.map(({ member }) => [keyOf(member), member])).values()]
+    .slice(0, MEMBERS_MAX)
+    .sort(byRoleAndId);
+  const hearings = hearingsOf(events, members, atMs);
+  const troubles = troublesOf(linkFindings(hearings, [], atMs), {
+    since: (_key, forMs = 0) => ({ sinceMs: atMs - forMs, orEarlier: false }),
+    hasLasted: () => true,
+  }).map((trouble) => ({
+    ...trouble,
+    detail: text(
+      'Messages were sent, and the recording does not show them arrive: a link is cut, or a member is down.',
+      '消息已发出，但记录中没有它们到达：链路中断，或者有成员停止了。',
+    ),
+  }));
+  const lastSeen = new Map(events.map(({ member, wallMs }) => [keyOf(member), wallMs]));
+  const states = members.map((member): MemberState => {
+    const seenAt = lastSeen.get(keyOf(member));
+    const trouble = stateOf(member, troubles);
+    const ago = seenAt === undefined ? undefined : msText(atMs - seenAt);
+    return {
+      ...member,
+      health: trouble?.health ?? (ago === undefined ? 'unknown' : 'good'),
+      word: trouble ? text('silent', '无声') : ago === undefined ? text('not seen', '未出现') : text('seen', '已出现'),
+      fact: ago === undefined ? NOTHING : text(`${ago} ago`, `${ago} 前`),
+      counts: member.role === 'acceptor' && ago !== undefined && trouble === undefined,
+    };
+  });
+  return {
+    atMs,
+    verdict: verdictOf(events, remarks.findLast(({ wallMs }) => wallMs <= atMs)?.remark, atMs),
+    troubles: firstOf(troubles, SHOWN.troubles),
+    members: states,
+    quorum: quorumOf(states),
+    hearings,
+    logs: firstOf(sortedLines(linesOf(events)), SHOWN.logs),
+    waits: firstOf([], 0),
+    span: { firstAtMs, lastAtMs },
+  };
+}
+
+function verdictOf(events: readonly Traced[], remark: string | undefined, atMs: number): Verdict {
+  const chosen = events.findLast(({ kind }) => kind === 'chosen' || kind === 'learned');
+  const ago = msText(atMs - (chosen?.wallMs ?? 0));
+  return {
+    health: 'unknown',
+    canDecide: null,
+    title:
+      chosen === undefined
+        ? text('No value has been chosen so far', '至此还没有值被选定')
+        : text(`The last value was chosen ${ago} before`, `最近一个值在 ${ago} 前被选定`),
+    why:
+      remark === undefined
+        ? text('A recording shows what happened, not what was possible.', '记录只说明发生了什么，不说明什么是可能的。')
+        : text(`The last remark: ${quoted(remark)}`, `最近的备注：${quoted(remark)}`),
+  };
+}
+
+function quorumOf(states: readonly MemberState[]): Quorum {
+  const acceptors = states.filter(({ role }) => role === 'acceptor').length;
+  const voting = states.filter(({ counts }) => counts).length;
+  const words = text(
+    `${voting} of ${acceptors} acceptors are seen and not silent. A recording does not name the quorum system.`,
+    `${acceptors} 个接受者中有 ${voting} 个已出现且未失去联系。记录中没有法定人数的设置。`,
+  );
+  return { health: 'unknown', acceptors, voting, needed: null, words };
+}
+
+function hearingsOf(events: readonly Traced[], members: readonly Who[], atMs: number): Hearing[] {
+  const ways = new Map<string, Way>();
+  const wayOf = (from: Who, to: Who): Way => {
+    const key = `${keyOf(from)} ${keyOf(to)}`;
+    const way = ways.get(key) ?? { isHeard: false, lost: 0, lostAtMs: 0 };
+    ways.set(key, way);
+    return way;
+  };
+  for (const { kind, member, peer, wallMs } of events) {
+    if (peer === undefined) continue;
+    if (kind === 'received') Object.assign(wayOf(peer, member), { isHeard: true, lost: 0 });
+    if (kind !== 'sent') continue;
+    for (const to of members) {
+      // Number 0 stands for all of a role.
+      if (peer.id === 0 ? to.role !== peer.role : !isSame(to, peer)) continue;
+      const way = wayOf(member, to);
+      if (way.lost++ === 0) way.lostAtMs = wallMs;
+    }
+  }
+  const hearingOf = (from: Who, to: Who): Hearing => {
+    const { isHeard, lost, lostAtMs } = wayOf(from, to);
+    if (lost >= LOST_MIN && atMs - lostAtMs >= LOST_MS) return { from, to, state: 'silent', sinceMs: lostAtMs };
+    return { from, to, state: isHeard ? 'heard' : 'unknown' };
+  };
+  return members.flatMap((from) => members.filter((to) => talk(from, to)).map((to) => hearingOf(from, to)));
+}
+
+function linesOf(events: readonly Traced[]): LogLine[] {
+  const lines = new Map<string, LogLine>();
+  const lastLeaders = new Map<string, number>();
+  const none = { health: 'unknown', leader: null, note: text('none seen', '未见领导者') } as const;
+  for (const { kind, log, member, word, protocol, ballot, first = 0, count } of events) {
+    if (!['leader', 'chosen', 'learned'].includes(kind) || log.startsWith(PROBES)) continue;
+    let line = lines.get(log) ?? { log, ...none, ballot: null, chosen: 0 };
+    if (kind !== 'leader') line = { ...line, chosen: Math.max(line.chosen, first + count) };
+    // A recording may begin after the election.
+    const last = lastLeaders.get(log);
+    if (kind === 'leader' ? word === 'taken' : kind === 'chosen' && protocol === 'multi' && last === undefined) {
+      const note = tookOver(last === member.id ? undefined : last);
+      line = { ...line, health: 'good', leader: member.id, note, ballot: ballot ? formatBallot(ballot) : null };
+      lastLeaders.set(log, member.id);
+    } else if (kind === 'leader' && line.leader === member.id) line = { ...line, ...none };
+    lines.set(log, line);
+  }
+  return [...lines.values()];
+}

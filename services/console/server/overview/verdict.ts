@@ -1,0 +1,71 @@
+/** The verdict of `synodctl status` as a headline, and the quorum in words. */
+import type { Deciding, Voters } from '../../../../shared/view/deciding.ts';
+import { bitCount } from '../../../../shared/paxos/quorum/quorum.ts';
+import { keyOf } from '../../api/overview.ts';
+import type { Quorum, Trouble, Verdict } from '../../api/overview.ts';
+import type { Text } from '../../api/protocol.ts';
+import { text } from '../route.ts';
+import { nameOf, quoted } from './words.ts';
+
+/** By the words that begin a summary. */
+const REASONS: Readonly<Record<string, Text>> = {
+  'NO QUORUM': text('no quorum', '达不到法定人数'),
+  'NO ROOM': text('journals are full', 'journal 已写满'),
+  'NO PROPOSER': text('no proposer', '没有提议者'),
+  'NO LEARNER': text('no learner', '没有学习者'),
+  'NO ELECTIONS': text('no new leader can be elected', '无法选出新的领导者'),
+  'NOT READY': text('no proposer is ready', '没有就绪的提议者'),
+  'VALUES MISSING': text('values are missing', '有值缺失'),
+  'QUORUMS DIFFER': text('quorum systems differ', '法定人数的设置不一致'),
+  'CLUSTERS DIFFER': text('the members belong to different clusters', '成员属于不同的集群'),
+  'SAME ID': text('two members have the same id', '两个成员的 id 相同'),
+};
+
+export function verdictOf({ canDecide, summary }: Deciding, quorum: Quorum, troubles: readonly Trouble[]): Verdict {
+  const [, code = '', rest = summary] = /^([A-Z ]+): (.*)$/s.exec(summary) ?? [];
+  const reason = REASONS[code];
+  const head =
+    canDecide === null
+      ? text('It is not known whether the cluster can decide', '不知道集群能否做出决定')
+      : canDecide
+        ? text('The cluster can decide', '集群可以做出决定')
+        : text('The cluster cannot decide', '集群无法做出决定');
+  const [en, zh] = canDecide === true ? [', but ', '，但'] : [': ', '：'];
+  const title = reason === undefined ? head : text(head.en + en + reason.en, head.zh + zh + reason.zh);
+  const said = `${quoted(rest.charAt(0).toUpperCase() + rest.slice(1).replace('; see below', ''))}.`;
+  const why = code === 'OK' ? quorum.words : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
+  const look = lookAt(troubles);
+  const isWell = code === 'OK' && troubles.length === 0;
+  const health = canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad';
+  return { health, canDecide, title, why: text(why.en + look.en, why.zh + look.zh) };
+}
+
+/** Those with the first kind of trouble: the others are often its effects. */
+function lookAt(troubles: readonly Trouble[]): Text {
+  const first = troubles.flatMap(({ kind, member }) => (kind === troubles[0]?.kind ? (member ?? []) : []));
+  if (first.length === 0) return text('');
+  const names = nameOf(...new Map(first.map((member) => [keyOf(member), member])).values());
+  return text(` Look at ${names.en}.`, `请查看${names.zh}。`);
+}
+
+export function quorumOf({ ids, voting: { length: voting }, quorum, isEnough }: Voters): Quorum {
+  const acceptors = ids.length;
+  const can = text(`${voting} of ${acceptors} acceptors can vote`, `${acceptors} 个接受者中有 ${voting} 个可以投票`);
+  if (quorum === undefined) {
+    const words = text('The members do not tell one quorum system.', '成员没有给出一致的法定人数。');
+    return { health: 'unknown', acceptors, voting, needed: null, words };
+  }
+  const fewest = Math.min(...quorum.minimal('phase2').map(bitCount));
+  const masks = Array.from({ length: 1 << acceptors }, (_, mask) => mask);
+  const isBySize = masks.every((mask) => bitCount(mask) !== fewest || quorum.isPhase2(mask));
+  const needs = isBySize
+    ? text(`a value needs ${fewest}`, `选定一个值需要 ${fewest} 个`)
+    : text(`they are ${isEnough ? 'a' : 'no'} quorum (${quorum.name})`, `它们${isEnough ? '' : '不'}构成法定人数（${quorum.name}）`);
+  return {
+    health: isEnough ? (voting === acceptors ? 'good' : 'warn') : 'bad',
+    acceptors,
+    voting,
+    needed: isBySize ? fewest : null,
+    words: text(`${can.en}; ${needs.en}.`, `${can.zh}；${needs.zh}。`),
+  };
+}

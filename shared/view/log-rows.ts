@@ -1,0 +1,127 @@
+/** One log as all roles together see it. */
+import { formatBallot } from '../paxos/ballot.ts';
+import { readBallot } from '../wire/codec/fields.ts';
+import type { Ballot } from '../wire/gen/synod/v1/common.ts';
+import { LogState } from '../wire/gen/synod/v1/common.ts';
+import { Leading } from '../wire/gen/synod/v1/proposer.ts';
+import type { Member, Said } from './member.ts';
+
+export interface LogRow {
+  readonly log: string;
+  readonly state: 'led' | 'fast-open' | 'closed' | 'unknown';
+  readonly leader: number | null;
+  readonly ballot: string | null;
+  /** One above the highest slot that any acceptor voted in. */
+  readonly end: number;
+  readonly watermark: number;
+  /** All slots below are applied, by learner. */
+  readonly applied: Readonly<Record<string, number>>;
+  readonly floor: number;
+  readonly inFlight: number;
+  readonly queued: number;
+  /** Where the log is stopped, what keeps votes from being trimmed, and what learners wait for. */
+  readonly notes: readonly string[];
+}
+
+/** The note of a stopped log begins with this. */
+export const STOPPED = 'STOPPED';
+
+type LogOf<R extends Said['role']> = Extract<Said, { role: R }>['logs'][number];
+
+interface Seen {
+  readonly acceptors: { readonly id: number; readonly log: LogOf<'acceptor'> }[];
+  readonly proposers: { readonly id: number; readonly log: LogOf<'proposer'> }[];
+  readonly learners: { readonly id: number; readonly log: LogOf<'learner'> }[];
+}
+
+/** One row a log, in the order of their names. */
+export function logRows(members: readonly Member[]): LogRow[] {
+  const seen = new Map<string, Seen>();
+  const at = (log: string): Seen => {
+    const found = seen.get(log) ?? { acceptors: [], proposers: [], learners: [] };
+    seen.set(log, found);
+    return found;
+  };
+  for (const { id, said } of members) {
+    if (typeof said === 'string') continue;
+    if (said.role === 'acceptor') for (const log of said.logs) at(log.log).acceptors.push({ id, log });
+    else if (said.role === 'proposer') for (const log of said.logs) at(log.log).proposers.push({ id, log });
+    else for (const log of said.logs) at(log.log).learners.push({ id, log });
+  }
+  return [...seen].sort(([a], [b]) => (a < b ? -1 : 1)).map(([log, by]) => rowOf(log, by));
+}
+
+function rowOf(log: string, { acceptors, proposers, learners }: Seen): LogRow {
+  // One that is cut off may not know yet that another has taken over.
+  const [leads] = proposers
+    .filter((each) => each.log.leading === Leading.LEADING_LEADS)
+    .sort((a, b) => (b.log.ballot?.round ?? 0) - (a.log.ballot?.round ?? 0));
+  const known = proposers.find((each) => each.log.leader !== undefined);
+  const promised = acceptors.reduce<LogOf<'acceptor'> | undefined>(
+    (best, { log: each }) => ((each.promised?.round ?? 0) > (best?.promised?.round ?? -1) ? each : best),
+    undefined,
+  );
+  const leader = leads?.id ?? promised?.leader ?? known?.log.leader ?? null;
+  return {
+    log,
+    state: leads === undefined ? stateText(promised?.state) : 'led',
+    leader,
+    ballot: ballotText(leads?.log.ballot ?? promised?.promised),
+    end: greatest([
+      ...acceptors.map((each) => (each.log.highest ?? -1) + 1),
+      ...learners.map((each) => each.log.seen),
+      leads?.log.next ?? 0,
+    ]),
+    watermark: greatest([...acceptors, ...proposers].map((each) => each.log.watermark)),
+    applied: Object.fromEntries(learners.map(({ id, log: each }) => [String(id), each.applied])),
+    floor: greatest(acceptors.map((each) => each.log.floor)),
+    inFlight: sum(proposers.map((each) => each.log.inFlight)),
+    queued: sum(proposers.map((each) => each.log.queued)),
+    notes: [
+      ...new Set([
+        ...stops('learner', learners),
+        ...stops('proposer', proposers),
+        ...acceptors.filter((each) => each.log.keptBecause !== '').map((each) => `kept: ${each.log.keptBecause}`),
+        ...learners
+          .filter((each) => each.log.waitsFor !== '')
+          .map((each) => `learner ${String(each.id)} waits: ${each.log.waitsFor}`),
+      ]),
+    ],
+  };
+}
+
+/** Where it is stopped, and why: members of a role that stopped it for one reason are named together. */
+function stops(
+  role: 'learner' | 'proposer',
+  members: readonly { readonly id: number; readonly log: { readonly stopped: string } }[],
+): string[] {
+  const by = new Map<string, string[]>();
+  for (const { id, log } of members)
+    if (log.stopped !== '') by.set(log.stopped, [...(by.get(log.stopped) ?? []), String(id)]);
+  return [...by].map(([reason, ids]) => `${STOPPED} at ${role} ${ids.join(' and ')}: ${reason}`);
+}
+
+function stateText(state: number | undefined): LogRow['state'] {
+  switch (state) {
+    case LogState.LOG_STATE_OPEN:
+      return 'fast-open';
+    case LogState.LOG_STATE_CLOSED:
+      return 'closed';
+    case LogState.LOG_STATE_LED:
+      return 'led';
+    default:
+      return 'unknown';
+  }
+}
+
+export function ballotText(ballot: Ballot | undefined): string | null {
+  return ballot === undefined ? null : formatBallot(readBallot(ballot, 'ballot'));
+}
+
+function greatest(numbers: readonly number[]): number {
+  return Math.max(0, ...numbers);
+}
+
+function sum(numbers: readonly number[]): number {
+  return numbers.reduce((total, each) => total + each, 0);
+}
