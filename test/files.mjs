@@ -12,6 +12,7 @@ export const LONG = {
   'test/sim/trace.test.ts': 18,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
+  'test/console/overview.test.ts': 30,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
@@ -81,6 +82,7 @@ export const USUAL = {
   'test/etcd/served.test.ts': 8,
   'test/hostile/messages.test.ts': 6,
   'test/hostile/rights.test.ts': 15,
+  'test/unit/console/overview.test.ts': 1,
   'test/integration/acceptor-follow.test.ts': 6,
   'test/integration/posing.test.ts': 8,
   'test/integration/faults.test.ts': 4,

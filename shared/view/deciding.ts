@@ -242,7 +242,7 @@ function linksOf({ status }: Said) {
 }
 
 function heardBy(said: Said): number[] {
-  return linksOf(said).flatMap((link) => (isHeard(link) ? [link.id] : []));
+  return linksOf(said).flatMap((link) => (isHeard(said, link) ? [link.id] : []));
 }
 
 /** For each proposer that answers, the acceptors that it hears and that do not say that they miss it. */
@@ -251,7 +251,7 @@ function reachedByProposers(members: readonly Member[]): number[][] {
     members.some(({ id, said }) => {
       if (id !== acceptor || typeof said === 'string' || said.role !== 'acceptor') return false;
       const link = linkOf(said, 'proposer', proposer);
-      return link !== undefined && !isHeard(link);
+      return link !== undefined && !isHeard(said, link);
     });
   return members.flatMap(({ id, said }) =>
     typeof said !== 'string' && said.role === 'proposer' ? [heardBy(said).filter((each) => !misses(each, id))] : [],

@@ -37,9 +37,7 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
   );
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, BRIEF_MS) };
   const found = await Promise.all(
-    unasked.map(({ acceptor: id, address }) =>
-      ask({ role: 'acceptor', id, address, listening: true }, wanted, brief),
-    ),
+    unasked.map(({ acceptor: id, address }) => ask({ role: 'acceptor', id, address, listening: true }, wanted, brief)),
   );
   const all = [...asked, ...found.filter(({ said }) => typeof said !== 'string')];
   return withConfigured(

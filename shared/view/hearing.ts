@@ -5,7 +5,7 @@ import type { RoleName } from './endpoints.ts';
 import type { Said } from './member.ts';
 
 /** Where a message is due about every second, so long without one is silence. Milliseconds. */
-export const SILENT_MS = 4_000;
+const SILENT_MS = 4_000;
 
 export const ON_WIRE: Readonly<Record<RoleName, Role>> = {
   acceptor: Role.ROLE_ACCEPTOR,
@@ -18,10 +18,14 @@ export function linkOf({ status }: Said, role: RoleName, id: number): Link | und
   return status.links.findLast((link) => link.role === ON_WIRE[role] && link.id === id);
 }
 
-/** Whether messages arrive on a link. */
-export function isHeard(link: Link): boolean {
-  // Acceptors say nothing while there is nothing to answer, unless they send pulses back, as earlier versions do not.
-  const isDue = link.role !== Role.ROLE_ACCEPTOR || link.roundTripUs !== undefined;
-  const isRecent = (link.heardMsAgo ?? 0) < SILENT_MS;
-  return link.connected && (isRecent || !isDue);
+/** Whether messages arrive on one of this member's links. */
+export function isHeard(hearer: Said, link: Link): boolean {
+  return link.connected && ((link.heardMsAgo ?? 0) < SILENT_MS || !isDue(hearer, link));
+}
+
+function isDue(hearer: Said, { role, roundTripUs }: Link): boolean {
+  // Acceptors of earlier versions send no pulses, and say nothing while there is nothing to answer.
+  if (role === Role.ROLE_ACCEPTOR) return roundTripUs !== undefined;
+  // Learners talk of their logs only.
+  return hearer.role !== 'learner' || hearer.status.logs > 0;
 }

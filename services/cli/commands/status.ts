@@ -290,7 +290,7 @@ function queuesOf(said: Said): { name: string; length: number; limit: number }[]
 /** `all`: also of Synod's own logs. */
 function notesOf(said: Said, all: boolean): string[] {
   const unheard = said.status.links
-    .filter((link) => !isHeard(link))
+    .filter((link) => !isHeard(said, link))
     .map(
       (link) =>
         `does not hear ${['', 'proposer', 'acceptor', 'learner', 'client'][link.role] ?? ''} ${String(link.id)}`,

@@ -84,7 +84,9 @@ function encodeOne(m: ToAcceptor): Buffer {
 }
 
 /** Decodes a proposer's frame. Throws INVALID_ARGUMENT; one bad message refuses the whole frame. */
-export function decodeSessionRequest(bytes: Uint8Array): { hello: Header | undefined; messages: ToAcceptor[] } & Pulsed {
+export function decodeSessionRequest(
+  bytes: Uint8Array,
+): { hello: Header | undefined; messages: ToAcceptor[] } & Pulsed {
   const frame = parse('synod.v1.SessionRequest', (b) => SessionRequest.decode(b), bytes);
   return {
     hello: frame.hello === undefined ? undefined : readHeader(frame.hello),

@@ -98,7 +98,9 @@ export function encodeFromLearner(messages: readonly FromLearner[]): Buffer {
 }
 
 /** Reads a learner's frame. Throws INVALID_ARGUMENT; one bad message refuses its whole frame. */
-export function decodeFollowRequest(bytes: Uint8Array): { hello: FollowHello | undefined; messages: FromLearner[] } & Pulsed {
+export function decodeFollowRequest(
+  bytes: Uint8Array,
+): { hello: FollowHello | undefined; messages: FromLearner[] } & Pulsed {
   const frame = parse('synod.v1.FollowRequest', (b) => FollowRequest.decode(b), bytes);
   return {
     hello: frame.hello === undefined ? undefined : readHello(frame.hello),

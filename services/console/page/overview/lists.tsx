@@ -27,7 +27,7 @@ export function Logs({ logs }: Pick<Overview, 'logs'>): VNode {
     return (
       <p class="empty">
         {t('No log is seen. The first proposal creates one:', '没有看到日志。第一个提议会建立日志：')}{' '}
-        <code>synodctl propose orders hello</code>
+        <code>synodctl propose hello</code>
       </p>
     );
   return (
@@ -51,7 +51,11 @@ export function Logs({ logs }: Pick<Overview, 'logs'>): VNode {
               </th>
               <td>
                 {leader !== null && <MemberName role="proposer" id={leader} />}{' '}
-                {health === 'bad' ? <State health={health}>{said(note)}</State> : <span class="hint">{said(note)}</span>}
+                {health === 'bad' ? (
+                  <State health={health}>{said(note)}</State>
+                ) : (
+                  <span class="hint">{said(note)}</span>
+                )}
               </td>
               <td class="mono muted">{ballot ?? '–'}</td>
               <td class="number">{count(chosen)}</td>

@@ -46,10 +46,7 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
         </Card>
         <Card
           title={t('Who hears whom', '谁听得到谁')}
-          hint={t(
-            'Messages from the member of a row to the member of a column, with the time of a round trip.',
-            '从每行的成员发往每列的成员的消息，以及一次往返的时间。',
-          )}
+          hint={t('A row speaks, a column listens. Times are round trips.', '行是发送方，列是接收方。时间是往返时间。')}
         >
           <Matrix overview={overview} />
           <MatrixLegend />

@@ -9,7 +9,8 @@ import type { Lasting } from './lasting.ts';
 import { about, isSame, logName, msText, quoted } from './words.ts';
 
 /** What one look sees. It is a trouble once it has lasted. */
-export interface Finding extends Pick<Trouble, 'kind' | 'member' | 'log' | 'title' | 'detail'> {
+export interface Finding extends Pick<Trouble, 'kind' | 'log' | 'title' | 'detail'> {
+  readonly member: Who;
   /** How long it has lasted, if a member knows. */
   readonly forMs?: number | undefined;
 }
@@ -43,8 +44,8 @@ export function troublesOf(findings: readonly Finding[], lasting: Pick<Lasting, 
   const order = Object.keys(KINDS);
   return findings
     .map(({ forMs, ...finding }): Trouble => {
-      const { kind, member, log } = finding;
-      const key = `${kind} ${kind === 'leaderless' || member === undefined ? (log ?? '') : keyOf(member)}`;
+      const { kind, member } = finding;
+      const key = `${kind} ${keyOf(member)}`;
       return { ...finding, key, health: KINDS[kind].health, ...lasting.since(key, forMs) };
     })
     .filter((trouble) => lasting.hasLasted(trouble, KINDS[trouble.kind].afterMs))

@@ -1,6 +1,7 @@
 /** Who hears whom, and whom a silence or a delay is to be blamed on. */
 import { isHeard, linkOf } from '../../../../shared/view/hearing.ts';
 import type { Member } from '../../../../shared/view/member.ts';
+import type { Link } from '../../../../shared/wire/gen/synod/v1/common.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Hearing, Who } from '../../api/overview.ts';
 import { text } from '../route.ts';
@@ -25,8 +26,10 @@ export function hearingsOf(members: readonly Member[], nowMs: number): Hearing[]
   );
 }
 
-function linkAt({ said }: Member, { place, id }: Member): ReturnType<typeof linkOf> {
-  return typeof said === 'string' ? undefined : linkOf(said, place.role, id);
+function linkAt({ said }: Member, { place, id }: Member): (Link & { isHeard: boolean }) | undefined {
+  if (typeof said === 'string') return undefined;
+  const link = linkOf(said, place.role, id);
+  return link && { ...link, isHeard: isHeard(said, link) };
 }
 
 function hearingOf(speaker: Member, hearer: Member, nowMs: number): Hearing {
@@ -38,13 +41,13 @@ function hearingOf(speaker: Member, hearer: Member, nowMs: number): Hearing {
   const link = isAsked ? back : linkAt(hearer, speaker);
   // An acceptor lists only those that have a stream to it.
   if (link === undefined) return { ...pair, state: pair.to.role === 'acceptor' ? 'silent' : 'unknown' };
-  if (!isHeard(link)) {
+  if (!link.isHeard) {
     if (isAsked) return { ...pair, state: 'unknown' };
     return { ...pair, state: 'silent', ...(link.heardMsAgo !== undefined && { sinceMs: nowMs - link.heardMsAgo }) };
   }
   const us = link.roundTripUs ?? back?.roundTripUs;
   // The last round trip says nothing of a link that has been cut since.
-  if (us === undefined || (back !== undefined && !isHeard(back))) return { ...pair, state: 'heard' };
+  if (us === undefined || back?.isHeard === false) return { ...pair, state: 'heard' };
   return { ...pair, state: us >= SLOW_MS * 1_000 ? 'slow' : 'heard', roundTripMs: us / 1_000 };
 }
 
@@ -56,7 +59,7 @@ interface Blamed {
 /** Few members that explain all these: again and again the one that is part of most. Of two, the one that does not hear. */
 function blame(hearings: readonly Hearing[]): Blamed[] {
   const blamed: Blamed[] = [];
-  for (let left = hearings; ; ) {
+  for (let left = hearings; ;) {
     const by = new Map<string, { member: Who; hearings: Hearing[] }>();
     for (const end of ['to', 'from'] as const)
       for (const hearing of left) {

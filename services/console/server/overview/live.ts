@@ -41,7 +41,7 @@ export class Live {
     const causes = troubles.filter((trouble) => !isEffect(trouble, troubles, voters.isEnough));
     const stateFor = (member: Member): MemberState => ({
       ...whoOf(member),
-      ...(stateOf(whoOf(member), troubles) ?? untroubled(member)),
+      ...(stateOf(whoOf(member), causes) ?? untroubled(member)),
       fact: factOf(member, logs.lags.get(member.id)),
       counts: member.place.role === 'acceptor' && voters.voting.includes(member.id),
     });
@@ -79,14 +79,17 @@ function isEffect({ kind, member, detail }: Trouble, troubles: readonly Trouble[
 }
 
 function untroubled({ said }: Member): Pick<MemberState, 'health' | 'word'> {
-  return typeof said === 'string'
-    ? { health: 'unknown', word: text('not known', '未知') }
+  if (typeof said === 'string') return { health: 'unknown', word: text('not known', '未知') };
+  // It is not to blame, so it must not catch the eye.
+  return (said.status.process?.notReady.length ?? 0) > 0
+    ? { health: 'unknown', word: text('waits', '等待中') }
     : { health: 'good', word: text('ready', '就绪') };
 }
 
 function factOf({ said }: Member, lag: number | undefined): Text {
   if (typeof said === 'string') return NOTHING;
-  if (said.role === 'proposer') return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
+  if (said.role === 'proposer')
+    return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
   if (said.role === 'learner')
     return lag === undefined
       ? text('keeps up', '没有落后')

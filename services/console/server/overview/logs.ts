@@ -47,11 +47,10 @@ export class LogWatch {
       .filter(({ log }) => !log.startsWith(PROBES));
     const before = this.#leaders;
     this.#leaders = new Map();
-    const findings: Finding[] = [];
+    const orphans: Orphan[] = [];
     const claims = claimsOf(members);
-    const lines = rows.map((row) =>
-      this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), findings),
-    );
+    const lines = rows.map((row) => this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans));
+    const findings = leaderless(orphans);
     const lags = this.#lags(rows, members, nowMs, findings);
     return { lines: sortedLines(lines), findings, lags };
   }
@@ -61,7 +60,7 @@ export class LogWatch {
     claims: readonly Claim[],
     members: readonly Member[],
     known: Leaders | undefined,
-    findings: Finding[],
+    orphans: Orphan[],
   ): LogLine {
     const { log, ballot } = row;
     const named = row.state === 'led' ? (row.leader ?? undefined) : undefined;
@@ -76,9 +75,10 @@ export class LogWatch {
       return { ...line, health: 'good', leader: named, note: tookOver(before) };
     const lost = isAsked && typeof proposer.said === 'string' ? whoOf(proposer) : undefined;
     const wanting = claims.find(({ leading, queued }) => leading === Leading.LEADING_CANDIDATE || queued > 0);
-    const finding = leaderless(log, lost, wanting?.member);
-    if (finding === undefined) return { ...line, health: 'unknown', leader: null, note: idleNote(row) };
-    findings.push(finding);
+    const member = lost ?? wanting?.member;
+    // A log that nobody writes to needs no leader.
+    if (member === undefined) return { ...line, health: 'unknown', leader: null, note: idleNote(row) };
+    orphans.push({ log, member, isLost: lost !== undefined });
     return { ...line, health: 'bad', leader: null, note: text('no leader', '没有领导者') };
   }
 
@@ -132,33 +132,44 @@ function chosenOf({ watermark, applied }: LogRow): number {
 }
 
 function idleNote({ state }: LogRow): Text {
-  return state === 'fast-open'
-    ? text('open for fast votes', '可快速投票')
-    : text('none needed now', '目前不需要');
+  return state === 'fast-open' ? text('open for fast votes', '可快速投票') : text('none needed now', '目前不需要');
 }
 
-/** A log that nobody writes to needs no leader. */
-function leaderless(log: string, lost: Who | undefined, wanting: Who | undefined): Finding | undefined {
-  const member = lost ?? wanting;
-  if (member === undefined) return undefined;
-  const why =
-    lost === undefined ? about(member, 'cannot take it', '无法接任') : about(member, 'led it', '曾是其领导者');
-  return {
-    kind: 'leaderless',
-    member,
-    log,
-    title: text(`The log ${logName(log)} has no leader: ${why.en}`, `日志 ${logName(log)} 没有领导者：${why.zh}`),
-    detail:
-      wanting === undefined
-        ? text('Its leader does not answer, and no other proposer has taken over.', '它的领导者没有应答，也没有别的提议者接任。')
-        : about(wanting, 'campaigns. It needs promises from a quorum, and a learner.', '正在竞选。它需要法定人数的承诺，以及一个学习者。'),
-  };
+/** A log that lacks a leader. `member`: its leader that is lost, or else a proposer that wants to lead it. */
+interface Orphan {
+  readonly log: string;
+  readonly member: Who;
+  readonly isLost: boolean;
+}
+
+/** One finding for all logs of a proposer. */
+function leaderless(orphans: readonly Orphan[]): Finding[] {
+  return orphans.flatMap(({ log, member, isLost }, at): Finding[] => {
+    const isOwn = (other: Orphan): boolean => other.member.id === member.id;
+    if (orphans.findIndex(isOwn) !== at) return [];
+    const { length } = orphans.filter(isOwn);
+    const name = logName(log);
+    const logs =
+      length === 1
+        ? text(`The log ${name} has`, `日志 ${name} `)
+        : text(`The log ${name} and ${length - 1} more have`, `${name} 等 ${length} 个日志`);
+    const why = isLost ? about(member, 'was the last', '是上一任') : about(member, 'tries in vain', '竞选未果');
+    const detail = isLost
+      ? text('It does not answer, and no other proposer has taken over.', '它没有应答，也没有别的提议者接任。')
+      : text(
+          'A new leader needs promises from a quorum, and a learner.',
+          '新的领导者需要法定人数的承诺，以及一个学习者。',
+        );
+    const title = text(`${logs.en} no leader: ${why.en}`, `${logs.zh}没有领导者：${why.zh}`);
+    return [{ kind: 'leaderless', member, log, title, detail }];
+  });
 }
 
 function lagFinding(member: Who, slots: number, log: string): Finding {
   return {
     kind: 'lag',
     member,
+    forMs: LAG_MS,
     title: about(member, `lags by ${countText(slots, 'slot')}`, `落后 ${slots} 个槽位`),
     detail: text(
       `It has not applied what was chosen over ${LAG_MS / 1_000} s ago, most of it in the log ${logName(log)}. Reads from it wait, or are old.`,

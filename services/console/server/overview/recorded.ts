@@ -25,8 +25,15 @@ interface Way {
   lostAtMs: number;
 }
 
+type Event = Traced & { readonly member: Who; readonly peer: Who | undefined };
+
+function isOfMembers(event: Traced): event is Event {
+  return event.member.role !== 'client' && event.peer?.role !== 'client';
+}
+
 /** `at`: milliseconds after the first event. Default: the end. */
-export function recordedOverview({ events: all, remarks }: Recording, at = Infinity): Overview {
+export function recordedOverview(recording: Recording, at = Infinity): Overview {
+  const all = recording.events.filter(isOfMembers);
   const firstAtMs = all.reduce((first, { wallMs }) => Math.min(first, wallMs), Infinity);
   const lastAtMs = all.reduce((last, { wallMs }) => Math.max(last, wallMs), 0);
   const atMs = Math.min(lastAtMs, firstAtMs + at);
@@ -60,7 +67,7 @@ export function recordedOverview({ events: all, remarks }: Recording, at = Infin
   });
   return {
     atMs,
-    verdict: verdictOf(events, remarks.findLast(({ wallMs }) => wallMs <= atMs)?.remark, atMs),
+    verdict: verdictOf(events, recording.remarks.findLast(({ wallMs }) => wallMs <= atMs)?.remark, atMs),
     troubles: firstOf(troubles, SHOWN.troubles),
     members: states,
     quorum: quorumOf(states),
@@ -71,7 +78,7 @@ export function recordedOverview({ events: all, remarks }: Recording, at = Infin
   };
 }
 
-function verdictOf(events: readonly Traced[], remark: string | undefined, atMs: number): Verdict {
+function verdictOf(events: readonly Event[], remark: string | undefined, atMs: number): Verdict {
   const chosen = events.findLast(({ kind }) => kind === 'chosen' || kind === 'learned');
   const ago = msText(atMs - (chosen?.wallMs ?? 0));
   return {
@@ -98,7 +105,7 @@ function quorumOf(states: readonly MemberState[]): Quorum {
   return { health: 'unknown', acceptors, voting, needed: null, words };
 }
 
-function hearingsOf(events: readonly Traced[], members: readonly Who[], atMs: number): Hearing[] {
+function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: number): Hearing[] {
   const ways = new Map<string, Way>();
   const wayOf = (from: Who, to: Who): Way => {
     const key = `${keyOf(from)} ${keyOf(to)}`;
@@ -125,7 +132,7 @@ function hearingsOf(events: readonly Traced[], members: readonly Who[], atMs: nu
   return members.flatMap((from) => members.filter((to) => talk(from, to)).map((to) => hearingOf(from, to)));
 }
 
-function linesOf(events: readonly Traced[]): LogLine[] {
+function linesOf(events: readonly Event[]): LogLine[] {
   const lines = new Map<string, LogLine>();
   const lastLeaders = new Map<string, number>();
   const none = { health: 'unknown', leader: null, note: text('none seen', '未见领导者') } as const;

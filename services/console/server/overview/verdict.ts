@@ -33,7 +33,8 @@ export function verdictOf({ canDecide, summary }: Deciding, quorum: Quorum, trou
   const [en, zh] = canDecide === true ? [', but ', '，但'] : [': ', '：'];
   const title = reason === undefined ? head : text(head.en + en + reason.en, head.zh + zh + reason.zh);
   const said = `${quoted(rest.charAt(0).toUpperCase() + rest.slice(1).replace('; see below', ''))}.`;
-  const why = code === 'OK' ? quorum.words : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
+  const why =
+    code === 'OK' ? quorum.words : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
   const look = lookAt(troubles);
   const isWell = code === 'OK' && troubles.length === 0;
   const health = canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad';
@@ -60,7 +61,10 @@ export function quorumOf({ ids, voting: { length: voting }, quorum, isEnough }: 
   const isBySize = masks.every((mask) => bitCount(mask) !== fewest || quorum.isPhase2(mask));
   const needs = isBySize
     ? text(`a value needs ${fewest}`, `选定一个值需要 ${fewest} 个`)
-    : text(`they are ${isEnough ? 'a' : 'no'} quorum (${quorum.name})`, `它们${isEnough ? '' : '不'}构成法定人数（${quorum.name}）`);
+    : text(
+        `they are ${isEnough ? 'a' : 'no'} quorum (${quorum.name})`,
+        `它们${isEnough ? '' : '不'}构成法定人数（${quorum.name}）`,
+      );
   return {
     health: isEnough ? (voting === acceptors ? 'good' : 'warn') : 'bad',
     acceptors,

@@ -5,9 +5,8 @@ import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 
 export const NOTHING = text('');
-export const ROLE_ORDER = ['proposer', 'acceptor', 'learner'] as const;
+const ROLE_ORDER = ['proposer', 'acceptor', 'learner'] as const;
 const ROLES_ZH = { proposer: '提议者', acceptor: '接受者', learner: '学习者' } as const;
-const NAMES_MAX = 4;
 
 export function byRoleAndId(a: Who, b: Who): number {
   return ROLE_ORDER.indexOf(a.role) - ROLE_ORDER.indexOf(b.role) || a.id - b.id;
@@ -17,13 +16,14 @@ export function isSame(a: Who | undefined, b: Who): boolean {
   return a?.role === b.role && a.id === b.id;
 }
 
-/** `acceptor 2`, or `acceptor 2, learner 1` */
+/** `acceptor 2`, or `acceptors 1, 2 and learner 1` */
 export function nameOf(...members: readonly Who[]): Text {
-  const named = members.slice(0, NAMES_MAX);
-  const more = members.length - named.length;
-  const en = named.map(({ role, id }) => `${role} ${id}`).join(', ');
-  const zh = named.map(({ role, id }) => `${ROLES_ZH[role]} ${id}`).join('、');
-  return more === 0 ? text(en, zh) : text(`${en} and ${more} more`, `${zh} 等 ${members.length} 个成员`);
+  const groups = ROLE_ORDER.flatMap((role) => {
+    const ids = members.flatMap((member) => (member.role === role ? member.id : [])).sort((a, b) => a - b);
+    if (ids.length === 0) return [];
+    return text(`${role}${ids.length > 1 ? 's' : ''} ${ids.join(', ')}`, `${ROLES_ZH[role]} ${ids.join('、')}`);
+  });
+  return text(groups.map(({ en }) => en).join(' and '), groups.map(({ zh }) => zh).join(' 和'));
 }
 
 /** A sentence that begins with a member. */
@@ -41,8 +41,9 @@ export function logName(log: string): string {
   return cutTo(showName(log), 60);
 }
 
-/** `0.4 ms`, `250 ms`, `3.2 s` */
+/** `85 µs`, `1.4 ms`, `250 ms`, `3.2 s` */
 export function msText(ms: number): string {
+  if (ms < 1) return `${Math.round(ms * 1_000)} µs`;
   return ms >= 1_000 ? `${(ms / 1_000).toFixed(1)} s` : `${ms.toFixed(ms < 10 ? 1 : 0)} ms`;
 }
 

@@ -1,0 +1,129 @@
+/** Goal: the overview blames the right member, and only for what lasts. Method: what members say is given, and so is the time. */
+import { expect, test } from '@jest/globals';
+import type { Overview } from '../../../services/console/api/overview.ts';
+import { Asker } from '../../../services/console/server/overview/asker.ts';
+import { Live } from '../../../services/console/server/overview/live.ts';
+import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
+import type { Traced } from '../../../shared/client/trace-merge.ts';
+import { decidingOf } from '../../../shared/view/deciding.ts';
+import { Endpoints } from '../../../shared/view/endpoints.ts';
+import type { RoleName } from '../../../shared/view/endpoints.ts';
+import { ON_WIRE } from '../../../shared/view/hearing.ts';
+import type { Member, Said } from '../../../shared/view/member.ts';
+import { readLine } from '../../../shared/view/trace/recording.ts';
+
+const ROLES: Readonly<Record<string, RoleName>> = { p: 'proposer', a: 'acceptor', l: 'learner' };
+const NAMES = ['p1', 'p2', 'a1', 'a2', 'a3', 'l1', 'l2'];
+const START_MS = 1e12;
+
+interface World {
+  /** Matches `p1>a2` where nothing has arrived that way for 9 s. */
+  readonly silent?: RegExp;
+  readonly slow?: RegExp;
+  readonly hasPulses?: boolean;
+  readonly setting?: string;
+  /** Of one log, by the learners' names. */
+  readonly applied?: Readonly<Record<string, number>>;
+}
+
+function cluster({ silent, slow, hasPulses = true, setting = 'majority', applied = {} }: World): Member[] {
+  const who = (name: string) => ({ role: ROLES[name.charAt(0)]!, id: Number(name.charAt(1)) });
+  return NAMES.map((name) => {
+    const { role, id } = who(name);
+    const links = NAMES.filter((other) => other !== name && !/^(l.p|a.a)/.test(name + other)).map((other) => ({
+      role: ON_WIRE[who(other).role],
+      id: who(other).id,
+      address: other,
+      connected: true,
+      heardMsAgo: silent?.test(`${other}>${name}`) ? 9_000 : 10,
+      roundTripUs: hasPulses && role !== 'acceptor' ? (slow?.test(name + other) ? 300_000 : 500) : undefined,
+    }));
+    const process = { quorumSetting: setting, notReady: [] };
+    const status = { process, links, led: 0, logs: 1, speaks: true, lost: [], stopped: [] };
+    const logs = name in applied ? [{ log: 'orders', applied: applied[name], seen: 0, waitsFor: '', stopped: '' }] : [];
+    return { place: { role, id, address: name, listening: true }, id, said: { role, status, logs } as unknown as Said };
+  });
+}
+
+/** The last of several looks, one a second. */
+function after(...worlds: World[]): Overview {
+  const live = new Live();
+  return worlds.map((world, at) => live.overview(cluster(world), new Map(), START_MS + at * 1_000)).at(-1)!;
+}
+
+const titles = ({ troubles }: Overview): string[] => troubles.shown.map(({ title }) => title.en);
+
+test('a healthy cluster has no trouble', () => {
+  expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });
+});
+
+test.each([
+  [/p1>a3/, 'acceptor 3 does not hear proposer 1', true],
+  [/a3>/, 'acceptor 3 is not heard by proposers 1, 2 and learners 1, 2', true],
+  [/a2/, 'acceptor 2 is cut off from proposers 1, 2 and learners 1, 2', false],
+])('the silence %s is blamed on one member, since its last message', (silent, title, isOneWay) => {
+  const overview = after({ silent });
+  expect(titles(overview)).toEqual([title]);
+  expect(overview.troubles.shown[0]!.sinceMs).toBe(START_MS - 9_000);
+  expect(overview.troubles.shown[0]!.detail.en.includes('one-way')).toBe(isOneWay);
+});
+
+test.each([/p.>a[12]/, /a[12]>p/])('status and the console see no quorum in the silence %s', (silent) => {
+  expect(decidingOf(cluster({ silent })).summary).toMatch(/^NO QUORUM/);
+  expect(after({ silent })).toMatchObject({ verdict: { canDecide: false }, quorum: { voting: 1, needed: 2 } });
+});
+
+test('idle acceptors of a version without pulses are not taken for silent', () => {
+  expect(after({ silent: /a.>/, hasPulses: false }).verdict.health).toBe('good');
+});
+
+test('a slow link is a trouble only if it lasts', () => {
+  const slow = { slow: /a2/ };
+  expect(titles(after(slow, {}, slow))).toEqual([]);
+  expect(titles(after(slow, slow, slow))).toEqual(['acceptor 2 has a slow link to proposers 1, 2 and learners 1, 2']);
+});
+
+test('a learner that is always a moment behind does not lag; one that stands still does', () => {
+  const seconds = [1, 2, 3, 4, 5];
+  expect(titles(after(...seconds.map((n) => ({ applied: { l1: n * 900, l2: n * 900 - 800 } }))))).toEqual([]);
+  expect(titles(after(...seconds.map((n) => ({ applied: { l1: n, l2: 1 } }))))).toEqual(['learner 2 lags by 4 slots']);
+});
+
+test('the mark of the quorum follows the quorum system', () => {
+  expect(after({ setting: 'sizes:1,3' }).quorum.needed).toBe(3);
+});
+
+test('a member that hangs holds up no look, and is asked only once', async () => {
+  const members = cluster({});
+  const asked: string[] = [];
+  const asker = new Asker(({ address }) => {
+    asked.push(address);
+    if (address === 'a2') return new Promise(() => undefined);
+    return Promise.resolve(members.find(({ place }) => place.address === address)!);
+  });
+  const reach = {
+    endpoints: new Endpoints(
+      members.map(({ place }) => place),
+      'a test',
+    ),
+    timeoutMs: 1,
+  };
+  await asker.gather(reach);
+  const silent = (await asker.gather(reach)).filter(({ said }) => typeof said === 'string');
+  expect(silent).toMatchObject([{ id: 2, said: 'no answer yet' }]);
+  expect(asked.filter((name) => name.startsWith('a'))).toEqual(['a1', 'a2', 'a3', 'a1', 'a3']);
+});
+
+test('in a recording, messages that do not arrive are a silence from then on', () => {
+  const event = (ms: number, kind: string, member: string, peer: string): Traced => {
+    const about = { message: 'accept', log: 'orders', ballot: '1.p1.00000000', first: 0, count: 1 };
+    return readLine(JSON.stringify({ wallMs: ms, atMs: ms, sequence: 1, kind, member, peer, ...about })) as Traced;
+  };
+  const events = [0, 1_000, 2_000, 3_000].flatMap((ms) => [
+    event(ms, 'sent', 'proposer 1', 'acceptors'),
+    ...(ms === 0 ? [1, 2] : [1]).map((id) => event(ms, 'received', `acceptor ${id}`, 'proposer 1')),
+  ]);
+  const recording = { events, remarks: [], dropped: 0, skipped: 0 };
+  expect(titles(recordedOverview(recording, 500))).toEqual([]);
+  expect(titles(recordedOverview(recording))).toEqual(['acceptor 2 does not hear proposer 1']);
+});
