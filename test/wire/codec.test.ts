@@ -295,7 +295,9 @@ describe('frames', () => {
   test('a batch is framed by hand as the generated code would read and write it', () => {
     for (const m of toAcceptor.slice(3, 5)) {
       const read = SessionRequest.decode(acceptor.encodeToAcceptor([m]));
-      expect(plain(read)).toEqual(plain({ hello: undefined, messages: [acceptor.writeToAcceptor(m)] }));
+      expect(plain(read)).toEqual(
+        plain({ hello: undefined, messages: [acceptor.writeToAcceptor(m)], pulse: undefined }),
+      );
     }
     const votes = FollowResponse.decode(learner.encodeToLearner(toLearner.slice(0, 1), 5));
     expect(Buffer.from(FollowResponse.encode(votes).finish()).length).toBe(
