@@ -15,6 +15,7 @@ export const LONG = {
   'test/console/proposals.test.ts': 25,
   'test/console/local.test.ts': 35,
   'test/console/login.test.ts': 12,
+  'test/console/overview.test.ts': 30,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
@@ -85,6 +86,7 @@ export const USUAL = {
   'test/etcd/served.test.ts': 8,
   'test/hostile/messages.test.ts': 6,
   'test/hostile/rights.test.ts': 15,
+  'test/unit/console/overview.test.ts': 1,
   'test/integration/acceptor-follow.test.ts': 6,
   'test/integration/posing.test.ts': 8,
   'test/integration/faults.test.ts': 4,
