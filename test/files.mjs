@@ -12,6 +12,7 @@ export const LONG = {
   'test/sim/trace.test.ts': 18,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
+  'test/console/members.test.ts': 40,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,

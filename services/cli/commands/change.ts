@@ -1,14 +1,13 @@
 /** `synodctl acceptor replace|add|remove`, `quorum set` and `configuration history` (R17). */
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import type { Newcomer } from '../../../shared/node/configurations/plan.ts';
-import { idsOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { isQuorumSetting, QUORUM_FORMS } from '../../../shared/paxos/quorum/setting.ts';
 import { parseHostPort } from '../../../shared/platform/config/values.ts';
-import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
-import type { OnProgress, Plan, Wish } from '../../../shared/view/configuration/acceptors.ts';
-import { secretOf, usualDataOf } from '../configuration/secret.ts';
-import type { Secret, SecretOptions } from '../configuration/secret.ts';
+import { acceptorsOf, withLocalAddresses } from '../../../shared/view/configuration/operator.ts';
+import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/view/configuration/acceptors.ts';
+import { secretOf, usualDataOf } from '../../../shared/view/configuration/secret.ts';
+import type { SecretOptions } from '../../../shared/view/configuration/secret.ts';
 import {
   doneLines,
   historyLines,
@@ -24,7 +23,7 @@ import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { readLine } from '../io.ts';
-import { FIRST_PORT, HOST, LOOKED_AT, START } from '../../../shared/client/local-ports.ts';
+import { START } from '../../../shared/client/local-ports.ts';
 import { showLine } from '../../../shared/view/text.ts';
 
 export interface ChangeOptions extends SecretOptions {
@@ -46,7 +45,7 @@ const TELL_MS = 1_000;
 export async function change(verb: Verb, args: readonly string[], options: ChangeOptions, context: Context) {
   const { io, json } = context;
   const wish = wishOf(verb, args, options);
-  const acceptors = acceptorsOf(context, secretOf(options, context));
+  const acceptors = acceptorsOf(context, io.signal, secretOf(options, context));
   const plan = await acceptors.plan(await withLocalAddresses(wish, acceptors, context)).catch((error: unknown) => {
     throw withSecretAdvice(error, context);
   });
@@ -69,7 +68,7 @@ export async function change(verb: Verb, args: readonly string[], options: Chang
 }
 
 export async function configurationHistory(context: Context): Promise<number> {
-  const { history, proposed } = await acceptorsOf(context).look();
+  const { history, proposed } = await acceptorsOf(context, context.io.signal).look();
   const { io, json } = context;
   for (const line of json ? history.map((each) => JSON.stringify(each)) : historyLines(history)) io.out(line);
   if (proposed !== undefined)
@@ -77,11 +76,6 @@ export async function configurationHistory(context: Context): Promise<number> {
       showLine(`A further change has votes, and is not known to be agreed: ${proposed.change}, by ${proposed.by}`),
     );
   return OK;
-}
-
-function acceptorsOf({ endpoints, tls, timeoutMs, io }: Context, secret?: Secret): Acceptors {
-  const addresses = endpoints.reachable('acceptor');
-  return new Acceptors({ addresses, tls, secret: secret?.text, secretTo: secret?.to, timeoutMs, signal: io.signal });
 }
 
 /** Throws UsageError. */
@@ -111,20 +105,6 @@ function newcomerOf(given: string): Newcomer {
 
 function idOf(given: string): number {
   return parseNumber(given, 'the id of an acceptor', 1, 65_535);
-}
-
-/** In a local cluster, the id says where a further acceptor listens. The first ones are in the settings. */
-async function withLocalAddresses(
-  wish: Wish,
-  acceptors: Acceptors,
-  { endpoints: { portBase } }: Context,
-): Promise<Wish> {
-  const { add = [] } = wish;
-  if (portBase === undefined || add.every(({ address }) => address !== undefined)) return wish;
-  const first = (await acceptors.look()).history.filter(({ number }) => number === 1).flatMap(idsOf);
-  const local = (id: number): string | undefined =>
-    first.includes(id) || id > LOOKED_AT ? undefined : `${HOST}:${String(portBase + FIRST_PORT.acceptor + id - 1)}`;
-  return { ...wish, add: add.map(({ acceptor, address }) => ({ acceptor, address: address ?? local(acceptor) })) };
 }
 
 function withSecretAdvice(error: unknown, { tls, endpoints }: Context): unknown {

@@ -1,11 +1,10 @@
 /** `synodctl leader move` and `synodctl learner forget`: what an operator has a cluster do. */
 import { clientHeader } from '../../../shared/client/client.ts';
-import { ClientError } from '../../../shared/client/index.ts';
 import { readClientLog } from '../../../shared/wire/codec/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { OK, parseNumber } from '../context.ts';
-import { ask, askAny } from '../../../shared/view/reach.ts';
+import { askToLead } from '../../../shared/view/leader.ts';
+import { askAny } from '../../../shared/view/reach.ts';
 import type { Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { showLine, showName } from '../../../shared/view/text.ts';
@@ -14,16 +13,8 @@ import { ballotText } from './log-rows.ts';
 export async function moveLeader(log: string, proposer: string, context: Context): Promise<number> {
   readClientLog(log);
   const to = proposer === 'any' ? 0 : parseNumber(proposer, 'PROPOSER', 1, 65_535);
-  const request = { header: clientHeader(), log, to };
   context.io.changing?.();
-  const { moveLeader: method } = ProposerServiceService;
-  const answer = await askAny(context, 'proposer', method, request, { repeatable: to !== 0 }).catch(
-    (error: unknown) => {
-      // Only who leads can move a log, and whoever refused for that names it.
-      if (!(error instanceof ClientError) || error.leader === undefined || error.outcome !== 'none') throw error;
-      return ask(context, 'proposer', error.leader, method, request, context.timeoutMs);
-    },
-  );
+  const answer = await askToLead(context, log, to);
   const ballot = ballotText(answer.ballot);
   const { from, leader } = answer;
   if (context.json) context.io.out(JSON.stringify({ log, from: from ?? null, leader, ballot }));

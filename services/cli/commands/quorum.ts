@@ -7,7 +7,6 @@ import {
   ACCEPTORS_MIN,
   UnsafeQuorumsError,
   bitCount,
-  gridsOf,
   membersOf,
   survives,
   type QuorumPhase,
@@ -17,6 +16,7 @@ import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
+import { legalSystems } from '../../../shared/view/configuration/operator.ts';
 import { table } from '../../../shared/view/table.ts';
 import { showLine } from '../../../shared/view/text.ts';
 
@@ -152,18 +152,6 @@ const SIX = [
 
 function isSixByMajority({ system, acceptors }: SystemRow): boolean {
   return system === 'majority' && acceptors.length === 6;
-}
-
-/** Majorities, the smallest sizes that are safe, and grids. */
-function legalSystems(ids: readonly number[]): QuorumSystem[] {
-  const n = ids.length;
-  const settings = [
-    'majority',
-    ...Array.from({ length: n }, (_, i) => `sizes:${String(n - i)},${String(i + 1)}`),
-    ...gridsOf(n).filter((each) => !each.startsWith('grid:1x') && !each.endsWith('x1')),
-  ];
-  const systems = settings.map((setting) => quorumSystem(setting, ids));
-  return systems.filter((system, at) => systems.findIndex((other) => other.setting === system.setting) === at);
 }
 
 function countText(phase: PhaseRow | null): string {

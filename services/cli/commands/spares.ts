@@ -1,5 +1,5 @@
 /** What `synodctl status` tells a person to do about a spare (R17). */
-import { usualDataOf } from '../configuration/secret.ts';
+import { usualDataOf } from '../../../shared/view/configuration/secret.ts';
 import type { Context } from '../context.ts';
 import type { EndpointOptions } from '../../../shared/view/endpoints.ts';
 import { DEFAULT_PORT_BASE, START } from '../../../shared/client/local-ports.ts';

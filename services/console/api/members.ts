@@ -1,1 +1,190 @@
-export interface MembersApi {}
+/** The view "members". Acceptors are named by their ids, sizes are bytes, times are milliseconds. */
+import type { Act, Feed, Health, Nothing, Query, Role, Text } from './protocol.ts';
+
+export interface Verdict {
+  readonly health: Health;
+  readonly text: Text;
+}
+
+export interface Seat {
+  readonly id: number;
+  /** `full`: it promises, and takes no new votes. `pretended`: lost only in a what-if. */
+  readonly state: 'up' | 'full' | 'out' | 'pretended';
+  /** Only in a weighted system. */
+  readonly weight: number | undefined;
+}
+
+export interface Phase {
+  readonly phase: 'phase1' | 'phase2' | 'fast';
+  /** Who makes a quorum: `any 2 of 3`. */
+  readonly rule: Text;
+  readonly verdict: Verdict;
+  /** The smallest quorums, each with those that it lacks. A sample: `more` are left out. */
+  readonly quorums: readonly { readonly ids: readonly number[]; readonly lacks: readonly number[] }[];
+  readonly more: number;
+}
+
+/** The quorums, given who is out. */
+export interface Quorums {
+  readonly seats: readonly Seat[];
+  /** Only in a grid, which is filled row by row. */
+  readonly columns: number | undefined;
+  readonly phases: readonly Phase[];
+  readonly verdict: Verdict;
+}
+
+/** All ways to lose `count` further acceptors. */
+export interface Losses {
+  readonly count: number;
+  readonly verdict: Verdict;
+  /** good: all goes on. warn: leaders go on, and none can be elected. bad: nothing can be chosen. A sample: `more` are left out. */
+  readonly ways: readonly { readonly ids: readonly number[]; readonly health: Health }[];
+  readonly more: number;
+}
+
+export interface Certificate {
+  /** Its URI, or its subject. */
+  readonly of: string;
+  readonly issuer: string;
+  readonly untilMs: number;
+  readonly verdict: Verdict;
+}
+
+export interface QueueRow {
+  readonly name: string;
+  readonly length: number;
+  readonly limit: number;
+  readonly refused: number;
+}
+
+/** What is undefined does not apply to its role, or was not told. */
+export interface MemberRow {
+  /** As in the address of the page: `acceptor-2`. */
+  readonly name: string;
+  readonly role: Role;
+  readonly id: number;
+  readonly address: string;
+  readonly state: Verdict;
+  readonly notes: readonly Text[];
+  /** `lost`: it runs under a member's id on another disk. `unlisted`: it is new, or was removed. */
+  readonly spare?: 'lost' | 'unlisted' | undefined;
+  readonly version?: string | undefined;
+  readonly uptimeMs?: number | undefined;
+  readonly disk?: string | undefined;
+  readonly logs?: number | undefined;
+  readonly journal?: { readonly bytes: number; readonly bytesMax: number; readonly health: Health; readonly keptBecause: string } | undefined;
+  readonly storeBytes?: number | undefined;
+  /** In the log where it is furthest behind. */
+  readonly lag?: { readonly slots: number; readonly log: string; readonly waitsFor: string } | undefined;
+  readonly leads?: number | undefined;
+  /** The fullest one, unless all are empty. */
+  readonly queue?: QueueRow | undefined;
+  readonly certificate?: Certificate | undefined;
+}
+
+export interface MemberDetail extends MemberRow {
+  readonly queues: readonly QueueRow[];
+  readonly links: readonly { readonly role: Role; readonly id: number; readonly address: string; readonly isConnected: boolean }[];
+}
+
+export interface PastConfiguration {
+  readonly number: number;
+  readonly acceptors: readonly number[];
+  readonly quorum: string;
+  /** Empty, like `by`, and `atMs` 0, in the first. */
+  readonly change: string;
+  readonly by: string;
+  readonly atMs: number;
+}
+
+/** How far the last change has come. */
+export interface ChangeProgress {
+  readonly stage: 'agreed' | 'closed' | 'done';
+  readonly verdict: Verdict;
+  readonly members: readonly { readonly id: number; readonly verdict: Verdict; readonly copied: number; readonly logs: number; readonly trouble: string }[];
+}
+
+export interface Members {
+  readonly verdict: Verdict;
+  /** What else an operator should know first. */
+  readonly remarks: readonly Verdict[];
+  /** Undefined: the members that answer do not tell the quorum system. */
+  readonly quorums: Quorums | undefined;
+  readonly losses: readonly Losses[];
+  /** Settings that are safe for these acceptors. */
+  readonly systems: readonly string[];
+  /** The newest first; empty where no acceptor tells. */
+  readonly history: readonly PastConfiguration[];
+  readonly progress: ChangeProgress | undefined;
+  readonly members: readonly MemberRow[];
+  readonly hasTls: boolean;
+  /** The first few by name, of `led` in all. */
+  readonly leaders: readonly { readonly log: string; readonly leader: number; readonly canMove: boolean }[];
+  readonly led: number;
+  /** Lag is measured in at most so many logs, the first by name. */
+  readonly logsMax: number;
+}
+
+export const VERBS = ['replace', 'add', 'remove', 'quorum'] as const;
+export type Verb = (typeof VERBS)[number];
+
+export interface ChangeWish {
+  readonly verb: Verb;
+  /** Needed unless the verb is `quorum`. */
+  readonly id?: number | undefined;
+  readonly address?: string | undefined;
+  /** Default: the quorum system stays. */
+  readonly quorum?: string | undefined;
+}
+
+export interface Side {
+  readonly number: number;
+  readonly acceptors: readonly number[];
+  readonly quorum: string;
+  /** With all acceptors, and with those that answer now. */
+  readonly survives: Verdict;
+  readonly survivesNow: Verdict;
+}
+
+export interface Preview {
+  readonly changes: readonly Text[];
+  readonly risks: readonly Verdict[];
+  /** The same with synodctl. */
+  readonly command: string;
+}
+
+/** The ids of the two configurations of a preview. */
+export interface Previewed {
+  readonly present: string;
+  readonly successor: string;
+}
+
+export interface ChangePreview extends Preview {
+  readonly before: Side;
+  readonly after: Side;
+  readonly previewed: Previewed;
+}
+
+export interface MoveWish {
+  readonly log: string;
+  readonly to: number;
+}
+
+export interface MovePreview extends Preview {
+  /** The leader (0: none) and the number of the configuration. */
+  readonly previewed: { readonly from: number; readonly number: number };
+}
+
+export interface MembersApi {
+  readonly members: Feed<Nothing, Members>;
+  /** Null: there is no such member. */
+  readonly membersOne: Feed<{ readonly name: string }, MemberDetail | null>;
+  readonly membersWhatIf: Query<{ readonly lost: readonly number[] }, Quorums>;
+  /** Changes nothing. It needs the right all the same: it uses the operator's credentials, and has an acceptor call the given address. */
+  readonly membersPreview: Act<ChangeWish, ChangePreview>;
+  /** Answered once the change is agreed. ABORTED, outcome none, if it is no longer what was previewed. */
+  readonly membersChange: Act<{ readonly wish: ChangeWish; readonly previewed: Previewed }, { readonly number: number }>;
+  readonly membersMovePreview: Query<MoveWish, MovePreview>;
+  /** ABORTED, outcome none, if the leader or the configuration is no longer what was previewed. */
+  readonly membersMove: Act<MoveWish & Pick<MovePreview, 'previewed'>, { readonly leader: number }>;
+}

@@ -1,6 +1,93 @@
-import type { MembersApi } from '../api/members.ts';
+/** The view "members": configurations, quorums, every member, and the acts of an operator. */
+import { z } from 'zod';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { parseHostPort } from '../../../shared/platform/config/values.ts';
+import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
+import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
+import { gather } from '../../../shared/view/gather.ts';
+import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
+import { VERBS } from '../api/members.ts';
+import type { MemberDetail, MembersApi } from '../api/members.ts';
+import { certificateReader } from './members/certificates.ts';
+import { makeChange, previewChange } from './members/change.ts';
+import { makeMove, previewMove } from './members/move.ts';
+import { pictureOf, standingOf } from './members/picture.ts';
+import type { Look } from './members/picture.ts';
+import { quorumsOf } from './members/quorums.ts';
+import { LOGS_MAX, detailOf, rowOf } from './members/rows.ts';
+import { changes, shared } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
 
-export function membersRoutes(_setting: Setting): Routes<MembersApi> {
-  return {};
+const LOOK_MS = 1_000;
+
+const ID = z.int().min(1).max(65_535);
+const CONFIGURATION = z.string().max(64);
+const ADDRESS = z.string().max(300).refine((given) => (parseHostPort(given)?.port ?? 0) > 0, 'an address must be HOST:PORT');
+const WISH = z
+  .strictObject({ verb: z.enum(VERBS), id: ID.optional(), address: ADDRESS.optional(), quorum: z.string().min(1).max(QUORUM_MAX).optional() })
+  .refine(({ verb, id, quorum }) => (verb === 'quorum' ? quorum : id) !== undefined, 'name the acceptor, or the quorum system');
+const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
+
+export function membersRoutes(setting: Setting): Routes<MembersApi> {
+  const look = shared(LOOK_MS, looker(setting));
+  return {
+    members: {
+      kind: 'feed',
+      input: z.strictObject({}),
+      run: (_, { signal }) => changes(LOOK_MS, async () => pictureOf(await look()), signal),
+    },
+    membersOne: {
+      kind: 'feed',
+      input: z.strictObject({ name: z.string().max(100) }),
+      run: ({ name }, { signal }) => changes(LOOK_MS, async () => memberIn(await look(), name), signal),
+    },
+    membersWhatIf: {
+      kind: 'query',
+      input: z.strictObject({ lost: z.array(ID).max(ACCEPTORS_MAX) }),
+      run: async ({ lost }) => {
+        const standing = standingOf((await look()).members);
+        if (standing === undefined) throw new SynodError('UNAVAILABLE', 'the members that answer do not tell the quorums');
+        return quorumsOf(standing, lost);
+      },
+    },
+    membersPreview: { kind: 'act', right: 'operate', input: WISH, run: (wish, { signal }) => previewChange(setting, wish, signal) },
+    membersChange: {
+      kind: 'act',
+      right: 'operate',
+      input: z.strictObject({ wish: WISH, previewed: z.strictObject({ present: CONFIGURATION, successor: CONFIGURATION }) }),
+      run: async ({ wish, previewed }) => ({ number: await makeChange(setting, wish, previewed) }),
+    },
+    membersMovePreview: { kind: 'query', input: MOVE, run: async (wish) => previewMove(await setting.reach(), wish) },
+    membersMove: {
+      kind: 'act',
+      right: 'operate',
+      input: MOVE.extend({ previewed: z.strictObject({ from: z.int().min(0), number: z.int().min(1) }) }),
+      run: async ({ previewed, ...wish }) => ({ leader: await makeMove(await setting.reach(), wish, previewed) }),
+    },
+  };
+}
+
+function looker(setting: Setting): () => Promise<Look> {
+  const certificatesAt = certificateReader();
+  return async () => {
+    const reach = await setting.reach();
+    const members = await gather(reach, { all: true, logsMax: LOGS_MAX });
+    const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
+    const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
+    const [view, certificates] = await Promise.all([
+      new Acceptors({ addresses, tls: reach.tls, timeoutMs: reach.timeoutMs, signal: setting.stopping }).look().catch((error: unknown) => {
+        if (error instanceof SynodError) return undefined;
+        throw error;
+      }),
+      certificatesAt(reach, answering.map(({ address }) => address)),
+    ]);
+    return { members, view, certificates: reach.tls === undefined ? undefined : certificates };
+  };
+}
+
+function memberIn({ members, certificates }: Look, name: string): MemberDetail | null {
+  const named = members.filter(({ place, id }) => `${place.role}-${id}` === name);
+  // A spare may run under the id of a member.
+  const member = named.find(({ spare }) => spare === undefined) ?? named[0];
+  return member === undefined ? null : detailOf(rowOf(member, members, certificates?.get(member.place.address)), member);
 }

@@ -36,7 +36,7 @@ export function planLines(plan: Plan): string[] {
   ];
   return [
     `Configuration ${String(successor.number)} would follow: ${successor.change}.`,
-    ...differences(present, successor).map((line) => `  ${line}`),
+    ...differencesOf(present, successor).map(({ text }) => `  ${text}`),
     '',
     ...table(
       ['', 'acceptors', 'quorums', 'survives', 'right now'],
@@ -50,41 +50,65 @@ export function planLines(plan: Plan): string[] {
   ];
 }
 
+/** A sentence about a plan, and what it is about, for those who say it in another language. */
+export interface Remark<Kind> {
+  readonly kind: Kind;
+  readonly text: string;
+  readonly acceptor?: number;
+}
+
+const RISKS = {
+  noLearner:
+    'no learner is connected to the acceptor that was asked. New leaders need a learner, so afterwards logs take no values until one runs.',
+  noQuorumNow: 'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
+  noQuorumThen: 'too few of the later acceptors can take part, so the change will be refused.',
+  noReserve: 'afterwards, the loss of one more acceptor can stop the cluster.',
+  weaker: 'afterwards, the cluster survives fewer losses.',
+  noGain: 'the cluster gets more acceptors, and survives no more losses than before.',
+} as const;
+
+export type Risk = keyof typeof RISKS | 'full';
+export type Difference = 'leaves' | 'joins' | 'disk' | 'moves' | 'quorum';
+
 export function warningsOf(plan: Plan): string[] {
+  return risksOf(plan).map(({ text }) => text);
+}
+
+export function risksOf(plan: Plan): Remark<Risk>[] {
   const { present, successor, silentNow, fullThen, noLearner } = plan;
   const [before, after] = [lossesOf(present), lossesOf(successor)];
   const [now, then] = [lossesOf(present, silentNow), lossesOf(successor, outThen(plan))];
+  const holds: readonly (readonly [keyof typeof RISKS, boolean])[] = [
+    ['noLearner', noLearner],
+    ['noQuorumNow', now < 0],
+    ['noQuorumThen', then < 0],
+    ['noReserve', then === 0],
+    ['weaker', then > 0 && after < before],
+    ['noGain', successor.members.length > present.members.length && after === before],
+  ];
   return [
-    ...fullThen.map(
-      (id) =>
-        `the disk of acceptor ${String(id)} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
-    ),
-    noLearner &&
-      'no learner is connected to the acceptor that was asked. New leaders need a learner, so afterwards logs take no values until one runs.',
-    now < 0 &&
-      'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
-    then < 0 && 'too few of the later acceptors can take part, so the change will be refused.',
-    then === 0 && 'afterwards, the loss of one more acceptor can stop the cluster.',
-    then > 0 && after < before && 'afterwards, the cluster survives fewer losses.',
-    successor.members.length > present.members.length &&
-      after === before &&
-      'the cluster gets more acceptors, and survives no more losses than before.',
-  ].filter((warning) => warning !== false);
+    ...fullThen.map((acceptor) => ({
+      kind: 'full' as const,
+      acceptor,
+      text: `the disk of acceptor ${String(acceptor)} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
+    })),
+    ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
+  ];
 }
 
-function differences(present: Configuration, successor: Configuration): string[] {
+export function differencesOf(present: Configuration, successor: Configuration): Remark<Difference>[] {
   const ids = [...new Set([...idsOf(present), ...idsOf(successor)])].sort((a, b) => a - b);
-  const lines = ids.flatMap((id) => {
+  const remarks = ids.flatMap((id): Remark<Difference> | [] => {
     const [old, next] = [present, successor].map(({ members }) => members.find(({ acceptor }) => acceptor === id));
-    const name = `acceptor ${String(id)}`;
-    if (next === undefined) return `${name} leaves, with disk ${old?.disk ?? ''}`;
-    if (old === undefined) return `${name} joins at ${next.address}, with disk ${next.disk}`;
+    const says = (kind: Difference, what: string): Remark<Difference> => ({ kind, acceptor: id, text: `acceptor ${String(id)} ${what}` });
+    if (next === undefined) return says('leaves', `leaves, with disk ${old?.disk ?? ''}`);
+    if (old === undefined) return says('joins', `joins at ${next.address}, with disk ${next.disk}`);
     if (old.disk !== next.disk)
-      return `${name} goes on at ${next.address} with disk ${next.disk}; disk ${old.disk} never counts again`;
-    return old.address === next.address ? [] : `${name} moves from ${old.address} to ${next.address}`;
+      return says('disk', `goes on at ${next.address} with disk ${next.disk}; disk ${old.disk} never counts again`);
+    return old.address === next.address ? [] : says('moves', `moves from ${old.address} to ${next.address}`);
   });
-  const { quorum } = successor;
-  return present.quorum === quorum ? lines : [...lines, `the quorum system ${present.quorum} becomes ${quorum}`];
+  const text = `the quorum system ${present.quorum} becomes ${successor.quorum}`;
+  return present.quorum === successor.quorum ? remarks : [...remarks, { kind: 'quorum', text }];
 }
 
 function lossText(losses: number): string {

@@ -6,7 +6,7 @@ import { describe, expect, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
 import type { View } from '../../../shared/view/configuration/progress.ts';
-import { secretOf } from '../../../services/cli/configuration/secret.ts';
+import { secretOf } from '../../../shared/view/configuration/secret.ts';
 import { doneLines, lossesOf, progressLines } from '../../../shared/view/configuration/words.ts';
 import type { Context } from '../../../services/cli/context.ts';
 import { findEndpoints } from '../../../shared/view/endpoints.ts';

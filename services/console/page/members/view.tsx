@@ -1,5 +1,52 @@
+/** The view "members": who the cluster is, what it survives, and how an operator changes it. */
 import type { VNode } from 'preact';
+import type { Members } from '../../api/members.ts';
+import { useAddress } from '../address.ts';
+import { t } from '../language.ts';
+import { Await } from '../parts/card.tsx';
+import { useFeed } from '../requests.ts';
+import { Acts } from './acts.tsx';
+import { ConfigurationCard, LeadersCard } from './configuration.tsx';
+import { Detail } from './detail.tsx';
+import { Says } from './parts.tsx';
+import { LossesCard, QuorumsCard } from './quorums.tsx';
+import { Tables } from './tables.tsx';
 
 export function MembersView(): VNode {
-  return <h1>Members</h1>;
+  const { member } = useAddress().params;
+  return member === undefined ? <All /> : <Detail name={member} />;
+}
+
+function All(): VNode {
+  const loaded = useFeed('members', {});
+  return (
+    <>
+      <h1>{t('Members', '成员')}</h1>
+      <Await loaded={loaded}>{(cluster) => <Cluster cluster={cluster} />}</Await>
+    </>
+  );
+}
+
+function Cluster({ cluster }: { readonly cluster: Members }): VNode {
+  const { verdict, remarks, quorums } = cluster;
+  return (
+    <>
+      <div class={`members-verdict ${verdict.health}`} role="status">
+        <Says verdict={verdict} />
+        {remarks.map((remark, at) => (
+          <Says key={at} verdict={remark} />
+        ))}
+      </div>
+      <div class="members-top">
+        {quorums !== undefined && <QuorumsCard now={quorums} />}
+        <div class="stack">
+          {quorums !== undefined && <LossesCard losses={cluster.losses} />}
+          <ConfigurationCard cluster={cluster} />
+        </div>
+      </div>
+      <Tables cluster={cluster} />
+      <LeadersCard cluster={cluster} />
+      <Acts cluster={cluster} />
+    </>
+  );
 }

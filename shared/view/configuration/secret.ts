@@ -1,11 +1,12 @@
 /** Without TLS, only a caller that knows the cluster's secret may change the acceptors. */
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
-import { messageOf } from '../../../shared/base/errors.ts';
-import { START } from '../../../shared/client/local-ports.ts';
-import { readWhole } from '../../../shared/platform/whole-file.ts';
-import type { Context } from '../context.ts';
-import { UsageError } from '../../../shared/view/usage.ts';
+import { messageOf } from '../../base/errors.ts';
+import { START } from '../../client/local-ports.ts';
+import { readWhole } from '../../platform/whole-file.ts';
+import type { Endpoints, Surroundings } from '../endpoints.ts';
+import type { Reach } from '../reach.ts';
+import { UsageError } from '../usage.ts';
 
 export interface SecretOptions {
   readonly secret?: string;
@@ -22,7 +23,7 @@ export interface Secret {
 }
 
 /** From the flags, the environment, or the folder of the local cluster; undefined if there is none. */
-export function secretOf(options: SecretOptions, { io, endpoints, tls }: Context): Secret | undefined {
+export function secretOf(options: SecretOptions, { io, endpoints, tls }: Pick<Reach, 'endpoints' | 'tls'> & { readonly io: Pick<Surroundings, 'env'> }): Secret | undefined {
   if (tls !== undefined) return undefined;
   const folder = options.secret === undefined ? options.data : undefined;
   const given = folder === undefined ? (options.secret ?? io.env['SYNOD_SECRET']) : secretIn(folder);
@@ -33,7 +34,7 @@ export function secretOf(options: SecretOptions, { io, endpoints, tls }: Context
 }
 
 /** The data folder of `npm start` where that is the usual one; undefined if another cluster is meant, or the folder cannot be read. */
-export function usualDataOf({ portBase }: Context['endpoints']): string | undefined {
+export function usualDataOf({ portBase }: Endpoints): string | undefined {
   try {
     return runsIn(DATA, portBase) ? DATA : undefined;
   } catch {
@@ -42,7 +43,7 @@ export function usualDataOf({ portBase }: Context['endpoints']): string | undefi
 }
 
 /** Any local process can listen on a free port of the local cluster, and say that it is a member. The folder knows better. */
-function trusted(endpoints: Context['endpoints'], data: string | undefined): string[] {
+function trusted(endpoints: Endpoints, data: string | undefined): string[] {
   const isOwn = (id: number): boolean =>
     data === undefined || endpoints.portBase === undefined || existsSync(join(data, `acceptor-${String(id)}`));
   return endpoints.of('acceptor').flatMap(({ id, address }) => (isOwn(id) ? [address] : []));

@@ -1,0 +1,128 @@
+/** All that one member says of itself. */
+import { Fragment } from 'preact';
+import type { ComponentChildren, VNode } from 'preact';
+import type { MemberDetail } from '../../api/members.ts';
+import { linkTo } from '../address.ts';
+import { said, t } from '../language.ts';
+import { Await, Card } from '../parts/card.tsx';
+import { State, roleName } from '../parts/state.tsx';
+import { useFeed } from '../requests.ts';
+import { count, duration, size } from '../units.ts';
+import { Bar, Journal, MemberLink, Says, Table, dateText, lagText } from './parts.tsx';
+
+export function Detail({ name }: { readonly name: string }): VNode {
+  const loaded = useFeed('membersOne', { name });
+  const { value } = loaded;
+  return (
+    <>
+      <p>
+        <a href={linkTo('members')}>{t('← All members', '← 所有成员')}</a>
+      </p>
+      <h1 class="members-title">{value ? `${roleName(value.role)} ${value.id}` : name}</h1>
+      <Await loaded={loaded}>
+        {(member) => (member === null ? <p class="empty">{t('The cluster has no such member.', '集群没有这个成员。')}</p> : <Member member={member} />)}
+      </Await>
+    </>
+  );
+}
+
+function Member({ member }: { readonly member: MemberDetail }): VNode {
+  const { state, notes, queues, links } = member;
+  return (
+    <>
+      <div class={`members-verdict ${state.health}`} role="status">
+        <Says verdict={state} />
+        {notes.map((note, at) => (
+          <p key={at}>{said(note)}</p>
+        ))}
+      </div>
+      <div class="columns">
+        <Card title={t('Process and disk', '进程与磁盘')}>
+          <dl class="members-facts">
+            {factsOf(member).map(([term, fact]) => (
+              <Fragment key={term}>
+                <dt>{term}</dt>
+                <dd>{fact}</dd>
+              </Fragment>
+            ))}
+          </dl>
+        </Card>
+        {links.length > 0 && <Links links={links} />}
+        {queues.length > 0 && <Queues queues={queues} />}
+      </div>
+    </>
+  );
+}
+
+function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[] {
+  const { address, version, uptimeMs, disk, logs, journal, storeBytes, lag, leads, certificate } = member;
+  const facts: (readonly [string, ComponentChildren])[] = [
+    [t('Address', '地址'), <code>{address}</code>],
+    [t('Version', '版本'), version],
+    [t('Up for', '运行时间'), uptimeMs === undefined ? undefined : duration(uptimeMs)],
+    [t('Logs', '日志'), logs === undefined ? undefined : count(logs)],
+    [t('Logs led', '领导的日志'), leads === undefined ? undefined : count(leads)],
+    [t('Disk', '磁盘'), disk && <code>{disk}</code>],
+    [t('Journal', 'journal'), journal && <Journal row={member} />],
+    [t('Oldest segment kept by', '最旧的段被保留的原因'), journal?.keptBecause],
+    [t('On disk', '磁盘占用'), storeBytes === undefined ? undefined : size(storeBytes)],
+    [t('Lag', '落后'), lag && lagText(member)],
+    [t('Waits for', '正在等待'), lag?.waitsFor],
+    [t('Certificate of', '证书属于'), certificate && <code>{certificate.of}</code>],
+    [t('Signed by', '签发者'), certificate?.issuer],
+    [
+      t('Valid until', '有效期至'),
+      certificate && (
+        <span class="row">
+          {dateText(certificate.untilMs)} <Says verdict={certificate.verdict} />
+        </span>
+      ),
+    ],
+  ];
+  return facts.filter(([, fact]) => fact !== undefined && fact !== '');
+}
+
+function Links({ links }: Pick<MemberDetail, 'links'>): VNode {
+  const title = t('Connections', '连接');
+  return (
+    <Card title={title}>
+      <Table label={title} heads={[t('To', '对方'), t('State', '状态'), t('Address', '地址')]}>
+        {links.map(({ role, id, address, isConnected }, at) => (
+          <tr key={at}>
+            <th scope="row">
+              <MemberLink role={role} id={id} />
+            </th>
+            <td>
+              <State health={isConnected ? 'good' : 'warn'}>{isConnected ? t('connected', '已连接') : t('not connected', '未连接')}</State>
+            </td>
+            <td>
+              <code>{address}</code>
+            </td>
+          </tr>
+        ))}
+      </Table>
+    </Card>
+  );
+}
+
+function Queues({ queues }: Pick<MemberDetail, 'queues'>): VNode {
+  const title = t('Queues', '队列');
+  return (
+    <Card title={title} hint={t('Each has a limit. What does not fit is refused.', '每个队列都有上限。放不下的会被拒绝。')}>
+      <Table label={title} heads={[t('Queue', '队列'), t('Length and limit', '长度与上限'), t('Refused', '已拒绝')]}>
+        {queues.map(({ name, length, limit, refused }, at) => (
+          <tr key={at}>
+            <th scope="row">{name}</th>
+            <td>
+              <span class="members-filled">
+                <Bar part={length} of={limit} />
+                {`${count(length)} / ${count(limit)}`}
+              </span>
+            </td>
+            <td>{count(refused)}</td>
+          </tr>
+        ))}
+      </Table>
+    </Card>
+  );
+}

@@ -1,0 +1,83 @@
+/** Small parts that several cards of this view share. */
+import type { ComponentChildren, VNode } from 'preact';
+import type { MemberRow, Verb, Verdict } from '../../api/members.ts';
+import type { Health } from '../../api/protocol.ts';
+import { linkTo } from '../address.ts';
+import { said, t } from '../language.ts';
+import { Scroll } from '../parts/card.tsx';
+import { MemberName, State } from '../parts/state.tsx';
+import { count, size } from '../units.ts';
+
+export const NONE = '–';
+
+export function Says({ verdict }: { readonly verdict: Verdict }): VNode {
+  return <State health={verdict.health}>{said(verdict.text)}</State>;
+}
+
+export function MemberLink({ role, id }: Pick<MemberRow, 'role' | 'id'>): VNode {
+  return (
+    <a class={`members-link ${role}`} href={linkTo('members', { member: `${role}-${id}` })}>
+      <MemberName role={role} id={id} />
+    </a>
+  );
+}
+
+/** Words beside it must say the same. `health`: only trouble gets a colour. */
+export function Bar({ part, of, health = 'good' }: { readonly part: number; readonly of: number; readonly health?: Health }): VNode {
+  return (
+    <span class={`members-bar ${health === 'good' ? '' : health}`} aria-hidden="true">
+      <span style={{ width: `${Math.min(100, (100 * part) / Math.max(1, of))}%` }} />
+    </span>
+  );
+}
+
+export function Journal({ row: { journal } }: { readonly row: MemberRow }): VNode {
+  if (journal === undefined) return <>{NONE}</>;
+  const [bytes, most] = [size(journal.bytes), size(journal.bytesMax)];
+  return (
+    <span class="members-filled">
+      <Bar part={journal.bytes} of={journal.bytesMax} health={journal.health} />
+      {t(`${bytes} of ${most}`, `${bytes} / ${most}`)}
+    </span>
+  );
+}
+
+export function lagText({ lag }: MemberRow): string {
+  if (lag === undefined) return NONE;
+  if (lag.slots === 0) return t('none', '无');
+  return t(`${count(lag.slots)} ${lag.slots === 1 ? 'slot' : 'slots'} in ${lag.log}`, `${lag.log} 中 ${count(lag.slots)} 个槽位`);
+}
+
+/** `2026-12-27 16:20`, in the browser's time zone. */
+export function dateText(atMs: number): string {
+  return new Date(atMs).toLocaleString('sv').slice(0, 16);
+}
+
+export function verbName(verb: Verb): string {
+  return { replace: t('Replace', '替换'), add: t('Add', '添加'), remove: t('Remove', '移除'), quorum: t('Set', '设置') }[verb];
+}
+
+interface TableProps {
+  readonly label: string;
+  readonly heads: readonly string[];
+  readonly children: ComponentChildren;
+}
+
+export function Table({ label, heads, children }: TableProps): VNode {
+  return (
+    <Scroll label={label}>
+      <table>
+        <thead>
+          <tr>
+            {heads.map((head) => (
+              <th key={head} scope="col">
+                {head}
+              </th>
+            ))}
+          </tr>
+        </thead>
+        <tbody>{children}</tbody>
+      </table>
+    </Scroll>
+  );
+}

@@ -1,0 +1,68 @@
+/** The certificates that members show in a TLS handshake. */
+import { readFile } from 'node:fs/promises';
+import { isIP } from 'node:net';
+import { connect } from 'node:tls';
+import type { PeerCertificate } from 'node:tls';
+import { shortened } from '../../../../shared/base/errors.ts';
+import type { TlsFiles } from '../../../../shared/client/index.ts';
+import { parseHostPort } from '../../../../shared/platform/config/values.ts';
+import { namesIn } from '../../../../shared/platform/tls/identity.ts';
+import type { Reach } from '../../../../shared/view/reach.ts';
+import type { Certificate, Verdict } from '../../api/members.ts';
+import { verdict } from './quorums.ts';
+
+const DAY_MS = 86_400_000;
+const SOON_DAYS = 14;
+/** A member is asked no more often, once it has shown a certificate. */
+const KEPT_MS = 60_000;
+
+/** Gives the certificates at these addresses; none without TLS. It remembers only the addresses of the last call. */
+export function certificateReader(): (reach: Reach, addresses: readonly string[]) => Promise<Map<string, Certificate>> {
+  let known = new Map<string, { readonly atMs: number; readonly certificate: Certificate }>();
+  return async ({ tls, timeoutMs }, addresses) => {
+    if (tls === undefined) return new Map();
+    const read = addresses.map(async (address) => {
+      const kept = known.get(address);
+      if (kept !== undefined && performance.now() - kept.atMs < KEPT_MS) return [[address, kept] as const];
+      // The status of the member says why it cannot be reached.
+      const shown = await shownAt(address, tls, timeoutMs).catch(() => undefined);
+      return shown === undefined ? [] : [[address, { atMs: performance.now(), certificate: factsOf(shown) }] as const];
+    });
+    known = new Map((await Promise.all(read)).flat());
+    return new Map([...known].map(([address, { certificate }]) => [address, certificate]));
+  };
+}
+
+export function expiryOf(untilMs: number, nowMs: number): Verdict {
+  if (untilMs <= nowMs) return verdict('bad', 'expired', '已过期');
+  const days = Math.floor((untilMs - nowMs) / DAY_MS);
+  if (days === 0) return verdict('warn', 'less than a day left', '剩余不到一天');
+  return verdict(days < SOON_DAYS ? 'warn' : 'good', `${days} ${days === 1 ? 'day' : 'days'} left`, `剩余 ${days} 天`);
+}
+
+function factsOf({ subjectaltname = '', subject, issuer, valid_to: until }: PeerCertificate): Certificate {
+  const untilMs = Date.parse(until);
+  const of = namesIn(subjectaltname).find(({ kind }) => kind === 'URI')?.value ?? nameOf(subject);
+  return { of: shortened(of), issuer: shortened(nameOf(issuer)), untilMs, verdict: expiryOf(untilMs, Date.now()) };
+}
+
+/** Node leaves out a name that is empty. */
+function nameOf(name: object | undefined): string {
+  return Object.values(name ?? {}).join(', ');
+}
+
+/** Rejects unless the authority has signed it. Whose it is does not matter: that is what is shown, and nothing is sent. */
+async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Promise<PeerCertificate> {
+  const [ca, cert, key] = await Promise.all([files.ca, files.cert, files.key].map(async (file) => (file === undefined ? undefined : readFile(file))));
+  const { host = '', port = 0 } = parseHostPort(address) ?? {};
+  const servername = isIP(host) === 0 ? host : undefined;
+  const socket = connect({ host, port, servername, ca, cert, key, ALPNProtocols: ['h2'], checkServerIdentity: () => undefined });
+  const timer = setTimeout(() => socket.destroy(new Error('the handshake does not end')), timeoutMs);
+  try {
+    await new Promise((resolve, reject) => socket.once('secureConnect', resolve).on('error', reject));
+    return socket.getPeerCertificate();
+  } finally {
+    clearTimeout(timer);
+    socket.destroy();
+  }
+}

@@ -1,0 +1,121 @@
+/** Previews and makes a change of the acceptors (R17), with the code of `synodctl acceptor`. */
+import { SynodError } from '../../../../shared/base/errors.ts';
+import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
+import type { Configuration } from '../../../../shared/paxos/membership/configuration.ts';
+import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuration/acceptors.ts';
+import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
+import { secretOf } from '../../../../shared/view/configuration/secret.ts';
+import { differencesOf, lossesOf, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
+import type { Difference, Remark, Risk } from '../../../../shared/view/configuration/words.ts';
+import type { Reach } from '../../../../shared/view/reach.ts';
+import type { ChangePreview, ChangeWish, Previewed, Side, Verdict } from '../../api/members.ts';
+import { text } from '../route.ts';
+import type { Setting } from '../route.ts';
+import { verdict } from './quorums.ts';
+
+/** For one question. An acceptor asks the others before it answers, so this is longer than for a look. */
+export const ACT_MS = 15_000;
+/** For a whole change, which may have to wait for the one before. */
+const CHANGE_MS = 120_000;
+
+export async function previewChange(setting: Setting, wish: ChangeWish, signal: AbortSignal): Promise<ChangePreview> {
+  const reach = await setting.reach();
+  return previewOf(await planOf(operated(reach, setting, signal), reach, wish), wish);
+}
+
+/** Resolves with the number of the new configuration once it is agreed. It goes on if the page is closed. */
+export async function makeChange(setting: Setting, wish: ChangeWish, previewed: Previewed): Promise<number> {
+  const reach = await setting.reach();
+  const acceptors = operated(reach, setting, AbortSignal.any([setting.stopping, AbortSignal.timeout(CHANGE_MS)]));
+  const { present } = await acceptors.look();
+  if (present.id !== previewed.present)
+    throw new SynodError('ABORTED', `the configuration has changed since the preview: it is number ${present.number} now (${present.change}). Preview the change again`);
+  const plan = await planOf(acceptors, reach, wish);
+  // This id covers the configuration before and every disk. The acceptors refuse a successor of any but the present configuration.
+  if (plan.successor.id !== previewed.successor)
+    throw new SynodError('ABORTED', 'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again');
+  return (await acceptors.change(plan)).number;
+}
+
+export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
+  const { present, successor, silentNow } = plan;
+  return {
+    changes: differencesOf(present, successor).map((each) => text(sentence(each.text), differenceInChinese(each, plan))),
+    risks: risksOf(plan).map((each) => verdict(each.kind.startsWith('noQuorum') ? 'bad' : 'warn', sentence(each.text), riskInChinese(each))),
+    before: sideOf(present, silentNow),
+    after: sideOf(successor, outThen(plan)),
+    command: commandOf(wish),
+    previewed: { present: present.id, successor: successor.id },
+  };
+}
+
+/** As a shell takes it. */
+export function quoted(word: string): string {
+  return /^[\w.,:=+/-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+}
+
+function operated(reach: Reach, { env }: Setting, signal: AbortSignal): Acceptors {
+  return acceptorsOf({ ...reach, timeoutMs: ACT_MS }, signal, secretOf({}, { ...reach, io: { env } }));
+}
+
+async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Promise<Plan> {
+  const plan = await acceptors.plan(await withLocalAddresses(wishOf(wish), acceptors, reach)).catch((error: unknown) => {
+    if (!(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
+    const needs = reach.tls === undefined ? "the members' secret in SYNOD_SECRET" : "an operator's certificate in SYNOD_TLS_CERT and SYNOD_TLS_KEY";
+    throw new SynodError(error.code, `${error.message}. Start the console with ${needs}`, 'none', error);
+  });
+  if ('successor' in plan) return plan;
+  const again = wish.verb === 'replace' ? '. To replace a disk once more, start its acceptor with an empty data folder first' : '';
+  throw new SynodError('ALREADY_EXISTS', `that was the last change: configuration ${plan.number} (${plan.change})${again}`);
+}
+
+function wishOf({ verb, id = 0, address, quorum }: ChangeWish): Wish {
+  if (verb === 'quorum') return { quorum };
+  return verb === 'remove' ? { remove: [id], quorum } : { [verb]: [{ acceptor: id, address }], quorum };
+}
+
+function commandOf({ verb, id = 0, address, quorum }: ChangeWish): string {
+  if (verb === 'quorum') return `synodctl quorum set ${quoted(quorum ?? '')}`;
+  const flag = (name: string, value?: string): string => (value === undefined ? '' : ` --${name} ${quoted(value)}`);
+  return `synodctl acceptor ${verb} ${id}${flag('address', address)}${flag('quorum', quorum)}`;
+}
+
+function sideOf(configuration: Configuration, out: readonly number[]): Side {
+  const { number, quorum } = configuration;
+  const [survives, survivesNow] = [lossVerdict(lossesOf(configuration)), lossVerdict(lossesOf(configuration, out))];
+  return { number, acceptors: idsOf(configuration), quorum, survives, survivesNow };
+}
+
+function lossVerdict(losses: number): Verdict {
+  if (losses < 0) return verdict('bad', 'no quorum', '没有法定人数');
+  if (losses === 0) return verdict('warn', 'not every loss', '并非任意一个');
+  return verdict('good', `any ${losses} ${losses === 1 ? 'loss' : 'losses'}`, `任意 ${losses} 个`);
+}
+
+function sentence(words: string): string {
+  return `${words.charAt(0).toUpperCase()}${words.slice(1)}${words.endsWith('.') ? '' : '.'}`;
+}
+
+function differenceInChinese({ kind, acceptor: id = 0 }: Remark<Difference>, { present, successor }: Plan): string {
+  const [old, next] = [present, successor].map(({ members }) => members.find(({ acceptor }) => acceptor === id));
+  const [was, disk, address] = [old?.disk ?? '', next?.disk ?? '', next?.address ?? ''];
+  return {
+    leaves: `接受者 ${id} 连同磁盘 ${was} 退出。`,
+    joins: `接受者 ${id} 在 ${address} 加入，磁盘为 ${disk}。`,
+    disk: `接受者 ${id} 在 ${address} 改用磁盘 ${disk}；磁盘 ${was} 永不再计入。`,
+    moves: `接受者 ${id} 从 ${old?.address ?? ''} 迁到 ${address}。`,
+    quorum: `法定人数系统由 ${present.quorum} 变为 ${successor.quorum}。`,
+  }[kind];
+}
+
+function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>): string {
+  return {
+    full: `接受者 ${acceptor} 的磁盘已满：没有空间存放新的 journal，在腾出空间之前不会投票。请先腾出空间。`,
+    noLearner: '被询问的接受者没有连着学习者。新的领导者需要学习者，所以变更之后，在有学习者运行之前日志不接收值。',
+    noQuorumNow: '应答的现有接受者太少，无法就变更达成一致。见 docs/operations.md 的“Losing a majority”。',
+    noQuorumThen: '变更之后能参与的接受者太少，所以变更会被拒绝。',
+    noReserve: '变更之后，再失去一个接受者就可能使集群停止。',
+    weaker: '变更之后，集群能容忍的失效更少。',
+    noGain: '集群的接受者增多，但能容忍的失效并不增多。',
+  }[kind];
+}

@@ -1,0 +1,156 @@
+/** Quorums and losses, given who is out. A cluster has at most 7 acceptors, so there are at most 128 sets to look at. */
+import { bitCount, membersOf } from '../../../../shared/paxos/quorum/quorum.ts';
+import type { QuorumPhase, QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
+import type { Losses, Phase, Quorums, Seat, Verdict } from '../../api/members.ts';
+import type { Health, Text } from '../../api/protocol.ts';
+import { text } from '../route.ts';
+
+/** The acceptors of the configuration at one moment. */
+export interface Standing {
+  readonly system: QuorumSystem;
+  /** In order. */
+  readonly ids: readonly number[];
+  readonly out: readonly number[];
+  /** These promise, and take no new votes. */
+  readonly full: readonly number[];
+}
+
+/** Sets that one list shows. */
+const SHOWN_MAX = 12;
+
+export function verdict(health: Health, en: string, zh?: string): Verdict {
+  return { health, text: text(en, zh) };
+}
+
+/** `lost`: further acceptors that are taken as out. */
+export function quorumsOf(standing: Standing, lost: readonly number[] = []): Quorums {
+  const { system, ids, out, full } = standing;
+  const pretended = { ...standing, out: [...out, ...lost] };
+  const stateOf = (id: number): Seat['state'] =>
+    out.includes(id) ? 'out' : lost.includes(id) ? 'pretended' : full.includes(id) ? 'full' : 'up';
+  const weights = weightsOf(system);
+  const columns = /^grid:\d+x(\d+)$/.exec(system.setting)?.[1];
+  return {
+    seats: ids.map((id) => ({ id, state: stateOf(id), weight: weights.get(id) })),
+    columns: columns === undefined ? undefined : Number(columns),
+    phases: (['phase2', 'phase1', 'fast'] as const).map((phase) => phaseOf(pretended, phase)),
+    verdict: verdictOf(pretended),
+  };
+}
+
+/** By the number of further losses, up to the first that is never survived. Empty where a quorum lacks already. */
+export function lossesNow(standing: Standing): Losses[] {
+  if (healthOf(standing) === 'bad') return [];
+  const left = standing.ids.filter((id) => !standing.out.includes(id));
+  const ways = Array.from({ length: 1 << left.length }, (_, mask) => membersOf(left, mask))
+    .sort(inOrder)
+    .map((ids) => ({ ids, health: healthOf({ ...standing, out: [...standing.out, ...ids] }) }));
+  const rows: Losses[] = [];
+  for (let count = 1; count <= left.length; count++) {
+    const all = ways.filter(({ ids }) => ids.length === count);
+    const shown = sample(all, ({ health }) => health);
+    rows.push({ count, verdict: waysVerdict(all.map(({ health }) => health)), ways: shown, more: all.length - shown.length });
+    if (all.every(({ health }) => health === 'bad')) break;
+  }
+  return rows;
+}
+
+/** Whether a phase has a quorum among those that are left. */
+export function hasQuorum(standing: Standing, phase: QuorumPhase): boolean {
+  const { isPhase1, isPhase2, isFast } = standing.system;
+  return { phase1: isPhase1, phase2: isPhase2, fast: isFast }[phase](ableFor(standing, phase));
+}
+
+function ableFor({ ids, out, full }: Standing, phase: QuorumPhase): number {
+  const unable = phase === 'phase1' ? out : [...out, ...full];
+  return ids.reduce((mask, id, at) => (unable.includes(id) ? mask : mask | (1 << at)), 0);
+}
+
+function healthOf(standing: Standing): Health {
+  if (!hasQuorum(standing, 'phase2')) return 'bad';
+  return hasQuorum(standing, 'phase1') ? 'good' : 'warn';
+}
+
+function verdictOf(standing: Standing): Verdict {
+  const health = healthOf(standing);
+  if (health === 'bad') return verdict('bad', 'No quorum: nothing can be chosen.', '没有法定人数：无法选定任何值。');
+  if (health === 'warn')
+    return verdict('warn', 'Logs with a leader go on, but no leader can be elected.', '有领导者的日志照常工作，但无法选出新的领导者。');
+  const rows = lossesNow(standing);
+  const safe = rows.findIndex((row) => row.verdict.health !== 'good');
+  if (safe > 0)
+    return verdict(
+      'good',
+      `The acceptors can decide, and survive the loss of any ${safe === 1 ? 'one' : safe} of them.`,
+      `接受者可以作出决定，并能容忍再失去任意 ${safe} 个。`,
+    );
+  const needed = rows[0]?.ways.filter((way) => way.health !== 'good').flatMap(({ ids }) => ids) ?? [];
+  return verdict(
+    'warn',
+    `The acceptors can decide, but cannot spare acceptor ${needed.join(' or ')}.`,
+    `接受者可以作出决定，但不能再失去接受者 ${needed.join(' 或 ')}。`,
+  );
+}
+
+function waysVerdict(healths: readonly Health[]): Verdict {
+  const [good, warn] = [healths.filter((each) => each === 'good').length, healths.filter((each) => each === 'warn').length];
+  if (good === healths.length) return verdict('good', 'always survived', '总能容忍');
+  if (good + warn === 0) return verdict('bad', 'always stops the cluster', '总会使集群停止');
+  const [en, zh] = warn === 0 ? ['', ''] : [`; in ${warn}, only present leaders go on`, `；${warn} 种只有现任领导者能继续`];
+  return verdict('warn', `survived in ${good} of ${healths.length} cases${en}`, `${healths.length} 种情况中 ${good} 种能容忍${zh}`);
+}
+
+function phaseOf(standing: Standing, phase: QuorumPhase): Phase {
+  const { system, ids } = standing;
+  const able = ableFor(standing, phase);
+  const all = system
+    .minimal(phase)
+    .map((set) => ({ ids: membersOf(ids, set), lacks: membersOf(ids, set & ~able) }))
+    .sort((a, b) => inOrder(a.ids, b.ids));
+  const whole = all.filter(({ lacks }) => lacks.length === 0).length;
+  const quorums = sample(all, ({ lacks }) => lacks.length === 0);
+  // Without a fast quorum, values are chosen at classic ballots.
+  const lacking = phase === 'fast' ? 'unknown' : 'bad';
+  return {
+    phase,
+    rule: ruleOf(system, phase),
+    verdict:
+      whole === 0
+        ? verdict(lacking, 'not possible', '不可行')
+        : verdict('good', `${whole} of ${all.length} complete`, `${all.length} 个中 ${whole} 个完整`),
+    quorums,
+    more: all.length - quorums.length,
+  };
+}
+
+function ruleOf(system: QuorumSystem, phase: QuorumPhase): Text {
+  const { setting, size } = system;
+  const [first] = system.minimal(phase);
+  if (first === undefined) return text('this system has no fast quorums', '此系统没有快速法定人数');
+  if (setting.startsWith('sets:')) return text('one of these sets', '这些集合之一');
+  if (setting.startsWith('weighted:')) {
+    const least = setting.split(':')[2]?.split(',')[['phase1', 'phase2', 'fast'].indexOf(phase)] ?? '';
+    const most = [...weightsOf(system).values()].reduce((sum, weight) => sum + weight, 0);
+    return text(`a weight of ${least} of ${most}`, `总权重 ${most} 中的 ${least}`);
+  }
+  if (setting.startsWith('grid:') && phase === 'phase1') return text('one of each column', '每列一个');
+  if (setting.startsWith('grid:') && phase === 'phase2') return text('a whole column', '完整的一列');
+  const count = bitCount(first);
+  return count === size ? text(`all ${size}`, `全部 ${size} 个`) : text(`any ${count} of ${size}`, `${size} 个中的任意 ${count} 个`);
+}
+
+/** By id; empty unless the system is weighted. */
+function weightsOf({ setting }: QuorumSystem): Map<number, number> {
+  return new Map([...setting.matchAll(/(\d+)=(\d+)/g)].map(([, id, weight]) => [Number(id), Number(weight)]));
+}
+
+/** At most SHOWN_MAX, in their order, and at least one of each kind. */
+function sample<T>(all: readonly T[], kindOf: (each: T) => unknown): T[] {
+  const firsts = all.filter((each) => all.find((other) => kindOf(other) === kindOf(each)) === each);
+  const kept = [...new Set([...firsts, ...all])].slice(0, SHOWN_MAX);
+  return all.filter((each) => kept.includes(each));
+}
+
+function inOrder(a: readonly number[], b: readonly number[]): number {
+  return a.length - b.length || (a.map((id, at) => id - (b[at] ?? 0)).find((by) => by !== 0) ?? 0);
+}
