@@ -11,7 +11,7 @@ import type { RunningConsole } from '../../services/console/server/console.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
-import { Harness, built, eventually, main, runToEnd } from '../e2e/cluster.ts';
+import { Harness, eventually, main, runToEnd } from '../e2e/cluster.ts';
 import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
 
 const TEST_MS = 400_000;
@@ -23,7 +23,6 @@ let acceptors: Acceptors;
 let env: Record<string, string>;
 
 beforeAll(async () => {
-  await built();
   [browser, harness] = await Promise.all([launchBrowser(), Harness.start({ tls: true, proposers: 2, learners: 1 })]);
   const { cluster, folder } = harness;
   const tls = filesFor(folder, 'operator/admin');

@@ -8,7 +8,9 @@ import type { Standing } from '../../../services/console/server/members/quorums.
 import { rowOf } from '../../../services/console/server/members/rows.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import type { Member } from '../../../shared/view/member.ts';
+import { JournalStatus } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 
@@ -17,6 +19,8 @@ function standing(setting: string, size: number, out: number[] = [], full: numbe
   return { system: quorumSystem(setting, ids), ids, out, full };
 }
 
+/** Decodes to a message with all its defaults. */
+const NOTHING = new Uint8Array(0);
 const WEIGHTED = 'weighted:1=2,2=1,3=1,4=1:3,3';
 
 test.each([
@@ -25,7 +29,7 @@ test.each([
   ['majority', 3, [2], 'warn', 'cannot spare acceptor 1 or 3'],
   ['majority', 3, [1, 2], 'bad', 'No quorum'],
   ['sizes:3,2', 4, [1, 2], 'warn', 'no leader can be elected'],
-  ['grid:2x2', 4, [1], 'warn', 'cannot spare acceptor 2 or 3 or 4'],
+  ['grid:2x2', 4, [1], 'warn', 'cannot spare acceptor 2, 3 or 4'],
   ['grid:2x2', 4, [1, 3], 'warn', 'no leader can be elected'],
   ['grid:2x2', 4, [1, 2], 'bad', 'No quorum'],
   [WEIGHTED, 4, [4], 'warn', 'cannot spare acceptor 1.'],
@@ -55,16 +59,16 @@ test('further losses are told apart by what is left', () => {
   expect(one?.ways).toEqual([{ ids: [2], health: 'bad' }, { ids: [3], health: 'warn' }, { ids: [4], health: 'bad' }]);
 });
 
-test('a long list is cut and counted, and keeps the one quorum that is complete', () => {
+test('a long list is cut and counted, and keeps the one quorum that is available', () => {
   const [phase2] = quorumsOf(standing('majority', 7, [1, 2, 3])).phases;
-  expect([phase2?.quorums.length, phase2?.more, phase2?.verdict.text.en]).toEqual([12, 23, '1 of 35 complete']);
+  expect([phase2?.quorums.length, phase2?.more, phase2?.verdict.text.en]).toEqual([12, 23, '1 of 35 available']);
   expect(phase2?.quorums.at(-1)).toEqual({ ids: [4, 5, 6, 7], lacks: [] });
 });
 
 function learner(id: number, applied: Record<string, number>): Member {
-  const logs = Object.entries(applied).map(([log, slots]) => LearnerLog.fromPartial({ log, applied: slots }));
+  const logs = Object.entries(applied).map(([log, slots]) => ({ ...LearnerLog.decode(NOTHING), log, applied: slots }));
   const place = { role: 'learner', id, address: '', listening: true } as const;
-  return { place, id, said: { role: 'learner', status: LearnerServiceStatusResponse.fromPartial({}), logs } };
+  return { place, id, said: { role: 'learner', status: LearnerServiceStatusResponse.decode(NOTHING), logs } };
 }
 
 test('a learner lags by its worst log, also by one that it has never heard of', () => {
@@ -74,7 +78,7 @@ test('a learner lags by its worst log, also by one that it has never heard of', 
 });
 
 function acceptor(id: number, hasRoom: boolean, quorumSetting = 'majority'): Member {
-  const status = AcceptorServiceStatusResponse.fromPartial({ speaks: true, process: { quorumSetting }, journal: { bytes: 9, bytesMax: 10, hasRoom } });
+  const status = { ...AcceptorServiceStatusResponse.decode(NOTHING), speaks: true, process: { ...Process.decode(NOTHING), quorumSetting }, journal: { ...JournalStatus.decode(NOTHING), bytes: 9, bytesMax: 10, hasRoom } };
   return { place: { role: 'acceptor', id, address: '', listening: true }, id, said: { role: 'acceptor', status, logs: [] } };
 }
 

@@ -37,7 +37,7 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
         ))}
       </div>
       <div class="columns">
-        <Card title={t('Process and disk', '进程与磁盘')}>
+        <div class="stack"><Card title={t('Process and disk', '进程与磁盘')}>
           <dl class="members-facts">
             {factsOf(member).map(([term, fact]) => (
               <Fragment key={term}>
@@ -47,8 +47,8 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
             ))}
           </dl>
         </Card>
+        {queues.length > 0 && <Queues queues={queues} />}</div>
         {links.length > 0 && <Links links={links} />}
-        {queues.length > 0 && <Queues queues={queues} />}
       </div>
     </>
   );

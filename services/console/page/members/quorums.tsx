@@ -40,7 +40,7 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
         </div>
         <p class="members-answer" role="status">
           {asked.value === undefined && shown.current === now ? (
-            <span class="muted">{t('What if? Tick acceptors to pretend that they are lost. The cluster is not touched.', '如果……？勾选接受者，假设它们已失效。集群不受影响。')}</span>
+            <span class="muted">{t('What if? Tick acceptors to pretend that they are lost.', '如果……？勾选接受者，假设它们已失效。')}</span>
           ) : (
             <State health={verdict.health}>{t('What if: ', '假设：') + said(verdict.text)}</State>
           )}
@@ -76,7 +76,7 @@ function SeatBox({ seat, isTicked, onToggle }: { readonly seat: Seat; readonly i
 function PhaseRow({ phase: { phase, rule, verdict, quorums, more } }: { readonly phase: Phase }): VNode {
   const [title, term] = {
     phase2: [t('To choose a value', '选定一个值'), t('phase 2', '第二阶段')],
-    phase1: [t('To elect a leader, or to read', '选出领导者，或读取'), t('phase 1', '第一阶段')],
+    phase1: [t('To elect or to read', '选出领导者，或读取'), t('phase 1', '第一阶段')],
     fast: [t('To choose without a leader', '不经领导者选定'), t('fast', '快速')],
   }[phase];
   return (

@@ -74,7 +74,7 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
             </tr>
             {notes.length > 0 && (
               <tr class="members-notes">
-                <td colSpan={columns.length + 1}>{notes.join(' · ')}</td>
+                <td colSpan={columns.length + 1}><p>{notes.join(' · ')}</p></td>
               </tr>
             )}
           </Fragment>

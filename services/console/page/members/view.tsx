@@ -8,7 +8,7 @@ import { useFeed } from '../requests.ts';
 import { Acts } from './acts.tsx';
 import { ConfigurationCard, LeadersCard } from './configuration.tsx';
 import { Detail } from './detail.tsx';
-import { Says } from './parts.tsx';
+import { MemberLink, Says } from './parts.tsx';
 import { LossesCard, QuorumsCard } from './quorums.tsx';
 import { Tables } from './tables.tsx';
 
@@ -29,10 +29,19 @@ function All(): VNode {
 
 function Cluster({ cluster }: { readonly cluster: Members }): VNode {
   const { verdict, remarks, quorums } = cluster;
+  const troubled = cluster.members.filter(({ state }) => state.health === 'bad' || state.health === 'warn');
   return (
     <>
       <div class={`members-verdict ${verdict.health}`} role="status">
         <Says verdict={verdict} />
+        <p class="members-troubled">
+          {troubled.length === 0 && t('No member reports trouble.', '没有成员报告问题。')}
+          {troubled.map(({ role, id, address, state }) => (
+            <span key={`${role} ${id} ${address}`} class="row">
+              <MemberLink role={role} id={id} /> <Says verdict={state} />
+            </span>
+          ))}
+        </p>
         {remarks.map((remark, at) => (
           <Says key={at} verdict={remark} />
         ))}

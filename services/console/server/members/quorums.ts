@@ -87,8 +87,8 @@ function verdictOf(standing: Standing): Verdict {
   const needed = rows[0]?.ways.filter((way) => way.health !== 'good').flatMap(({ ids }) => ids) ?? [];
   return verdict(
     'warn',
-    `The acceptors can decide, but cannot spare acceptor ${needed.join(' or ')}.`,
-    `接受者可以作出决定，但不能再失去接受者 ${needed.join(' 或 ')}。`,
+    `The acceptors can decide, but cannot spare acceptor ${new Intl.ListFormat('en-GB', { type: 'disjunction' }).format(needed.map(String))}.`,
+    `接受者可以作出决定，但不能再失去接受者 ${needed.join('、')}${needed.length > 1 ? ' 中的任何一个' : ''}。`,
   );
 }
 
@@ -96,6 +96,7 @@ function waysVerdict(healths: readonly Health[]): Verdict {
   const [good, warn] = [healths.filter((each) => each === 'good').length, healths.filter((each) => each === 'warn').length];
   if (good === healths.length) return verdict('good', 'always survived', '总能容忍');
   if (good + warn === 0) return verdict('bad', 'always stops the cluster', '总会使集群停止');
+  if (good === 0) return verdict('warn', 'at best, present leaders go on', '至多现任领导者能继续');
   const [en, zh] = warn === 0 ? ['', ''] : [`; in ${warn}, only present leaders go on`, `；${warn} 种只有现任领导者能继续`];
   return verdict('warn', `survived in ${good} of ${healths.length} cases${en}`, `${healths.length} 种情况中 ${good} 种能容忍${zh}`);
 }
@@ -117,7 +118,7 @@ function phaseOf(standing: Standing, phase: QuorumPhase): Phase {
     verdict:
       whole === 0
         ? verdict(lacking, 'not possible', '不可行')
-        : verdict('good', `${whole} of ${all.length} complete`, `${all.length} 个中 ${whole} 个完整`),
+        : verdict('good', `${whole} of ${all.length} available`, `${all.length} 个中 ${whole} 个可用`),
     quorums,
     more: all.length - quorums.length,
   };

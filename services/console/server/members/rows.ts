@@ -49,6 +49,7 @@ export function detailOf(row: MemberRow, { said }: Member): MemberDetail {
     const role = ROLES.get(onWire);
     return role === undefined ? [] : [{ role, id, address: shortened(address), isConnected: connected }];
   });
+  links.sort((a, b) => a.role.localeCompare(b.role) || a.id - b.id);
   return { ...row, queues: queuesOf(said), links };
 }
 
