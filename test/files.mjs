@@ -12,6 +12,8 @@ export const LONG = {
   'test/sim/trace.test.ts': 18,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
+  'test/console/local.test.ts': 35,
+  'test/console/login.test.ts': 12,
   'test/console/members.test.ts': 40,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
@@ -78,6 +80,7 @@ export const LONG = {
 export const USUAL = {
   'test/deploy/startup.test.ts': 5,
   'test/e2e/start.test.ts': 38,
+  'test/unit/console/server.test.ts': 2,
   'test/etcd/kv.test.ts': 5,
   'test/etcd/served.test.ts': 8,
   'test/hostile/messages.test.ts': 6,
