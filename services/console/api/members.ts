@@ -72,7 +72,9 @@ export interface MemberRow {
   readonly uptimeMs?: number | undefined;
   readonly disk?: string | undefined;
   readonly logs?: number | undefined;
-  readonly journal?: { readonly bytes: number; readonly bytesMax: number; readonly health: Health; readonly keptBecause: string } | undefined;
+  readonly journal?:
+    | { readonly bytes: number; readonly bytesMax: number; readonly health: Health; readonly keptBecause: string }
+    | undefined;
   readonly storeBytes?: number | undefined;
   /** In the log where it is furthest behind. */
   readonly lag?: { readonly slots: number; readonly log: string; readonly waitsFor: string } | undefined;
@@ -84,7 +86,12 @@ export interface MemberRow {
 
 export interface MemberDetail extends MemberRow {
   readonly queues: readonly QueueRow[];
-  readonly links: readonly { readonly role: Role; readonly id: number; readonly address: string; readonly isConnected: boolean }[];
+  readonly links: readonly {
+    readonly role: Role;
+    readonly id: number;
+    readonly address: string;
+    readonly isConnected: boolean;
+  }[];
 }
 
 export interface PastConfiguration {
@@ -101,7 +108,13 @@ export interface PastConfiguration {
 export interface ChangeProgress {
   readonly stage: 'agreed' | 'closed' | 'done';
   readonly verdict: Verdict;
-  readonly members: readonly { readonly id: number; readonly verdict: Verdict; readonly copied: number; readonly logs: number; readonly trouble: string }[];
+  readonly members: readonly {
+    readonly id: number;
+    readonly verdict: Verdict;
+    readonly copied: number;
+    readonly logs: number;
+    readonly trouble: string;
+  }[];
 }
 
 export interface Members {
@@ -183,7 +196,10 @@ export interface MembersApi {
   /** Changes nothing. It needs the right all the same: it uses the operator's credentials, and has an acceptor call the given address. */
   readonly membersPreview: Act<ChangeWish, ChangePreview>;
   /** Answered once the change is agreed. ABORTED, outcome none, if it is no longer what was previewed. */
-  readonly membersChange: Act<{ readonly wish: ChangeWish; readonly previewed: Previewed }, { readonly number: number }>;
+  readonly membersChange: Act<
+    { readonly wish: ChangeWish; readonly previewed: Previewed },
+    { readonly number: number }
+  >;
   readonly membersMovePreview: Query<MoveWish, MovePreview>;
   /** ABORTED, outcome none, if the leader or the configuration is no longer what was previewed. */
   readonly membersMove: Act<MoveWish & Pick<MovePreview, 'previewed'>, { readonly leader: number }>;

@@ -22,10 +22,21 @@ const LOOK_MS = 1_000;
 
 const ID = z.int().min(1).max(65_535);
 const CONFIGURATION = z.string().max(64);
-const ADDRESS = z.string().max(300).refine((given) => (parseHostPort(given)?.port ?? 0) > 0, 'an address must be HOST:PORT');
+const ADDRESS = z
+  .string()
+  .max(300)
+  .refine((given) => (parseHostPort(given)?.port ?? 0) > 0, 'an address must be HOST:PORT');
 const WISH = z
-  .strictObject({ verb: z.enum(VERBS), id: ID.optional(), address: ADDRESS.optional(), quorum: z.string().min(1).max(QUORUM_MAX).optional() })
-  .refine(({ verb, id, quorum }) => (verb === 'quorum' ? quorum : id) !== undefined, 'name the acceptor, or the quorum system');
+  .strictObject({
+    verb: z.enum(VERBS),
+    id: ID.optional(),
+    address: ADDRESS.optional(),
+    quorum: z.string().min(1).max(QUORUM_MAX).optional(),
+  })
+  .refine(
+    ({ verb, id, quorum }) => (verb === 'quorum' ? quorum : id) !== undefined,
+    'name the acceptor, or the quorum system',
+  );
 const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
 
 export function membersRoutes(setting: Setting): Routes<MembersApi> {
@@ -46,15 +57,24 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
       input: z.strictObject({ lost: z.array(ID).max(ACCEPTORS_MAX) }),
       run: async ({ lost }) => {
         const standing = standingOf((await look()).members);
-        if (standing === undefined) throw new SynodError('UNAVAILABLE', 'the members that answer do not tell the quorums');
+        if (standing === undefined)
+          throw new SynodError('UNAVAILABLE', 'the members that answer do not tell the quorums');
         return quorumsOf(standing, lost);
       },
     },
-    membersPreview: { kind: 'act', right: 'operate', input: WISH, run: (wish, { signal }) => previewChange(setting, wish, signal) },
+    membersPreview: {
+      kind: 'act',
+      right: 'operate',
+      input: WISH,
+      run: (wish, { signal }) => previewChange(setting, wish, signal),
+    },
     membersChange: {
       kind: 'act',
       right: 'operate',
-      input: z.strictObject({ wish: WISH, previewed: z.strictObject({ present: CONFIGURATION, successor: CONFIGURATION }) }),
+      input: z.strictObject({
+        wish: WISH,
+        previewed: z.strictObject({ present: CONFIGURATION, successor: CONFIGURATION }),
+      }),
       run: async ({ wish, previewed }) => ({ number: await makeChange(setting, wish, previewed) }),
     },
     membersMovePreview: { kind: 'query', input: MOVE, run: async (wish) => previewMove(await setting.reach(), wish) },
@@ -75,11 +95,16 @@ function looker(setting: Setting): () => Promise<Look> {
     const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
     const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([
-      new Acceptors({ addresses, tls: reach.tls, timeoutMs: reach.timeoutMs, signal: setting.stopping }).look().catch((error: unknown) => {
-        if (error instanceof SynodError) return undefined;
-        throw error;
-      }),
-      certificatesAt(reach, answering.map(({ address }) => address)),
+      new Acceptors({ addresses, tls: reach.tls, timeoutMs: reach.timeoutMs, signal: setting.stopping })
+        .look()
+        .catch((error: unknown) => {
+          if (error instanceof SynodError) return undefined;
+          throw error;
+        }),
+      certificatesAt(
+        reach,
+        answering.map(({ address }) => address),
+      ),
     ]);
     return { members, view, certificates: reach.tls === undefined ? undefined : certificates };
   };
@@ -89,5 +114,7 @@ function memberIn({ members, certificates }: Look, name: string): MemberDetail |
   const named = members.filter(({ place, id }) => `${place.role}-${id}` === name);
   // A spare may run under the id of a member.
   const member = named.find(({ spare }) => spare === undefined) ?? named[0];
-  return member === undefined ? null : detailOf(rowOf(member, members, certificates?.get(member.place.address)), member);
+  return member === undefined
+    ? null
+    : detailOf(rowOf(member, members, certificates?.get(member.place.address)), member);
 }

@@ -40,4 +40,3 @@ export function legalSystems(ids: readonly number[]): QuorumSystem[] {
   const systems = settings.map((setting) => quorumSystem(setting, ids));
   return systems.filter((system, at) => systems.findIndex((other) => other.setting === system.setting) === at);
 }
-

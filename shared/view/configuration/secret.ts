@@ -23,7 +23,10 @@ export interface Secret {
 }
 
 /** From the flags, the environment, or the folder of the local cluster; undefined if there is none. */
-export function secretOf(options: SecretOptions, { io, endpoints, tls }: Pick<Reach, 'endpoints' | 'tls'> & { readonly io: Pick<Surroundings, 'env'> }): Secret | undefined {
+export function secretOf(
+  options: SecretOptions,
+  { io, endpoints, tls }: Pick<Reach, 'endpoints' | 'tls'> & { readonly io: Pick<Surroundings, 'env'> },
+): Secret | undefined {
   if (tls !== undefined) return undefined;
   const folder = options.secret === undefined ? options.data : undefined;
   const given = folder === undefined ? (options.secret ?? io.env['SYNOD_SECRET']) : secretIn(folder);

@@ -60,7 +60,8 @@ export interface Remark<Kind> {
 const RISKS = {
   noLearner:
     'no learner is connected to the acceptor that was asked. New leaders need a learner, so afterwards logs take no values until one runs.',
-  noQuorumNow: 'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
+  noQuorumNow:
+    'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
   noQuorumThen: 'too few of the later acceptors can take part, so the change will be refused.',
   noReserve: 'afterwards, the loss of one more acceptor can stop the cluster.',
   weaker: 'afterwards, the cluster survives fewer losses.',
@@ -100,7 +101,11 @@ export function differencesOf(present: Configuration, successor: Configuration):
   const ids = [...new Set([...idsOf(present), ...idsOf(successor)])].sort((a, b) => a - b);
   const remarks = ids.flatMap((id): Remark<Difference> | [] => {
     const [old, next] = [present, successor].map(({ members }) => members.find(({ acceptor }) => acceptor === id));
-    const says = (kind: Difference, what: string): Remark<Difference> => ({ kind, acceptor: id, text: `acceptor ${String(id)} ${what}` });
+    const says = (kind: Difference, what: string): Remark<Difference> => ({
+      kind,
+      acceptor: id,
+      text: `acceptor ${String(id)} ${what}`,
+    });
     if (next === undefined) return says('leaves', `leaves, with disk ${old?.disk ?? ''}`);
     if (old === undefined) return says('joins', `joins at ${next.address}, with disk ${next.disk}`);
     if (old.disk !== next.disk)

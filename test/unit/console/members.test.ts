@@ -41,7 +41,8 @@ test.each([
 });
 
 test('each system says who chooses, who elects, and who makes a fast quorum', () => {
-  const rules = (setting: string, size: number): string[] => quorumsOf(standing(setting, size)).phases.map(({ rule }) => rule.en);
+  const rules = (setting: string, size: number): string[] =>
+    quorumsOf(standing(setting, size)).phases.map(({ rule }) => rule.en);
   expect(rules('majority', 5)).toEqual(['any 3 of 5', 'any 3 of 5', 'any 4 of 5']);
   expect(rules('sizes:3,2', 4)).toEqual(['any 2 of 4', 'any 3 of 4', 'any 3 of 4']);
   expect(rules('grid:2x3', 6).slice(0, 2)).toEqual(['a whole column', 'one of each column']);
@@ -56,7 +57,11 @@ test('a full acceptor still elects, and does not choose', () => {
 
 test('further losses are told apart by what is left', () => {
   const [one] = lossesNow(standing('grid:2x2', 4, [1]));
-  expect(one?.ways).toEqual([{ ids: [2], health: 'bad' }, { ids: [3], health: 'warn' }, { ids: [4], health: 'bad' }]);
+  expect(one?.ways).toEqual([
+    { ids: [2], health: 'bad' },
+    { ids: [3], health: 'warn' },
+    { ids: [4], health: 'bad' },
+  ]);
 });
 
 test('a long list is cut and counted, and keeps the one quorum that is available', () => {
@@ -74,12 +79,25 @@ function learner(id: number, applied: Record<string, number>): Member {
 test('a learner lags by its worst log, also by one that it has never heard of', () => {
   const all = [learner(1, { a: 50, b: 2_000 }), learner(2, { a: 10, b: 1_999 }), learner(3, { a: 50 })];
   const rows = all.map((each) => rowOf(each, all)).map(({ lag, state }) => [lag?.slots, lag?.log, state.text.en]);
-  expect(rows).toEqual([[0, '', 'ready'], [40, 'a', 'ready'], [2_000, 'b', 'lags']]);
+  expect(rows).toEqual([
+    [0, '', 'ready'],
+    [40, 'a', 'ready'],
+    [2_000, 'b', 'lags'],
+  ]);
 });
 
 function acceptor(id: number, hasRoom: boolean, quorumSetting = 'majority'): Member {
-  const status = { ...AcceptorServiceStatusResponse.decode(NOTHING), speaks: true, process: { ...Process.decode(NOTHING), quorumSetting }, journal: { ...JournalStatus.decode(NOTHING), bytes: 9, bytesMax: 10, hasRoom } };
-  return { place: { role: 'acceptor', id, address: '', listening: true }, id, said: { role: 'acceptor', status, logs: [] } };
+  const status = {
+    ...AcceptorServiceStatusResponse.decode(NOTHING),
+    speaks: true,
+    process: { ...Process.decode(NOTHING), quorumSetting },
+    journal: { ...JournalStatus.decode(NOTHING), bytes: 9, bytesMax: 10, hasRoom },
+  };
+  return {
+    place: { role: 'acceptor', id, address: '', listening: true },
+    id,
+    said: { role: 'acceptor', status, logs: [] },
+  };
 }
 
 test('a full journal shows in its row and in the quorums, and members that differ in their quorums give none', () => {

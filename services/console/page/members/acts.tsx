@@ -23,7 +23,10 @@ export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
 }
 
 /** The preview of exactly this wish, and a way to ask again. It is never renewed unasked: one confirms what one has read. */
-function usePreview<Wish, Value>(wish: Wish | undefined, ask: (wish: Wish, signal: AbortSignal) => Promise<Value>): Previewing<Value> {
+function usePreview<Wish, Value>(
+  wish: Wish | undefined,
+  ask: (wish: Wish, signal: AbortSignal) => Promise<Value>,
+): Previewing<Value> {
   const [attempt, setAttempt] = useState(0);
   const key = JSON.stringify([wish, attempt]);
   const [loaded, setLoaded] = useState<Loaded<Value> & { key?: string }>({});
@@ -59,17 +62,38 @@ function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster
   const [title, hint] = wordsOf(verb, id ?? '');
   const stays = t('as it is', '保持不变');
   return (
-    <Confirm title={title} label={verbName(verb)} run={value && (() => request('membersChange', { wish: given, previewed: value.previewed }))} onClose={() => set(CLOSED)}>
+    <Confirm
+      title={title}
+      label={verbName(verb)}
+      run={value && (() => request('membersChange', { wish: given, previewed: value.previewed }))}
+      onClose={() => set(CLOSED)}
+    >
       <p class="muted">{hint}</p>
       <div class="members-form">
         {verb === 'add' && <Field name="id" label={t('Id', '编号')} />}
-        {(verb === 'add' || verb === 'replace') && <Field name="address" label={t('Address, if it is a new one', '地址（如果是新的）')} placeholder="host:7101" />}
-        <Field name="quorum" label={t('Quorum system', '法定人数系统')} placeholder={verb === 'quorum' ? cluster.history[0]?.quorum : stays} />
+        {(verb === 'add' || verb === 'replace') && (
+          <Field
+            name="address"
+            label={t('Address, if it is a new one', '地址（如果是新的）')}
+            placeholder="host:7101"
+          />
+        )}
+        <Field
+          name="quorum"
+          label={t('Quorum system', '法定人数系统')}
+          placeholder={verb === 'quorum' ? cluster.history[0]?.quorum : stays}
+        />
       </div>
       {verb === 'quorum' && (
         <div class="row">
           {cluster.systems.map((system) => (
-            <button key={system} type="button" class="members-small" aria-pressed={system === quorum} onClick={() => set({ quorum: system }, { replace: true })}>
+            <button
+              key={system}
+              type="button"
+              class="members-small"
+              aria-pressed={system === quorum}
+              onClick={() => set({ quorum: system }, { replace: true })}
+            >
               {system}
             </button>
           ))}
@@ -82,12 +106,30 @@ function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster
 
 function wordsOf(verb: Verb, id: string): readonly [title: string, hint: string] {
   const words = {
-    replace: [t(`Replace acceptor ${id}`, `替换接受者 ${id}`), t('For an acceptor whose disk is lost. Start it with an empty data folder first.', '用于磁盘已丢失的接受者。请先用空的数据目录启动它。')],
-    add: [t('Add an acceptor', '添加接受者'), t('Start it first, with an empty data folder and the settings of the others.', '请先用空的数据目录和其他接受者的设置启动它。')],
-    remove: [t(`Remove acceptor ${id}`, `移除接受者 ${id}`), t('It leaves the configuration, whether it runs or not.', '无论是否在运行，它都会退出配置。')],
+    replace: [
+      t(`Replace acceptor ${id}`, `替换接受者 ${id}`),
+      t(
+        'For an acceptor whose disk is lost. Start it with an empty data folder first.',
+        '用于磁盘已丢失的接受者。请先用空的数据目录启动它。',
+      ),
+    ],
+    add: [
+      t('Add an acceptor', '添加接受者'),
+      t(
+        'Start it first, with an empty data folder and the settings of the others.',
+        '请先用空的数据目录和其他接受者的设置启动它。',
+      ),
+    ],
+    remove: [
+      t(`Remove acceptor ${id}`, `移除接受者 ${id}`),
+      t('It leaves the configuration, whether it runs or not.', '无论是否在运行，它都会退出配置。'),
+    ],
     quorum: [
       t('Set the quorum system', '设置法定人数系统'),
-      t('sizes:3,2 means that any 3 elect and any 2 choose. You can also type grid:…, weighted:… or sets:….', 'sizes:3,2 表示任意 3 个可以选举，任意 2 个可以选定。也可以输入 grid:…、weighted:… 或 sets:…。'),
+      t(
+        'sizes:3,2 means that any 3 elect and any 2 choose. You can also type grid:…, weighted:… or sets:….',
+        'sizes:3,2 表示任意 3 个可以选举，任意 2 个可以选定。也可以输入 grid:…、weighted:… 或 sets:…。',
+      ),
     ],
   } as const;
   return words[verb];
@@ -100,7 +142,11 @@ function Sides({ preview: { before, after } }: { readonly preview: ChangePreview
     [t('Survives', '能容忍失去'), ({ survives }) => <Says verdict={survives} />],
     [t('With those that answer', '只算有应答的'), ({ survivesNow }) => <Says verdict={survivesNow} />],
   ];
-  const heads = [t('Configuration', '配置'), t(`${before.number}: before`, `${before.number}：之前`), t(`${after.number}: after`, `${after.number}：之后`)];
+  const heads = [
+    t('Configuration', '配置'),
+    t(`${before.number}: before`, `${before.number}：之前`),
+    t(`${after.number}: after`, `${after.number}：之后`),
+  ];
   return (
     <>
       <Table label={t('Before and after', '之前与之后')} heads={heads}>
@@ -126,15 +172,25 @@ function MoveDialog({ cluster }: { readonly cluster: Members }): VNode {
   const { params, set } = useAddress();
   const { log = '', to } = params;
   const given: MoveWish = { log, to: Number(to) };
-  const preview = usePreview(log === '' || to === undefined ? undefined : given, (wish, signal) => request('membersMovePreview', wish, signal));
+  const preview = usePreview(log === '' || to === undefined ? undefined : given, (wish, signal) =>
+    request('membersMovePreview', wish, signal),
+  );
   const { value } = preview;
   return (
-    <Confirm title={t('Move a leader', '迁移领导者')} label={t('Move', '迁移')} run={value && (() => request('membersMove', { ...given, previewed: value.previewed }))} onClose={() => set(CLOSED)}>
+    <Confirm
+      title={t('Move a leader', '迁移领导者')}
+      label={t('Move', '迁移')}
+      run={value && (() => request('membersMove', { ...given, previewed: value.previewed }))}
+      onClose={() => set(CLOSED)}
+    >
       <div class="members-form">
         <Field name="log" label={t('Log', '日志')} />
         <label>
           {t('New leader', '新的领导者')}
-          <select value={to ?? ''} onChange={({ currentTarget }) => set({ to: currentTarget.value }, { replace: true })}>
+          <select
+            value={to ?? ''}
+            onChange={({ currentTarget }) => set({ to: currentTarget.value }, { replace: true })}
+          >
             <option value="">{t('Choose …', '请选择……')}</option>
             {cluster.members
               .filter(({ role }) => role === 'proposer')
@@ -161,12 +217,23 @@ function Field({ name, label, placeholder }: FieldProps): VNode {
   return (
     <label>
       {label}
-      <input value={params[name] ?? ''} placeholder={placeholder} spellcheck={false} onInput={({ currentTarget }) => set({ [name]: currentTarget.value }, { replace: true })} />
+      <input
+        value={params[name] ?? ''}
+        placeholder={placeholder}
+        spellcheck={false}
+        onInput={({ currentTarget }) => set({ [name]: currentTarget.value }, { replace: true })}
+      />
     </label>
   );
 }
 
-function Previewed({ preview, children }: { readonly preview: Previewing<Preview>; readonly children?: ComponentChildren }): VNode {
+function Previewed({
+  preview,
+  children,
+}: {
+  readonly preview: Previewing<Preview>;
+  readonly children?: ComponentChildren;
+}): VNode {
   const { value, failure, isWished, again } = preview;
   return (
     <div class="members-preview stack" aria-live="polite">
@@ -177,7 +244,13 @@ function Previewed({ preview, children }: { readonly preview: Previewing<Preview
         </button>
       </div>
       {failure !== undefined && <Failed failure={failure} />}
-      {failure === undefined && value === undefined && <p class="empty">{isWished ? t('Asking the cluster …', '正在询问集群……') : t('Fill in the form to see a preview.', '填写后即可看到预览。')}</p>}
+      {failure === undefined && value === undefined && (
+        <p class="empty">
+          {isWished
+            ? t('Asking the cluster …', '正在询问集群……')
+            : t('Fill in the form to see a preview.', '填写后即可看到预览。')}
+        </p>
+      )}
       {value !== undefined && (
         <>
           <ul>

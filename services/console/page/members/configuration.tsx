@@ -15,7 +15,12 @@ export function ConfigurationCard({ cluster: { history, progress } }: { readonly
   if (present === undefined)
     return (
       <Card title={t('Configuration', '配置')}>
-        <p class="empty">{t('No acceptor tells its configuration. The table below says which ones answer.', '没有接受者给出它的配置。下表列出了哪些接受者有应答。')}</p>
+        <p class="empty">
+          {t(
+            'No acceptor tells its configuration. The table below says which ones answer.',
+            '没有接受者给出它的配置。下表列出了哪些接受者有应答。',
+          )}
+        </p>
       </Card>
     );
   const isOpen = params['history'] !== undefined;
@@ -49,7 +54,11 @@ function Past({ past: { number, acceptors, quorum, change, by, atMs } }: { reado
   return (
     <li value={number}>
       {t('acceptors', '接受者')} <b>{acceptors.join(', ')}</b> · <code>{quorum}</code>
-      <p class="hint">{number === 1 ? t('the first, from the settings', '第一个配置，来自设置') : `${change} · ${by || NONE} · ${dateText(atMs)}`}</p>
+      <p class="hint">
+        {number === 1
+          ? t('the first, from the settings', '第一个配置，来自设置')
+          : `${change} · ${by || NONE} · ${dateText(atMs)}`}
+      </p>
     </li>
   );
 }
@@ -98,7 +107,12 @@ export function LeadersCard({ cluster: { leaders, led } }: { readonly cluster: M
   return (
     <Card title={title} tools={tools}>
       {leaders.length === 0 ? (
-        <p class="empty">{t('No log has a leader. A log gets one with its next proposal.', '没有日志有领导者。日志会随下一个提议得到领导者。')}</p>
+        <p class="empty">
+          {t(
+            'No log has a leader. A log gets one with its next proposal.',
+            '没有日志有领导者。日志会随下一个提议得到领导者。',
+          )}
+        </p>
       ) : (
         <Table label={title} heads={[t('Log', '日志'), t('Leader', '领导者'), t('Actions', '操作')]}>
           {leaders.map(({ log, leader, canMove }) => (
@@ -111,7 +125,12 @@ export function LeadersCard({ cluster: { leaders, led } }: { readonly cluster: M
               </td>
               <td>
                 {canMove ? (
-                  <ActButton right="operate" class="members-small" label={t(`Move the leader of ${log}`, `迁移 ${log} 的领导者`)} onClick={() => set({ act: 'move', log })}>
+                  <ActButton
+                    right="operate"
+                    class="members-small"
+                    label={t(`Move the leader of ${log}`, `迁移 ${log} 的领导者`)}
+                    onClick={() => set({ act: 'move', log })}
+                  >
                     {t('Move', '迁移')}
                   </ActButton>
                 ) : (
@@ -122,7 +141,14 @@ export function LeadersCard({ cluster: { leaders, led } }: { readonly cluster: M
           ))}
         </Table>
       )}
-      {more > 0 && <p class="hint">{t(`And ${count(more)} more. “Move a leader” takes any name.`, `另有 ${count(more)} 个。“迁移领导者”可以输入任意名称。`)}</p>}
+      {more > 0 && (
+        <p class="hint">
+          {t(
+            `And ${count(more)} more. “Move a leader” takes any name.`,
+            `另有 ${count(more)} 个。“迁移领导者”可以输入任意名称。`,
+          )}
+        </p>
+      )}
     </Card>
   );
 }

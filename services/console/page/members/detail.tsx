@@ -20,7 +20,13 @@ export function Detail({ name }: { readonly name: string }): VNode {
       </p>
       <h1 class="members-title">{value ? `${roleName(value.role)} ${value.id}` : name}</h1>
       <Await loaded={loaded}>
-        {(member) => (member === null ? <p class="empty">{t('The cluster has no such member.', '集群没有这个成员。')}</p> : <Member member={member} />)}
+        {(member) =>
+          member === null ? (
+            <p class="empty">{t('The cluster has no such member.', '集群没有这个成员。')}</p>
+          ) : (
+            <Member member={member} />
+          )
+        }
       </Await>
     </>
   );
@@ -37,17 +43,19 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
         ))}
       </div>
       <div class="columns">
-        <div class="stack"><Card title={t('Process and disk', '进程与磁盘')}>
-          <dl class="members-facts">
-            {factsOf(member).map(([term, fact]) => (
-              <Fragment key={term}>
-                <dt>{term}</dt>
-                <dd>{fact}</dd>
-              </Fragment>
-            ))}
-          </dl>
-        </Card>
-        {queues.length > 0 && <Queues queues={queues} />}</div>
+        <div class="stack">
+          <Card title={t('Process and disk', '进程与磁盘')}>
+            <dl class="members-facts">
+              {factsOf(member).map(([term, fact]) => (
+                <Fragment key={term}>
+                  <dt>{term}</dt>
+                  <dd>{fact}</dd>
+                </Fragment>
+              ))}
+            </dl>
+          </Card>
+          {queues.length > 0 && <Queues queues={queues} />}
+        </div>
         {links.length > 0 && <Links links={links} />}
       </div>
     </>
@@ -93,7 +101,9 @@ function Links({ links }: Pick<MemberDetail, 'links'>): VNode {
               <MemberLink role={role} id={id} />
             </th>
             <td>
-              <State health={isConnected ? 'good' : 'warn'}>{isConnected ? t('connected', '已连接') : t('not connected', '未连接')}</State>
+              <State health={isConnected ? 'good' : 'warn'}>
+                {isConnected ? t('connected', '已连接') : t('not connected', '未连接')}
+              </State>
             </td>
             <td>
               <code>{address}</code>
@@ -108,7 +118,10 @@ function Links({ links }: Pick<MemberDetail, 'links'>): VNode {
 function Queues({ queues }: Pick<MemberDetail, 'queues'>): VNode {
   const title = t('Queues', '队列');
   return (
-    <Card title={title} hint={t('Each has a limit. What does not fit is refused.', '每个队列都有上限。放不下的会被拒绝。')}>
+    <Card
+      title={title}
+      hint={t('Each has a limit. What does not fit is refused.', '每个队列都有上限。放不下的会被拒绝。')}
+    >
       <Table label={title} heads={[t('Queue', '队列'), t('Length and limit', '长度与上限'), t('Refused', '已拒绝')]}>
         {queues.map(({ name, length, limit, refused }, at) => (
           <tr key={at}>

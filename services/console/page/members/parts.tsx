@@ -23,7 +23,15 @@ export function MemberLink({ role, id }: Pick<MemberRow, 'role' | 'id'>): VNode 
 }
 
 /** Words beside it must say the same. `health`: only trouble gets a colour. */
-export function Bar({ part, of, health = 'good' }: { readonly part: number; readonly of: number; readonly health?: Health }): VNode {
+export function Bar({
+  part,
+  of,
+  health = 'good',
+}: {
+  readonly part: number;
+  readonly of: number;
+  readonly health?: Health;
+}): VNode {
   return (
     <span class={`members-bar ${health === 'good' ? '' : health}`} aria-hidden="true">
       <span style={{ width: `${Math.min(100, (100 * part) / Math.max(1, of))}%` }} />
@@ -45,7 +53,10 @@ export function Journal({ row: { journal } }: { readonly row: MemberRow }): VNod
 export function lagText({ lag }: MemberRow): string {
   if (lag === undefined) return NONE;
   if (lag.slots === 0) return t('none', '无');
-  return t(`${count(lag.slots)} ${lag.slots === 1 ? 'slot' : 'slots'} in ${lag.log}`, `${lag.log} 中 ${count(lag.slots)} 个槽位`);
+  return t(
+    `${count(lag.slots)} ${lag.slots === 1 ? 'slot' : 'slots'} in ${lag.log}`,
+    `${lag.log} 中 ${count(lag.slots)} 个槽位`,
+  );
 }
 
 /** `2026-12-27 16:20`, in the browser's time zone. */
@@ -54,7 +65,12 @@ export function dateText(atMs: number): string {
 }
 
 export function verbName(verb: Verb): string {
-  return { replace: t('Replace', '替换'), add: t('Add', '添加'), remove: t('Remove', '移除'), quorum: t('Set', '设置') }[verb];
+  return {
+    replace: t('Replace', '替换'),
+    add: t('Add', '添加'),
+    remove: t('Remove', '移除'),
+    quorum: t('Set', '设置'),
+  }[verb];
 }
 
 interface TableProps {

@@ -19,7 +19,11 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
   const shown = useRef(now);
   shown.current = lost.length === 0 ? now : (asked.value ?? shown.current);
   const { seats, columns, phases, verdict } = shown.current;
-  const toggle = (id: number): void => set({ lose: (lost.includes(id) ? lost.filter((each) => each !== id) : [...lost, id]).join(',') }, { replace: true });
+  const toggle = (id: number): void =>
+    set(
+      { lose: (lost.includes(id) ? lost.filter((each) => each !== id) : [...lost, id]).join(',') },
+      { replace: true },
+    );
   const reset = (
     <button type="button" class="quiet" disabled={lost.length === 0} onClick={() => set({ lose: undefined })}>
       {t('Back to now', '回到现状')}
@@ -33,14 +37,19 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
     <Card title={t('Quorums', '法定人数')} hint={hint} tools={reset}>
       <fieldset class="members-what-if">
         <legend class="unseen">{t('What if these acceptors were lost?', '如果失去这些接受者会怎样？')}</legend>
-        <div class={columns === undefined ? 'members-seats' : 'members-seats grid'} style={{ '--columns': columns ?? 1 }}>
+        <div
+          class={columns === undefined ? 'members-seats' : 'members-seats grid'}
+          style={{ '--columns': columns ?? 1 }}
+        >
           {seats.map((seat) => (
             <SeatBox key={seat.id} seat={seat} isTicked={lost.includes(seat.id)} onToggle={() => toggle(seat.id)} />
           ))}
         </div>
         <p class="members-answer" role="status">
           {asked.value === undefined && shown.current === now ? (
-            <span class="muted">{t('What if? Tick acceptors to pretend that they are lost.', '如果……？勾选接受者，假设它们已失效。')}</span>
+            <span class="muted">
+              {t('What if? Tick acceptors to pretend that they are lost.', '如果……？勾选接受者，假设它们已失效。')}
+            </span>
           ) : (
             <State health={verdict.health}>{t('What if: ', '假设：') + said(verdict.text)}</State>
           )}
@@ -54,7 +63,15 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
   );
 }
 
-function SeatBox({ seat, isTicked, onToggle }: { readonly seat: Seat; readonly isTicked: boolean; readonly onToggle: () => void }): VNode {
+function SeatBox({
+  seat,
+  isTicked,
+  onToggle,
+}: {
+  readonly seat: Seat;
+  readonly isTicked: boolean;
+  readonly onToggle: () => void;
+}): VNode {
   const { id, state, weight } = seat;
   const states: Record<Seat['state'], readonly [Health, string]> = {
     up: ['good', t('votes', '投票')],
@@ -114,8 +131,18 @@ export function LossesCard({ losses }: { readonly losses: readonly Losses[] }): 
     bad: t('stops the cluster', '使集群停止'),
   };
   return (
-    <Card title={t('Losses survived just now', '此刻能容忍的失效')} hint={t('Besides the acceptors that are out already.', '不算已经失效的接受者。')}>
-      {losses.length === 0 && <p class="empty">{t('None: there is no quorum. Bring acceptors back with their disks.', '无：没有法定人数。请让接受者带着各自的磁盘恢复运行。')}</p>}
+    <Card
+      title={t('Losses survived just now', '此刻能容忍的失效')}
+      hint={t('Besides the acceptors that are out already.', '不算已经失效的接受者。')}
+    >
+      {losses.length === 0 && (
+        <p class="empty">
+          {t(
+            'None: there is no quorum. Bring acceptors back with their disks.',
+            '无：没有法定人数。请让接受者带着各自的磁盘恢复运行。',
+          )}
+        </p>
+      )}
       {losses.map(({ count, verdict, ways, more }) => (
         <div key={count} class="members-line">
           <div>

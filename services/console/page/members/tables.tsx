@@ -23,14 +23,51 @@ export function Tables({ cluster }: { readonly cluster: Members }): VNode {
   );
   return (
     <>
-      <Card class="members-table" title={t('Acceptors', '接受者')} tools={add} hint={t('They promise and vote, and keep both in a journal until learners hold the values.', '它们作出承诺并投票，并把两者保存在 journal 中，直到学习者保存了这些值。')}>
-        <Rows label={t('Acceptors', '接受者')} rows={of('acceptor')} hasTls={hasTls} first={[t('Journal', 'journal'), (row) => <Journal row={row} />]} last={[t('Actions', '操作'), (row) => <AcceptorActs row={row} />]} />
+      <Card
+        class="members-table"
+        title={t('Acceptors', '接受者')}
+        tools={add}
+        hint={t(
+          'They promise and vote, and keep both in a journal until learners hold the values.',
+          '它们作出承诺并投票，并把两者保存在 journal 中，直到学习者保存了这些值。',
+        )}
+      >
+        <Rows
+          label={t('Acceptors', '接受者')}
+          rows={of('acceptor')}
+          hasTls={hasTls}
+          first={[t('Journal', 'journal'), (row) => <Journal row={row} />]}
+          last={[t('Actions', '操作'), (row) => <AcceptorActs row={row} />]}
+        />
       </Card>
-      <Card class="members-table" title={t('Learners', '学习者')} hint={t(`They apply what is chosen, and serve reads. Lag is measured in the first ${logsMax} logs by name.`, `它们应用已选定的值，并提供读取。落后程度按名称排序的前 ${logsMax} 个日志计算。`)}>
-        <Rows label={t('Learners', '学习者')} rows={of('learner')} hasTls={hasTls} first={[t('Lag', '落后'), lagText]} last={[t('On disk', '磁盘占用'), ({ storeBytes }) => (storeBytes === undefined ? NONE : size(storeBytes))]} />
+      <Card
+        class="members-table"
+        title={t('Learners', '学习者')}
+        hint={t(
+          `They apply what is chosen, and serve reads. Lag is measured in the first ${logsMax} logs by name.`,
+          `它们应用已选定的值，并提供读取。落后程度按名称排序的前 ${logsMax} 个日志计算。`,
+        )}
+      >
+        <Rows
+          label={t('Learners', '学习者')}
+          rows={of('learner')}
+          hasTls={hasTls}
+          first={[t('Lag', '落后'), lagText]}
+          last={[t('On disk', '磁盘占用'), ({ storeBytes }) => (storeBytes === undefined ? NONE : size(storeBytes))]}
+        />
       </Card>
-      <Card class="members-table" title={t('Proposers', '提议者')} hint={t('They take proposals and lead logs. They store nothing.', '它们接收提议并领导日志，不保存任何东西。')}>
-        <Rows label={t('Proposers', '提议者')} rows={of('proposer')} hasTls={hasTls} first={[t('Logs led', '领导的日志'), ({ leads }) => number(leads)]} last={[t('Logs known', '已知的日志'), ({ logs }) => number(logs)]} />
+      <Card
+        class="members-table"
+        title={t('Proposers', '提议者')}
+        hint={t('They take proposals and lead logs. They store nothing.', '它们接收提议并领导日志，不保存任何东西。')}
+      >
+        <Rows
+          label={t('Proposers', '提议者')}
+          rows={of('proposer')}
+          hasTls={hasTls}
+          first={[t('Logs led', '领导的日志'), ({ leads }) => number(leads)]}
+          last={[t('Logs known', '已知的日志'), ({ logs }) => number(logs)]}
+        />
       </Card>
     </>
   );
@@ -46,14 +83,31 @@ interface RowsProps {
 }
 
 function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
-  if (rows.length === 0) return <p class="empty">{t('The console knows of none. Name them in SYNOD_ENDPOINTS.', '控制台不知道任何此类成员。请在 SYNOD_ENDPOINTS 中给出。')}</p>;
-  const tls: Column = [t('Certificate', '证书'), ({ certificate }) => (certificate === undefined ? NONE : <Says verdict={certificate.verdict} />)];
+  if (rows.length === 0)
+    return (
+      <p class="empty">
+        {t(
+          'The console knows of none. Name them in SYNOD_ENDPOINTS.',
+          '控制台不知道任何此类成员。请在 SYNOD_ENDPOINTS 中给出。',
+        )}
+      </p>
+    );
+  const tls: Column = [
+    t('Certificate', '证书'),
+    ({ certificate }) => (certificate === undefined ? NONE : <Says verdict={certificate.verdict} />),
+  ];
   const columns: readonly Column[] = [
     [t('State', '状态'), ({ state }) => <Says verdict={state} />],
     first,
     [t('Address', '地址'), ({ address }) => <code title={address}>{address}</code>],
-    [t('Fullest queue', '最满的队列'), ({ queue }) => (queue === undefined ? NONE : `${count(queue.length)}/${count(queue.limit)} ${queue.name}`)],
-    [t('Version · up', '版本 · 运行时间'), ({ version, uptimeMs }) => (uptimeMs === undefined ? NONE : `${version ?? NONE} · ${duration(uptimeMs)}`)],
+    [
+      t('Fullest queue', '最满的队列'),
+      ({ queue }) => (queue === undefined ? NONE : `${count(queue.length)}/${count(queue.limit)} ${queue.name}`),
+    ],
+    [
+      t('Version · up', '版本 · 运行时间'),
+      ({ version, uptimeMs }) => (uptimeMs === undefined ? NONE : `${version ?? NONE} · ${duration(uptimeMs)}`),
+    ],
     ...(hasTls ? [tls] : []),
     last,
   ];
@@ -74,7 +128,9 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
             </tr>
             {notes.length > 0 && (
               <tr class="members-notes">
-                <td colSpan={columns.length + 1}><p>{notes.join(' · ')}</p></td>
+                <td colSpan={columns.length + 1}>
+                  <p>{notes.join(' · ')}</p>
+                </td>
               </tr>
             )}
           </Fragment>

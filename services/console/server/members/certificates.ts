@@ -53,10 +53,21 @@ function nameOf(name: object | undefined): string {
 
 /** Rejects unless the authority has signed it. Whose it is does not matter: that is what is shown, and nothing is sent. */
 async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Promise<PeerCertificate> {
-  const [ca, cert, key] = await Promise.all([files.ca, files.cert, files.key].map(async (file) => (file === undefined ? undefined : readFile(file))));
+  const [ca, cert, key] = await Promise.all(
+    [files.ca, files.cert, files.key].map(async (file) => (file === undefined ? undefined : readFile(file))),
+  );
   const { host = '', port = 0 } = parseHostPort(address) ?? {};
   const servername = isIP(host) === 0 ? host : undefined;
-  const socket = connect({ host, port, servername, ca, cert, key, ALPNProtocols: ['h2'], checkServerIdentity: () => undefined });
+  const socket = connect({
+    host,
+    port,
+    servername,
+    ca,
+    cert,
+    key,
+    ALPNProtocols: ['h2'],
+    checkServerIdentity: () => undefined,
+  });
   const timer = setTimeout(() => socket.destroy(new Error('the handshake does not end')), timeoutMs);
   try {
     await new Promise((resolve, reject) => socket.once('secureConnect', resolve).on('error', reject));

@@ -29,19 +29,29 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
   const acceptors = operated(reach, setting, AbortSignal.any([setting.stopping, AbortSignal.timeout(CHANGE_MS)]));
   const { present } = await acceptors.look();
   if (present.id !== previewed.present)
-    throw new SynodError('ABORTED', `the configuration has changed since the preview: it is number ${present.number} now (${present.change}). Preview the change again`);
+    throw new SynodError(
+      'ABORTED',
+      `the configuration has changed since the preview: it is number ${present.number} now (${present.change}). Preview the change again`,
+    );
   const plan = await planOf(acceptors, reach, wish);
   // This id covers the configuration before and every disk. The acceptors refuse a successor of any but the present configuration.
   if (plan.successor.id !== previewed.successor)
-    throw new SynodError('ABORTED', 'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again');
+    throw new SynodError(
+      'ABORTED',
+      'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again',
+    );
   return (await acceptors.change(plan)).number;
 }
 
 export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
   const { present, successor, silentNow } = plan;
   return {
-    changes: differencesOf(present, successor).map((each) => text(sentence(each.text), differenceInChinese(each, plan))),
-    risks: risksOf(plan).map((each) => verdict(each.kind.startsWith('noQuorum') ? 'bad' : 'warn', sentence(each.text), riskInChinese(each))),
+    changes: differencesOf(present, successor).map((each) =>
+      text(sentence(each.text), differenceInChinese(each, plan)),
+    ),
+    risks: risksOf(plan).map((each) =>
+      verdict(each.kind.startsWith('noQuorum') ? 'bad' : 'warn', sentence(each.text), riskInChinese(each)),
+    ),
     before: sideOf(present, silentNow),
     after: sideOf(successor, outThen(plan)),
     command: commandOf(wish),
@@ -59,14 +69,23 @@ function operated(reach: Reach, { env }: Setting, signal: AbortSignal): Acceptor
 }
 
 async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Promise<Plan> {
-  const plan = await acceptors.plan(await withLocalAddresses(wishOf(wish), acceptors, reach)).catch((error: unknown) => {
-    if (!(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
-    const needs = reach.tls === undefined ? "the members' secret in SYNOD_SECRET" : "an operator's certificate in SYNOD_TLS_CERT and SYNOD_TLS_KEY";
-    throw new SynodError(error.code, `${error.message}. Start the console with ${needs}`, 'none', error);
-  });
+  const plan = await acceptors
+    .plan(await withLocalAddresses(wishOf(wish), acceptors, reach))
+    .catch((error: unknown) => {
+      if (!(error instanceof SynodError) || error.code !== 'PERMISSION_DENIED') throw error;
+      const needs =
+        reach.tls === undefined
+          ? "the members' secret in SYNOD_SECRET"
+          : "an operator's certificate in SYNOD_TLS_CERT and SYNOD_TLS_KEY";
+      throw new SynodError(error.code, `${error.message}. Start the console with ${needs}`, 'none', error);
+    });
   if ('successor' in plan) return plan;
-  const again = wish.verb === 'replace' ? '. To replace a disk once more, start its acceptor with an empty data folder first' : '';
-  throw new SynodError('ALREADY_EXISTS', `that was the last change: configuration ${plan.number} (${plan.change})${again}`);
+  const again =
+    wish.verb === 'replace' ? '. To replace a disk once more, start its acceptor with an empty data folder first' : '';
+  throw new SynodError(
+    'ALREADY_EXISTS',
+    `that was the last change: configuration ${plan.number} (${plan.change})${again}`,
+  );
 }
 
 function wishOf({ verb, id = 0, address, quorum }: ChangeWish): Wish {

@@ -25,10 +25,22 @@ export async function previewMove(reach: Reach, { log, to }: MoveWish): Promise<
   return {
     changes: [
       from === 0
-        ? text(`The log has no leader. Proposer ${to} becomes its leader.`, `该日志没有领导者。提议者 ${to} 将成为它的领导者。`)
-        : text(`Proposer ${to} takes the log over from proposer ${from}.`, `提议者 ${to} 从提议者 ${from} 接管该日志。`),
-      text('It asks the acceptors for promises at a higher ballot. Proposals wait meanwhile.', '它以更高的编号请求接受者作出承诺。在此期间提议需要等待。'),
-      text('Chosen values, the acceptors and the losses that they survive stay as they are.', '已选定的值、接受者及其能容忍的失效都保持不变。'),
+        ? text(
+            `The log has no leader. Proposer ${to} becomes its leader.`,
+            `该日志没有领导者。提议者 ${to} 将成为它的领导者。`,
+          )
+        : text(
+            `Proposer ${to} takes the log over from proposer ${from}.`,
+            `提议者 ${to} 从提议者 ${from} 接管该日志。`,
+          ),
+      text(
+        'It asks the acceptors for promises at a higher ballot. Proposals wait meanwhile.',
+        '它以更高的编号请求接受者作出承诺。在此期间提议需要等待。',
+      ),
+      text(
+        'Chosen values, the acceptors and the losses that they survive stay as they are.',
+        '已选定的值、接受者及其能容忍的失效都保持不变。',
+      ),
     ],
     risks: risksOf(target, members),
     command: `synodctl leader move ${quoted(log)} ${to}`,
@@ -51,9 +63,18 @@ function risksOf(target: Member, members: readonly Member[]): Verdict[] {
   const { health, text: state } = rowOf(target, members).state;
   const standing = standingOf(members);
   return [
-    health !== 'good' && verdict(health, `Proposer ${target.id} is ${state.en}, so the move may fail.`, `提议者 ${target.id} ${state.zh}，迁移可能失败。`),
+    health !== 'good' &&
+      verdict(
+        health,
+        `Proposer ${target.id} is ${state.en}, so the move may fail.`,
+        `提议者 ${target.id} ${state.zh}，迁移可能失败。`,
+      ),
     standing !== undefined &&
       !hasQuorum(standing, 'phase1') &&
-      verdict('bad', 'Too few acceptors answer to elect a leader. The log may be left without one.', '应答的接受者太少，无法选出领导者。该日志可能因此没有领导者。'),
+      verdict(
+        'bad',
+        'Too few acceptors answer to elect a leader. The log may be left without one.',
+        '应答的接受者太少，无法选出领导者。该日志可能因此没有领导者。',
+      ),
   ].filter((risk) => risk !== false);
 }

@@ -33,14 +33,29 @@ export function pictureOf({ members, view, certificates }: Look): Members {
   const isStoppedOtherwise = canDecide === false && standing !== undefined && hasQuorum(standing, 'phase2');
   return {
     verdict: isStoppedOtherwise
-      ? verdict('bad', `Enough acceptors answer, but the cluster cannot decide. ${summary}`, `应答的接受者足够，但集群无法作出决定。${summary}`)
-      : (quorums?.verdict ?? verdict('unknown', 'The members that answer do not tell the quorums.', '应答的成员没有给出法定人数。')),
-    remarks: [...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]), ...remarksOf(rows, view)],
+      ? verdict(
+          'bad',
+          `Enough acceptors answer, but the cluster cannot decide. ${summary}`,
+          `应答的接受者足够，但集群无法作出决定。${summary}`,
+        )
+      : (quorums?.verdict ??
+        verdict('unknown', 'The members that answer do not tell the quorums.', '应答的成员没有给出法定人数。')),
+    remarks: [
+      ...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]),
+      ...remarksOf(rows, view),
+    ],
     quorums,
     losses: standing === undefined ? [] : lossesNow(standing),
     systems: standing === undefined ? [] : legalSystems(standing.ids).map(({ setting }) => setting),
     history: (view?.history ?? [])
-      .map(({ number, members: named, quorum, change, by, atMs }) => ({ number, acceptors: idsOf({ members: named }), quorum, change, by, atMs }))
+      .map(({ number, members: named, quorum, change, by, atMs }) => ({
+        number,
+        acceptors: idsOf({ members: named }),
+        quorum,
+        change,
+        by,
+        atMs,
+      }))
       .reverse(),
     progress,
     members: rows,
@@ -86,16 +101,33 @@ function changeOf(view: View): ChangeProgress {
   const { stage, members } = progressOf(view);
   const { number } = view.present;
   const complete = members.filter(({ state }) => state === 'complete').length;
-  const [en, zh] = [`${complete} of ${members.length} acceptors are complete`, `${members.length} 个接受者中 ${complete} 个已完成`];
+  const [en, zh] = [
+    `${complete} of ${members.length} acceptors are complete`,
+    `${members.length} 个接受者中 ${complete} 个已完成`,
+  ];
   return {
     stage,
     verdict:
       stage === 'done'
-        ? verdict('good', `The change is done: ${en}. No disk that has left is needed any more.`, `变更已完成：${zh}。不再需要任何已退出的磁盘。`)
-        : verdict('warn', `The change to configuration ${number} is under way: ${en}. Delete no disk yet.`, `正在变更到配置 ${number}：${zh}。先不要删除任何磁盘。`),
+        ? verdict(
+            'good',
+            `The change is done: ${en}. No disk that has left is needed any more.`,
+            `变更已完成：${zh}。不再需要任何已退出的磁盘。`,
+          )
+        : verdict(
+            'warn',
+            `The change to configuration ${number} is under way: ${en}. Delete no disk yet.`,
+            `正在变更到配置 ${number}：${zh}。先不要删除任何磁盘。`,
+          ),
     members: members
       .filter(({ state }) => state !== 'complete')
-      .map((each) => ({ id: each.acceptor, verdict: copyingOf(each), copied: each.copied, logs: each.logs, trouble: shortened(each.trouble) })),
+      .map((each) => ({
+        id: each.acceptor,
+        verdict: copyingOf(each),
+        copied: each.copied,
+        logs: each.logs,
+        trouble: shortened(each.trouble),
+      })),
   };
 }
 
@@ -108,12 +140,20 @@ function copyingOf({ state, copied, logs }: MemberProgress): Verdict {
 
 function remarksOf(rows: readonly MemberRow[], view: View | undefined): Verdict[] {
   const versions = [...new Set(rows.flatMap(({ version }) => version ?? []))].sort().join(', ');
-  const expiring = rows.filter(({ certificate }) => certificate !== undefined && certificate.verdict.health !== 'good').map(({ name }) => name).join(', ');
+  const expiring = rows
+    .filter(({ certificate }) => certificate !== undefined && certificate.verdict.health !== 'good')
+    .map(({ name }) => name)
+    .join(', ');
   const proposed = view?.proposed?.change;
   return [
     proposed !== undefined &&
-      verdict('warn', `A further change has votes, and is not known to be agreed: ${proposed}.`, `另一项变更已有投票，尚不确定是否已达成一致：${proposed}。`),
-    versions.includes(', ') && verdict('warn', `Members run different versions: ${versions}.`, `成员的版本不同：${versions}。`),
+      verdict(
+        'warn',
+        `A further change has votes, and is not known to be agreed: ${proposed}.`,
+        `另一项变更已有投票，尚不确定是否已达成一致：${proposed}。`,
+      ),
+    versions.includes(', ') &&
+      verdict('warn', `Members run different versions: ${versions}.`, `成员的版本不同：${versions}。`),
     expiring !== '' && verdict('warn', `Renew the certificates of ${expiring}.`, `请更新这些成员的证书：${expiring}。`),
   ].filter((remark) => remark !== false);
 }

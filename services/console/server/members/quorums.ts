@@ -49,7 +49,12 @@ export function lossesNow(standing: Standing): Losses[] {
   for (let count = 1; count <= left.length; count++) {
     const all = ways.filter(({ ids }) => ids.length === count);
     const shown = sample(all, ({ health }) => health);
-    rows.push({ count, verdict: waysVerdict(all.map(({ health }) => health)), ways: shown, more: all.length - shown.length });
+    rows.push({
+      count,
+      verdict: waysVerdict(all.map(({ health }) => health)),
+      ways: shown,
+      more: all.length - shown.length,
+    });
     if (all.every(({ health }) => health === 'bad')) break;
   }
   return rows;
@@ -75,7 +80,11 @@ function verdictOf(standing: Standing): Verdict {
   const health = healthOf(standing);
   if (health === 'bad') return verdict('bad', 'No quorum: nothing can be chosen.', '没有法定人数：无法选定任何值。');
   if (health === 'warn')
-    return verdict('warn', 'Logs with a leader go on, but no leader can be elected.', '有领导者的日志照常工作，但无法选出新的领导者。');
+    return verdict(
+      'warn',
+      'Logs with a leader go on, but no leader can be elected.',
+      '有领导者的日志照常工作，但无法选出新的领导者。',
+    );
   const rows = lossesNow(standing);
   const safe = rows.findIndex((row) => row.verdict.health !== 'good');
   if (safe > 0)
@@ -93,12 +102,20 @@ function verdictOf(standing: Standing): Verdict {
 }
 
 function waysVerdict(healths: readonly Health[]): Verdict {
-  const [good, warn] = [healths.filter((each) => each === 'good').length, healths.filter((each) => each === 'warn').length];
+  const [good, warn] = [
+    healths.filter((each) => each === 'good').length,
+    healths.filter((each) => each === 'warn').length,
+  ];
   if (good === healths.length) return verdict('good', 'always survived', '总能容忍');
   if (good + warn === 0) return verdict('bad', 'always stops the cluster', '总会使集群停止');
   if (good === 0) return verdict('warn', 'at best, present leaders go on', '至多现任领导者能继续');
-  const [en, zh] = warn === 0 ? ['', ''] : [`; in ${warn}, only present leaders go on`, `；${warn} 种只有现任领导者能继续`];
-  return verdict('warn', `survived in ${good} of ${healths.length} cases${en}`, `${healths.length} 种情况中 ${good} 种能容忍${zh}`);
+  const [en, zh] =
+    warn === 0 ? ['', ''] : [`; in ${warn}, only present leaders go on`, `；${warn} 种只有现任领导者能继续`];
+  return verdict(
+    'warn',
+    `survived in ${good} of ${healths.length} cases${en}`,
+    `${healths.length} 种情况中 ${good} 种能容忍${zh}`,
+  );
 }
 
 function phaseOf(standing: Standing, phase: QuorumPhase): Phase {
@@ -137,7 +154,9 @@ function ruleOf(system: QuorumSystem, phase: QuorumPhase): Text {
   if (setting.startsWith('grid:') && phase === 'phase1') return text('one of each column', '每列一个');
   if (setting.startsWith('grid:') && phase === 'phase2') return text('a whole column', '完整的一列');
   const count = bitCount(first);
-  return count === size ? text(`all ${size}`, `全部 ${size} 个`) : text(`any ${count} of ${size}`, `${size} 个中的任意 ${count} 个`);
+  return count === size
+    ? text(`all ${size}`, `全部 ${size} 个`)
+    : text(`any ${count} of ${size}`, `${size} 个中的任意 ${count} 个`);
 }
 
 /** By id; empty unless the system is weighted. */

@@ -40,7 +40,17 @@ export function rowOf(member: Member, all: readonly Member[], certificate?: Cert
     .sort((a, b) => b.length / b.limit - a.length / a.limit);
   const version = process === undefined ? undefined : shortened(process.version, 40);
   const state = stateOf(said, spare, facts);
-  return { ...own, ...facts, state, notes: notesOf(said), version, uptimeMs: process?.uptimeMs, logs, queue, certificate };
+  return {
+    ...own,
+    ...facts,
+    state,
+    notes: notesOf(said),
+    version,
+    uptimeMs: process?.uptimeMs,
+    logs,
+    queue,
+    certificate,
+  };
 }
 
 export function detailOf(row: MemberRow, { said }: Member): MemberDetail {
@@ -58,7 +68,9 @@ export function leadersOf(members: readonly Member[]): Map<string, number> {
   const claims = members.flatMap(({ id, said }) =>
     typeof said === 'string' || said.role !== 'proposer'
       ? []
-      : said.logs.filter(({ leading }) => leading === Leading.LEADING_LEADS).map(({ log, ballot }) => ({ log, id, round: ballot?.round ?? 0 })),
+      : said.logs
+          .filter(({ leading }) => leading === Leading.LEADING_LEADS)
+          .map(({ log, ballot }) => ({ log, id, round: ballot?.round ?? 0 })),
   );
   return new Map(claims.sort((a, b) => a.round - b.round || a.id - b.id).map(({ log, id }) => [log, id]));
 }
@@ -80,7 +92,8 @@ function stateOf(said: Said, spare: Member['spare'], { journal, lag }: Partial<M
 }
 
 function factsOf(said: Said, all: readonly Member[]): Partial<MemberRow> {
-  const hex = (disk: Uint8Array | undefined): string | undefined => disk && Buffer.from(disk.subarray(0, 16)).toString('hex');
+  const hex = (disk: Uint8Array | undefined): string | undefined =>
+    disk && Buffer.from(disk.subarray(0, 16)).toString('hex');
   switch (said.role) {
     case 'acceptor':
       return { disk: hex(said.status.introduction?.disk), journal: journalOf(said.status.journal) };
@@ -116,7 +129,9 @@ function lagOf({ logs }: Extract<Said, { role: 'learner' }>, all: readonly Membe
 }
 
 function queuesOf({ status }: Said): QueueRow[] {
-  return status.queues.slice(0, LISTED_MAX).map(({ name, length, limit, refused }) => ({ name: shortened(name, 80), length, limit, refused }));
+  return status.queues
+    .slice(0, LISTED_MAX)
+    .map(({ name, length, limit, refused }) => ({ name: shortened(name, 80), length, limit, refused }));
 }
 
 function notesOf(said: Said): Text[] {
