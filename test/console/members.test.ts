@@ -8,10 +8,13 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Browser, Locator, Page } from 'playwright-core';
 import { filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
 import type { RunningConsole } from '../../services/console/server/console.ts';
+import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
-import { Harness, eventually, main, runToEnd } from '../e2e/cluster.ts';
+import { ask } from '../../shared/view/reach.ts';
+import { ProposerServiceService as Proposer } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { Harness, eventually } from '../e2e/cluster.ts';
 import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
 
 const TEST_MS = 400_000;
@@ -49,13 +52,16 @@ async function quorumsSoFar(): Promise<string[]> {
   return (await acceptors.look()).history.map(({ quorum }) => quorum);
 }
 
-/** As synodctl sees it. */
+/** As the proposers themselves say. */
 function leaderOfOrders(): Promise<number> {
-  return eventually('orders has a leader', async () => {
-    const { out } = await runToEnd([main('cli'), 'logs', '--log', 'orders', '--json'], {
-      env: { ...process.env, ...env },
-    });
-    return (JSON.parse(out) as { leader: number | null }).leader ?? undefined;
+  const { cluster } = harness;
+  const request = { header: clientHeader(), log: 'orders', after: '', limit: 1, all: false, led: true };
+  return eventually('one proposer leads orders', async () => {
+    const asked = cluster
+      .addresses('proposer')
+      .map((at) => ask(cluster, 'proposer', at, Proposer.logs, request, 60_000));
+    const ids = (await Promise.all(asked)).flatMap(({ logs }, at) => (logs.length === 0 ? [] : [at + 1]));
+    return ids.length === 1 && ids[0];
   });
 }
 

@@ -8,7 +8,6 @@ import { isLastChange, isSettling, progressOf } from '../../../shared/view/confi
 import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
 import { doneLines, lossesOf, progressLines } from '../../../shared/view/configuration/words.ts';
-import type { Context } from '../../../services/cli/context.ts';
 import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
@@ -178,7 +177,7 @@ test('the secret of a data folder is for the ports of its acceptors, and for add
   const data = mkdtempSync(join(tmpdir(), 'synod-secret-'));
   const io = { env: {}, listens: async () => true };
   const to = async (options: { endpoints?: string }): Promise<readonly string[] | undefined> =>
-    secretOf({ data }, { io, endpoints: await findEndpoints(options, io) } as unknown as Context)?.to;
+    secretOf({ data }, { io, endpoints: await findEndpoints(options, io) })?.to;
   try {
     writeFileSync(join(data, 'secret'), 'word\n');
     for (const id of [2, 5]) mkdirSync(join(data, `acceptor-${id}`));

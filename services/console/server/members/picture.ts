@@ -74,7 +74,9 @@ export function standingOf(members: readonly Member[]): Standing | undefined {
   const later = laterOf(members);
   const acceptors = members.filter(({ place, spare }) => place.role === 'acceptor' && spare !== 'unlisted');
   const ids = later === undefined ? [...new Set(acceptors.map(({ id }) => id))].sort((a, b) => a - b) : idsOf(later);
-  const named = answersOf(members).flatMap(({ status }) => status.process?.quorumSetting || []);
+  const named = answersOf(members)
+    .flatMap(({ status }) => status.process?.quorumSetting ?? [])
+    .filter((each) => each !== '');
   const [setting, other] = later === undefined ? new Set(named) : [later.quorum];
   if (setting === undefined || other !== undefined) return undefined;
   const up = acceptors.filter(takesPart);
