@@ -16,6 +16,7 @@ export const LONG = {
   'test/console/local.test.ts': 35,
   'test/console/login.test.ts': 12,
   'test/console/overview.test.ts': 30,
+  'test/console/members.test.ts': 40,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
