@@ -12,6 +12,7 @@ export const LONG = {
   'test/sim/trace.test.ts': 18,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
+  'test/console/store.test.ts': 30,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
@@ -130,6 +131,7 @@ export const USUAL = {
   'test/unit/paxos/phase1.test.ts': 5,
   'test/unit/paxos/faulty-members.test.ts': 1,
   'test/unit/runtime/full-journal.test.ts': 4,
+  'test/unit/console/store.test.ts': 1,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,

@@ -3,8 +3,10 @@ import { describe, expect, test } from '@jest/globals';
 import { changedLines } from '../../services/cli/commands/kv-history.ts';
 import type { Io } from '../../services/cli/io.ts';
 import { spanOf } from '../../shared/client/store/keys.ts';
-import { parseStore, parseUser, storeContextOf } from '../../services/cli/store/place.ts';
-import { leaseText, readBytes, readKey, readLease } from '../../services/cli/store/shown.ts';
+import { parseStore, parseUser } from '../../shared/view/store/place.ts';
+import { storeContextOf } from '../../services/cli/store/place.ts';
+import { leaseText, readLease } from '../../shared/view/store/lease.ts';
+import { readBytes, readKey } from '../../services/cli/store/shown.ts';
 import { readCondition, readOperation } from '../../services/cli/store/transaction.ts';
 import { text, utf8 } from '../support/store.ts';
 

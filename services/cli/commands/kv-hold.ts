@@ -11,7 +11,8 @@ import type { HeldLease } from '../../../shared/client/store/held.ts';
 import { takeTurn } from '../../../shared/client/store/line.ts';
 import type { Turn } from '../../../shared/client/store/line.ts';
 import type { StoreContext } from '../store/place.ts';
-import { formOf, jsonBytes, jsonKey, leaseText, readBytes, readLease, showBytes } from '../store/shown.ts';
+import { leaseText, readLease } from '../../../shared/view/store/lease.ts';
+import { formOf, jsonBytes, jsonKey, readBytes, showBytes } from '../store/shown.ts';
 import type { FormOptions } from '../store/shown.ts';
 import { requireKey } from './kv.ts';
 

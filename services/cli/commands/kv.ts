@@ -19,16 +19,8 @@ import { UsageError } from '../../../shared/view/usage.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
 import type { StoreContext } from '../store/place.ts';
-import {
-  formOf,
-  givenValue,
-  jsonKey,
-  jsonKeyValue,
-  printValue,
-  readKey,
-  readLease,
-  showBytes,
-} from '../store/shown.ts';
+import { readLease } from '../../../shared/view/store/lease.ts';
+import { formOf, givenValue, jsonKey, jsonKeyValue, printValue, readKey, showBytes } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { readCondition, readOperation } from '../store/transaction.ts';
 import { follow } from '../../../shared/client/store/watching.ts';

@@ -1,6 +1,4 @@
 /** `synodctl store`: the stores for clients of etcd. */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { clientHeader } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
@@ -12,10 +10,9 @@ import type {
   StoresResult,
 } from '../../../shared/machine/stores.ts';
 import { sizeText } from '../../../shared/platform/config/values.ts';
-import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
-import type { StoreAddress } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK, parseDuration, parseNumber, parseSize } from '../context.ts';
-import { ask } from '../../../shared/view/reach.ts';
+import { askLearners, placesOf } from '../../../shared/view/store/served.ts';
+import type { Learner } from '../../../shared/view/store/served.ts';
 import type { Context } from '../context.ts';
 import { table } from '../../../shared/view/table.ts';
 import { ageText } from '../../../shared/view/text.ts';
@@ -27,13 +24,6 @@ export interface StoreOptions {
   readonly keepRevisions?: string;
 }
 
-/** What one learner says of its stores. */
-interface Learner {
-  readonly address: string;
-  readonly stores: readonly StoreAddress[];
-}
-
-const LOOK_MS = 50;
 const MACHINE = 'stores';
 const YEAR_MS = 365 * 24 * 3_600_000;
 
@@ -51,7 +41,7 @@ export async function deleteStore(name: string, context: Context): Promise<numbe
 
 export async function listStores(context: Context): Promise<number> {
   const { stores } = decodeJson(await askBytes(MACHINE, encodeJson({}), context)) as StoresList;
-  const learners = await askLearners(context);
+  const learners = await askLearners(context, context.io.signal);
   const all = [DEFAULT_STORE, ...stores];
   if (context.json) for (const store of all) context.io.out(JSON.stringify(plain(store, learners)));
   else
@@ -69,45 +59,12 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   if ('late' in answer && 'create' in command) return change(command, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
-  const learners = 'delete' in command ? [] : await askLearners(context, 'create' in command ? store : undefined);
+  const learners = 'delete' in command ? [] : await askLearners(context, context.io.signal, 'create' in command ? store : undefined);
   if (context.json) context.io.out(JSON.stringify(plain(store, learners)));
   else if ('delete' in command) context.io.out(`store ${store.name} is deleted, with all its keys`);
   else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
   else context.io.out(`store ${store.name}: ${placeText(store, learners)}`);
   return OK;
-}
-
-/** The learners that serve clients of etcd and answer. `awaited`: a new store, which each is given time to learn of and to try. */
-async function askLearners(context: Context, awaited?: StoreEntry): Promise<Learner[]> {
-  const end = performance.now() + context.timeoutMs;
-  const asked = context.endpoints.reachable('learner').map(async (address) => {
-    const request = { header: clientHeader() };
-    const { status } = LearnerServiceService;
-    for (;;) {
-      const { stores } = await ask(context, 'learner', address, status, request, context.timeoutMs);
-      const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
-      if (isTried || performance.now() >= end || context.io.signal.aborted) return { address, stores };
-      await sleep(LOOK_MS);
-    }
-  });
-  const answers = await Promise.allSettled(asked);
-  return answers.flatMap((each) => (each.status === 'fulfilled' && each.value.stores.length > 0 ? [each.value] : []));
-}
-
-function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddress | undefined {
-  return stores.find(({ number, url, failure }) => number === store.number && (url !== '' || failure !== ''));
-}
-
-/** Only a learner knows whether it has the port of a store: clients must not be sent to another program that has it. */
-function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: string[]; notServed: string[] } {
-  const urls: string[] = [];
-  const notServed: string[] = [];
-  for (const { address, stores } of learners) {
-    const { url, failure } = triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' };
-    if (url === '') notServed.push(`not served by the learner at ${address}: ${failure}`);
-    else urls.push(url);
-  }
-  return { urls, notServed };
 }
 
 function placeText(store: StoreEntry, learners: readonly Learner[]): string {

@@ -5,6 +5,7 @@ import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { jsonValue, parseValue, showValue, textOf } from '../values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { leaseText } from '../../../shared/view/store/lease.ts';
 import { showLine } from '../../../shared/view/text.ts';
 
 export interface FormOptions {
@@ -93,17 +94,4 @@ export function printValue(value: Uint8Array, form: Form, io: Io): void {
     if (text !== undefined && !text.endsWith('\n')) io.pipe(Buffer.from('\n'));
   } else if (text === undefined) io.out(showValue(value, false));
   else for (const line of text.replace(/\n$/, '').split('\n')) io.out(line.split('\t').map(showLine).join('\t'));
-}
-
-/** The id of a lease in hex, as etcdctl has it. */
-export function leaseText(id: bigint): string {
-  return BigInt.asUintN(64, id).toString(16).padStart(16, '0');
-}
-
-/** Throws UsageError. */
-export function readLease(given: string): bigint {
-  if (/^[0-9a-f]{1,16}$/i.test(given)) return BigInt.asIntN(64, BigInt(`0x${given}`));
-  throw new UsageError(
-    `a lease is known by up to 16 hex digits, as lease grant prints them, not ${JSON.stringify(given)}`,
-  );
 }

@@ -10,7 +10,8 @@ import type { Compare, RequestOp } from '../../../shared/wire/gen-store/etcd/rpc
 import { parseNumber } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
-import { readBytes, readKey, readLease } from './shown.ts';
+import { readLease } from '../../../shared/view/store/lease.ts';
+import { readBytes, readKey } from './shown.ts';
 import type { Form } from './shown.ts';
 
 const RESULTS: Readonly<Record<string, Result>> = {

@@ -32,7 +32,8 @@ import { isInLine, Lines } from './lines.ts';
 import { Operations } from './operations.ts';
 import type { Change } from './operations.ts';
 import { RightsWriter } from './rights-writer.ts';
-import { leaseText, showBytes } from './shown.ts';
+import { leaseText } from '../../../shared/view/store/lease.ts';
+import { showBytes } from './shown.ts';
 
 /** What was done, for progress and for the end. */
 export interface Written {

@@ -1,1 +1,185 @@
-export interface StoreApi {}
+/**
+ * The view "store". A key is a text in which `\xNN` stands for a byte that is no visible UTF-8, and `\\` for a backslash. A lease is 16 hex
+ * digits. An empty `from` is the first page, and `next` is the `from` of the following one.
+ */
+import type { Act, Feed, Nothing, Query } from './protocol.ts';
+
+export const FORMS = ['kubernetes', 'json', 'text', 'hex'] as const;
+export type Form = (typeof FORMS)[number];
+
+/** Characters of a value that the page can edit. */
+export const DRAFT_MAX = 65_536;
+
+export interface InStore {
+  /** Its name. */
+  readonly store: string;
+}
+
+export interface KeyRow {
+  /** That of a folder ends with `/`. */
+  readonly key: string;
+  /** Without the folder that is shown. */
+  readonly name: string;
+  /** Of its last change. Undefined: it is a folder. */
+  readonly revision?: number;
+}
+
+export interface KeyPage {
+  readonly rows: readonly KeyRow[];
+  readonly next?: string | undefined;
+  /** Keys from this page on, with those in folders. */
+  readonly total: number;
+}
+
+export interface Search extends KeyPage {
+  /** How many of `total` were looked at. */
+  readonly examined: number;
+  readonly isRunning: boolean;
+}
+
+export interface Field {
+  readonly name: string;
+  readonly value?: string;
+  readonly fields?: readonly Field[];
+}
+
+/** A whole value, to be edited. */
+export interface Draft {
+  readonly form: 'text' | 'hex';
+  readonly text: string;
+}
+
+/** A key at one revision. */
+export interface Version {
+  readonly revision: number;
+  readonly created: number;
+  readonly version: number;
+  readonly lease?: string | undefined;
+  readonly bytes: number;
+  /** Those that suit the value, the best first. */
+  readonly forms: readonly Form[];
+  readonly form: Form;
+  readonly text: string;
+  /** Only in the form `kubernetes`. */
+  readonly fields?: readonly Field[];
+  /** `text` and `fields` are only the beginning. */
+  readonly isCut: boolean;
+  /** Undefined: too large. */
+  readonly draft?: Draft | undefined;
+}
+
+export interface History {
+  /** The newest first. `at` is a revision at which it can be read, which its own may no longer be; 0 is the present. */
+  readonly rows: readonly { readonly revision: number; readonly version: number; readonly at: number }[];
+  /** What comes before the last row. `unknown`: the key is absent, and was not deleted lately. */
+  readonly before: 'more' | 'creation' | 'compacted' | 'unknown';
+}
+
+export interface KeyFacts {
+  /** Undefined: there is no such key. */
+  readonly present?: Version | undefined;
+  readonly deletedAt?: number | undefined;
+  /** The key at the revision that was asked for, or why there is none. */
+  readonly earlier?: Version | 'absent' | 'compacted' | 'future' | undefined;
+  readonly history: History;
+}
+
+export interface KeyChange {
+  readonly key: string;
+  readonly type: 'created' | 'changed' | 'deleted';
+  readonly revision: number;
+  readonly preview: string;
+}
+
+export interface Changes {
+  /** The latest, the newest first. */
+  readonly rows: readonly KeyChange[];
+  /** The revision after which the watch began. */
+  readonly since: number;
+  readonly seen: number;
+  /** Revisions that were not watched because changes came too fast. */
+  readonly skipped: number;
+}
+
+export interface LeaseRow {
+  readonly id: string;
+  /** Seconds. */
+  readonly left: number;
+  readonly granted: number;
+  /** The first of `keyCount`. */
+  readonly keys: readonly string[];
+  readonly keyCount: number;
+}
+
+export interface Leases {
+  readonly rows: readonly LeaseRow[];
+  readonly total: number;
+  readonly next?: string | undefined;
+}
+
+/** A lock or an election. */
+export interface Line {
+  readonly name: string;
+  /** `crowded`: too many keys begin with its name to put them in order. */
+  readonly kind: 'lock' | 'election' | 'crowded';
+  /** The first of `length`, in the order of their turns. */
+  readonly places: readonly {
+    readonly key: string;
+    readonly preview: string;
+    readonly created: number;
+    readonly lease?: string | undefined;
+  }[];
+  readonly length: number;
+}
+
+export interface Lines {
+  readonly rows: readonly Line[];
+  /** Lines are found by the keys of leases: so many of `leases` were looked at. */
+  readonly examined: number;
+  readonly leases: number;
+  readonly next?: string | undefined;
+}
+
+interface Paged extends InStore {
+  readonly from: string;
+}
+
+export interface Finding extends Paged {
+  readonly folder: string;
+  readonly find: string;
+}
+
+export interface KeyWish extends InStore {
+  readonly key: string;
+  /** An earlier revision to show; 0: none. */
+  readonly at: number;
+  /** Where the history begins; 0: at the present. */
+  readonly older: number;
+  readonly form?: Form | undefined;
+}
+
+/** Fails with ABORTED, and changes nothing, unless the key was last written at `seen`. 0: it must be absent. */
+export interface Guarded extends InStore {
+  readonly key: string;
+  readonly seen: number;
+}
+
+export interface Written {
+  readonly revision: number;
+}
+
+export interface StoreApi {
+  readonly 'store.names': Query<Nothing, readonly string[]>;
+  /** The keys and folders of a folder whose names begin with `find`. */
+  readonly 'store.keys': Feed<Finding, KeyPage>;
+  /** The keys below a folder whose names contain `find`. */
+  readonly 'store.search': Feed<Finding, Search>;
+  readonly 'store.key': Feed<KeyWish, KeyFacts>;
+  readonly 'store.changes': Feed<InStore & { readonly prefix: string }, Changes>;
+  readonly 'store.leases': Feed<Paged, Leases>;
+  readonly 'store.lines': Feed<Paged, Lines>;
+  readonly 'store.put': Act<Guarded & Draft, Written>;
+  readonly 'store.restore': Act<Guarded & { readonly at: number }, Written>;
+  readonly 'store.delete': Act<Guarded, Written>;
+  readonly 'store.revoke': Act<InStore & { readonly lease: string }, Written>;
+}

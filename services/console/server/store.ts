@@ -1,6 +1,78 @@
-import type { StoreApi } from '../api/store.ts';
-import type { Routes, Setting } from './route.ts';
+import { z } from 'zod';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { DRAFT_MAX, FORMS } from '../api/store.ts';
+import type { InStore, StoreApi, Written } from '../api/store.ts';
+import type { Call, Routes, Setting } from './route.ts';
+import { deleteKey, putKey, restoreKey, revokeLease } from './store/acts.ts';
+import { followChanges } from './store/changes.ts';
+import { followKey } from './store/key.ts';
+import { followLeases, followLines } from './store/leases.ts';
+import { Stores, explained } from './store/stores.ts';
+import { followKeys, followSearch } from './store/tree.ts';
 
-export function storeRoutes(_setting: Setting): Routes<StoreApi> {
-  return {};
+/** A key has up to 1,891 bytes, and a byte takes up to 4 characters. */
+const part = z.string().max(8_000);
+const key = part.min(1);
+const revision = z.int().min(0);
+const store = z.string().min(1).max(200);
+const finding = z.strictObject({ store, folder: part, find: part, from: part });
+const fromLease = z.strictObject({ store, from: z.string().regex(/^[0-9a-f]{0,16}$/) });
+const guarded = z.strictObject({ store, key, seen: revision });
+
+export function storeRoutes(setting: Setting): Routes<StoreApi> {
+  const stores = new Stores(setting);
+
+  const feed = <Input extends InStore, Output>(
+    input: z.ZodType<Input>,
+    follow: (client: StoreClient, input: Input, signal: AbortSignal) => AsyncIterable<Output>,
+  ) => ({
+    kind: 'feed' as const,
+    input,
+    async *run(given: Input, { signal }: Call): AsyncGenerator<Output> {
+      const client = await stores.open(given.store);
+      try {
+        yield* follow(client, given, signal);
+      } catch (error) {
+        if (!signal.aborted) throw explained(error);
+      } finally {
+        client.close();
+      }
+    },
+  });
+
+  const act = <Input extends InStore>(
+    input: z.ZodType<Input>,
+    change: (client: StoreClient, input: Input) => Promise<Written>,
+  ) => ({
+    kind: 'act' as const,
+    right: 'write' as const,
+    input,
+    async run(given: Input): Promise<Written> {
+      const client = await stores.open(given.store);
+      try {
+        return await change(client, given);
+      } catch (error) {
+        throw explained(error);
+      } finally {
+        client.close();
+      }
+    },
+  });
+
+  return {
+    'store.names': { kind: 'query', input: z.strictObject({}), run: () => stores.names() },
+    'store.keys': feed(finding, followKeys),
+    'store.search': feed(finding, followSearch),
+    'store.key': feed(
+      z.strictObject({ store, key, at: revision, older: revision, form: z.enum(FORMS).optional() }),
+      followKey,
+    ),
+    'store.changes': feed(z.strictObject({ store, prefix: part }), followChanges),
+    'store.leases': feed(fromLease, followLeases),
+    'store.lines': feed(fromLease, followLines),
+    'store.put': act(guarded.extend({ form: z.enum(['text', 'hex']), text: z.string().max(DRAFT_MAX) }), putKey),
+    'store.restore': act(guarded.extend({ at: revision.min(1) }), restoreKey),
+    'store.delete': act(guarded, deleteKey),
+    'store.revoke': act(z.strictObject({ store, lease: z.string().regex(/^[0-9a-f]{16}$/) }), revokeLease),
+  };
 }

@@ -116,7 +116,7 @@ export function nameOf(key: Uint8Array): string {
   return Buffer.from(key).toString('latin1');
 }
 
-function isTooLarge(error: unknown): boolean {
+export function isTooLarge(error: unknown): boolean {
   // For a message of gRPC, or for the memory of a learner.
   return error instanceof ClientError && /larger than max|^request is too large/.test(error.message);
 }

@@ -1,0 +1,54 @@
+/** Changes of a store. Each is sent once, and a key is changed only if it still is what the user saw. */
+import { SynodError } from '../../../../shared/base/errors.ts';
+import type { StoreClient } from '../../../../shared/client/store/client.ts';
+import { compareOf, foundBy, operationOf, readOf } from '../../../../shared/client/store/requests.ts';
+import { readLease } from '../../../../shared/view/store/lease.ts';
+import { KVService, LeaseService, PutRequest } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Draft, Guarded, Written } from '../../api/store.ts';
+import { keyBytes } from './bytes.ts';
+import { keyAt } from './key.ts';
+
+export async function putKey(client: StoreClient, wish: Guarded & Draft): Promise<Written> {
+  if (wish.form === 'text') return write(client, wish, Buffer.from(wish.text));
+  const digits = wish.text.replaceAll(/\s/g, '');
+  if (digits.length % 2 === 0 && /^[0-9a-f]*$/i.test(digits)) return write(client, wish, Buffer.from(digits, 'hex'));
+  throw new SynodError('INVALID_ARGUMENT', 'the value is not an even number of hex digits');
+}
+
+export async function restoreKey(client: StoreClient, wish: Guarded & { readonly at: number }): Promise<Written> {
+  const kv = await keyAt(client, { key: keyBytes(wish.key) }, wish.at);
+  if (typeof kv === 'object') return write(client, wish, kv.value);
+  const why = { absent: 'has no such key', compacted: 'is compacted', future: 'is yet to come' }[kv];
+  throw new SynodError('OUT_OF_RANGE', `revision ${String(wish.at)} ${why}, so there is no value to restore`);
+}
+
+export function deleteKey(client: StoreClient, wish: Guarded): Promise<Written> {
+  return ifUnchanged(client, wish, operationOf({ delete: keyBytes(wish.key) }));
+}
+
+export async function revokeLease(client: StoreClient, { lease }: { readonly lease: string }): Promise<Written> {
+  const { header } = await client.ask(LeaseService.leaseRevoke, { ID: readLease(lease) }, { effect: 'once' });
+  return { revision: Number(header?.revision) };
+}
+
+/** A key that exists keeps its lease. */
+function write(client: StoreClient, wish: Guarded, value: Uint8Array): Promise<Written> {
+  const put = PutRequest.fromPartial({ key: keyBytes(wish.key), value, ignoreLease: wish.seen > 0 });
+  return ifUnchanged(client, wish, { request: { $case: 'requestPut', value: put } });
+}
+
+async function ifUnchanged(client: StoreClient, { key: name, seen }: Guarded, change: RequestOp): Promise<Written> {
+  const key = keyBytes(name);
+  const request = {
+    compare: [compareOf({ key, modRevision: seen })],
+    success: [change],
+    failure: [readOf({ key, keysOnly: true })],
+  };
+  const answer = await client.ask(KVService.txn, request, { effect: 'once' });
+  if (answer.succeeded) return { revision: Number(answer.header?.revision) };
+  const now = foundBy(answer)?.modRevision;
+  if (seen === 0) throw new SynodError('ABORTED', `the key exists already, since revision ${String(now)}`);
+  const what = now === undefined ? 'deleted the key' : `wrote the key at revision ${String(now)}`;
+  throw new SynodError('ABORTED', `somebody else ${what}, after you saw revision ${String(seen)}: look at it again`);
+}

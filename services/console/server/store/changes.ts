@@ -1,0 +1,77 @@
+/** The latest changes below a prefix. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { CompactedError } from '../../../../shared/client/errors.ts';
+import type { StoreClient } from '../../../../shared/client/store/client.ts';
+import { spanOf } from '../../../../shared/client/store/keys.ts';
+import { follow } from '../../../../shared/client/store/watching.ts';
+import { linkedTo } from '../../../../shared/client/streams.ts';
+import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import type { Event } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import type { Changes, KeyChange } from '../../api/store.ts';
+import { keyBytes, keyText, previewOf } from './bytes.ts';
+import { LOOK_MS, live, revisionAt } from './live.ts';
+
+const ROWS = 50;
+/** What a watch may bring between two looks, where a change counts as at least `CHANGE_BYTES`. Beyond that it ends, and rests. */
+const BYTES_MAX = 2 * 1024 * 1024;
+const CHANGE_BYTES = 2_048;
+const REST_MS = 3 * LOOK_MS;
+
+export async function* followChanges(
+  client: StoreClient,
+  wish: { readonly prefix: string },
+  gone: AbortSignal,
+): AsyncGenerator<Changes> {
+  const prefix = keyBytes(wish.prefix);
+  const over = linkedTo(gone);
+  const { signal } = over;
+  const since = await revisionAt(client, prefix, signal);
+  const rows: KeyChange[] = [];
+  let [seen, skipped, bytes] = [0, 0, 0];
+  let failure: { readonly error: unknown } | undefined;
+
+  const watchOn = async (): Promise<never> => {
+    for (let upTo = since; ;) {
+      try {
+        for await (const event of follow(client, spanOf(prefix, true), { from: BigInt(upTo + 1), signal })) {
+          const change = changeOf(event);
+          if (rows.unshift(change) > ROWS) rows.pop();
+          seen++;
+          bytes += Math.max(CHANGE_BYTES, event.kv?.value.length ?? 0);
+          // The rest of a revision may be missing, so it counts as skipped.
+          upTo = change.revision - Number(bytes > BYTES_MAX);
+          if (bytes > BYTES_MAX) break;
+        }
+      } catch (error) {
+        if (!(error instanceof CompactedError)) throw error;
+      }
+      await sleep(REST_MS, undefined, { signal });
+      const now = await revisionAt(client, prefix, signal);
+      skipped += now - upTo;
+      upTo = now;
+    }
+  };
+  const stamp = async (): Promise<number> => {
+    await revisionAt(client, prefix, signal);
+    if (failure !== undefined) throw failure.error;
+    bytes = 0;
+    return seen + skipped;
+  };
+
+  watchOn().catch((error: unknown) => (failure = { error }));
+  try {
+    yield* live({ stamp, look: () => Promise.resolve({ rows: [...rows], since, seen, skipped }) }, signal);
+  } finally {
+    over.abort();
+  }
+}
+
+function changeOf({ type, kv }: Event): KeyChange {
+  const nothing = new Uint8Array(0);
+  return {
+    key: keyText(kv?.key ?? nothing),
+    type: type === Type.DELETE ? 'deleted' : kv?.version === 1n ? 'created' : 'changed',
+    revision: Number(kv?.modRevision),
+    preview: previewOf(kv?.value ?? nothing),
+  };
+}

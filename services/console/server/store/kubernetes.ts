@@ -1,0 +1,185 @@
+/**
+ * Objects as Kubernetes stores them: JSON, or `k8s\0` and a protobuf envelope. Without the schemas of the kinds, only the envelope and the
+ * metadata have names; other fields go by their numbers, and what they hold is a guess.
+ */
+import { isUtf8 } from 'node:buffer';
+import { showLine } from '../../../../shared/view/text.ts';
+import type { Field } from '../../api/store.ts';
+
+const MAGIC = Buffer.from('k8s\0');
+const FIELDS_MAX = 1_500;
+const DEPTH_MAX = 24;
+const TEXT_MAX = 1_000;
+/** Fields of one message that are read. */
+const PARTS_MAX = 20_000;
+
+/** What the fields of a message mean, by number. */
+type Schema = Readonly<Record<number, readonly [name: string, kind?: Schema | 'map' | 'time']>>;
+
+const METADATA: Schema = {
+  1: ['name'],
+  2: ['generateName'],
+  3: ['namespace'],
+  4: ['selfLink'],
+  5: ['uid'],
+  6: ['resourceVersion'],
+  7: ['generation'],
+  8: ['creationTimestamp', 'time'],
+  9: ['deletionTimestamp', 'time'],
+  10: ['deletionGracePeriodSeconds'],
+  11: ['labels', 'map'],
+  12: ['annotations', 'map'],
+  13: [
+    'ownerReferences',
+    { 1: ['kind'], 3: ['name'], 4: ['uid'], 5: ['apiVersion'], 6: ['controller'], 7: ['blockOwnerDeletion'] },
+  ],
+  14: ['finalizers'],
+  17: [
+    'managedFields',
+    {
+      1: ['manager'],
+      2: ['operation'],
+      3: ['apiVersion'],
+      4: ['time', 'time'],
+      6: ['fieldsType'],
+      7: ['fieldsV1', { 1: ['raw'] }],
+      8: ['subresource'],
+    },
+  ],
+};
+
+export interface KubernetesObject {
+  readonly fields: readonly Field[];
+  readonly isCut: boolean;
+}
+
+/** Undefined if the value is none. `json`: the value, if it is JSON. */
+export function kubernetesOf(value: Buffer, json: unknown): KubernetesObject | undefined {
+  const tree = new Tree();
+  const fields = value.subarray(0, MAGIC.length).equals(MAGIC)
+    ? tree.ofEnvelope(value.subarray(MAGIC.length))
+    : isObject(json) && typeof json['apiVersion'] === 'string' && typeof json['kind'] === 'string'
+      ? tree.ofJson(json, 0)
+      : undefined;
+  return fields && { fields, isCut: tree.isCut };
+}
+
+/** Makes fields until there are too many. */
+class Tree {
+  isCut = false;
+  #left = FIELDS_MAX;
+
+  ofEnvelope(bytes: Buffer): Field[] | undefined {
+    const envelope = partsOf(bytes);
+    const type = partsOf(bytesAt(envelope, 1));
+    if (type === undefined || type.length === 0) return undefined;
+    const raw = bytesAt(envelope, 2);
+    const object = partsOf(raw);
+    return [
+      ...this.#ofMessage(type, { 1: ['apiVersion'], 2: ['kind'] }, 0),
+      ...(object === undefined ? [this.#leaf('raw', raw)] : this.#ofMessage(object, { 1: ['metadata', METADATA] }, 0)),
+    ];
+  }
+
+  ofJson(object: object, depth: number): Field[] {
+    const fields: Field[] = [];
+    for (const [name, value] of Object.entries(object) as [string, unknown][]) {
+      if (!this.#hasRoom(depth)) break;
+      if (isObject(value) && Object.keys(value).length > 0)
+        fields.push({ name: this.#short(name), fields: this.ofJson(value, depth + 1) });
+      else fields.push(this.#leaf(name, typeof value === 'string' ? value : JSON.stringify(value)));
+    }
+    return fields;
+  }
+
+  #ofMessage(parts: readonly Part[], schema: Schema, depth: number): Field[] {
+    const fields: Field[] = [];
+    const maps = new Map<string, Field[]>();
+    for (const { number, value } of parts) {
+      // Kubernetes writes every text that is not set as an empty one.
+      if (typeof value !== 'bigint' && value.length === 0) continue;
+      if (!this.#hasRoom(depth)) break;
+      const [name, kind] = schema[number] ?? [`#${String(number)}`];
+      if (typeof value === 'bigint') fields.push({ name, value: String(value) });
+      else if (kind === 'map') {
+        const [entries, pair] = [maps.get(name) ?? [], partsOf(value)];
+        if (entries.length === 0) fields.push({ name, fields: entries });
+        maps.set(name, entries);
+        entries.push(this.#leaf(bytesAt(pair, 1).toString(), bytesAt(pair, 2)));
+      } else fields.push(this.#ofBytes(name, value, kind, depth));
+    }
+    return fields;
+  }
+
+  #ofBytes(name: string, bytes: Buffer, kind: Schema | 'time' | undefined, depth: number): Field {
+    const parts = kind === undefined && isPlain(bytes) ? undefined : partsOf(bytes);
+    if (parts === undefined) return this.#leaf(name, bytes);
+    if (kind !== 'time') return { name, fields: this.#ofMessage(parts, kind ?? {}, depth + 1) };
+    const seconds = parts[0]?.value;
+    const time = new Date(typeof seconds === 'bigint' ? Number(seconds) * 1_000 : NaN);
+    return this.#leaf(name, Number.isNaN(time.getTime()) ? bytes : time.toISOString().replace('.000', ''));
+  }
+
+  #leaf(name: string, value: string | Buffer): Field {
+    const text = typeof value === 'string' || isUtf8(value) ? value.toString() : `0x${value.toString('hex')}`;
+    return { name: this.#short(name), value: this.#short(text) };
+  }
+
+  #short(text: string): string {
+    const isLong = text.length > TEXT_MAX;
+    this.isCut ||= isLong;
+    // Long texts use up the room as well.
+    this.#left -= Math.floor(Math.min(text.length, TEXT_MAX) / 100);
+    return (isLong ? `${text.slice(0, TEXT_MAX)}…` : text).split('\n').map(showLine).join('\n');
+  }
+
+  #hasRoom(depth: number): boolean {
+    const hasRoom = depth < DEPTH_MAX && this.#left-- > 0;
+    this.isCut ||= !hasRoom;
+    return hasRoom;
+  }
+}
+
+function isObject(value: unknown): value is Record<string, unknown> {
+  return typeof value === 'object' && value !== null;
+}
+
+/** Many words are valid messages by chance. Messages nearly always have a control character: the tag of field 1 is a line feed. */
+function isPlain(bytes: Buffer): boolean {
+  return isUtf8(bytes) && !bytes.some((byte) => byte < 0x20);
+}
+
+interface Part {
+  readonly number: number;
+  readonly value: bigint | Buffer;
+}
+
+function bytesAt(parts: readonly Part[] | undefined, number: number): Buffer {
+  const value = parts?.find((part) => part.number === number)?.value;
+  return typeof value === 'object' ? value : Buffer.alloc(0);
+}
+
+/** The fields of a protobuf message; undefined if the bytes are none. Kubernetes uses no numbers of a fixed width. */
+function partsOf(bytes: Buffer): Part[] | undefined {
+  let at = 0;
+  const varint = (): bigint | undefined => {
+    for (let [value, shift] = [0n, 0n]; at < bytes.length && shift < 70n; shift += 7n) {
+      const byte = bytes.readUInt8(at++);
+      value |= BigInt(byte & 0x7f) << shift;
+      if (byte < 0x80) return value;
+    }
+    return undefined;
+  };
+  const parts: Part[] = [];
+  while (at < bytes.length) {
+    const [tag = 0n, value] = [varint(), varint()];
+    const [number, type] = [Number(tag >> 3n), tag & 7n];
+    if (number === 0 || value === undefined || parts.length === PARTS_MAX) return undefined;
+    if (type === 0n) parts.push({ number, value: BigInt.asIntN(64, value) });
+    else if (type === 2n && value <= bytes.length - at) {
+      parts.push({ number, value: bytes.subarray(at, at + Number(value)) });
+      at += Number(value);
+    } else return undefined;
+  }
+  return parts;
+}

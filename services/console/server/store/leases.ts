@@ -1,0 +1,115 @@
+/** Leases, and the locks and elections that hang on them. The API of etcd lists all leases, and all keys of one, only in one piece. */
+import type { StoreClient } from '../../../../shared/client/store/client.ts';
+import { firstOf, lineOf } from '../../../../shared/client/store/line.ts';
+import { read } from '../../../../shared/client/store/store.ts';
+import { leaseText, readLease } from '../../../../shared/view/store/lease.ts';
+import { LeaseService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { LeaseTimeToLiveResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Leases, Line, Lines } from '../../api/store.ts';
+import { keyBytes, keyText, previewOf } from './bytes.ts';
+import { live } from './live.ts';
+
+const LEASE_ROWS = 25;
+const KEYS_SHOWN = 10;
+/** A page of lines ends with the lease at which it has so many, or after so many leases. */
+const LINE_ROWS = 24;
+const LINE_LEASES = 200;
+const PLACES_SHOWN = 8;
+/** The store sorts all keys of a line to find the first. */
+const SORTED_MAX = 10_000;
+
+interface Paged {
+  readonly from: string;
+}
+
+export function followLeases(client: StoreClient, { from }: Paged, signal: AbortSignal): AsyncIterable<Leases> {
+  const look = async (): Promise<Leases> => {
+    const { ids, total } = await idsFrom(client, from, signal);
+    const rows = (await leasesOf(client, ids.slice(0, LEASE_ROWS), signal)).map(({ ID, TTL, grantedTTL, keys }) => ({
+      id: leaseText(ID),
+      left: Number(TTL),
+      granted: Number(grantedTTL),
+      keys: keys.slice(0, KEYS_SHOWN).map(keyText),
+      keyCount: keys.length,
+    }));
+    return { rows, total, next: textAt(ids, LEASE_ROWS) };
+  };
+  return live({ stamp: () => Promise.resolve(performance.now()), look, everyMs: 1_000 }, signal);
+}
+
+export function followLines(client: StoreClient, { from }: Paged, signal: AbortSignal): AsyncIterable<Lines> {
+  // A read of a key would need the right to that key.
+  const stamp = async (): Promise<number> => {
+    const request = { ID: 0n, keys: false };
+    const { header } = await client.ask(LeaseService.leaseTimeToLive, request, { effect: 'none', signal });
+    return Number(header?.revision);
+  };
+  const look = async (): Promise<Lines> => {
+    const { ids, total } = await idsFrom(client, from, signal);
+    const { names, examined } = await namesAmong(client, ids.slice(0, LINE_LEASES), signal);
+    const lines = await Promise.all(names.map((name) => lineNamed(client, name, signal)));
+    return { rows: lines.filter(({ length }) => length > 0), examined, leases: total, next: textAt(ids, examined) };
+  };
+  return live({ stamp, look, everyMs: 1_000 }, signal);
+}
+
+/** In the order of the ids, in which rows stay where they are while leases are renewed. */
+async function idsFrom(
+  client: StoreClient,
+  from: string,
+  signal: AbortSignal,
+): Promise<{ readonly ids: bigint[]; readonly total: number }> {
+  const { leases } = await client.ask(LeaseService.leaseLeases, {}, { effect: 'none', signal });
+  const all = BigUint64Array.from(leases, ({ ID }) => ID).sort();
+  const first = BigInt.asUintN(64, readLease(from || '0'));
+  const ids = all.filter((id) => id >= first).subarray(0, LINE_LEASES + 1);
+  return { ids: [...ids].map((id) => BigInt.asIntN(64, id)), total: all.length };
+}
+
+function textAt(ids: readonly bigint[], at: number): string | undefined {
+  const id = ids[at];
+  return id === undefined ? undefined : leaseText(id);
+}
+
+/** Without those that have ended meanwhile. */
+async function leasesOf(
+  client: StoreClient,
+  ids: readonly bigint[],
+  signal: AbortSignal,
+): Promise<LeaseTimeToLiveResponse[]> {
+  const asked = ids.map((ID) => client.ask(LeaseService.leaseTimeToLive, { ID, keys: true }, { effect: 'none', signal }));
+  return (await Promise.all(asked)).filter(({ TTL }) => TTL >= 0n);
+}
+
+/** Whoever holds or waits has the key `NAME/LEASE` on that lease. */
+async function namesAmong(
+  client: StoreClient,
+  ids: readonly bigint[],
+  signal: AbortSignal,
+): Promise<{ readonly names: string[]; readonly examined: number }> {
+  const names = new Set<string>();
+  const upTo = (examined: number): { names: string[]; examined: number } => ({ names: [...names].sort(), examined });
+  for (let at = 0; at < ids.length; at += LEASE_ROWS)
+    for (const { ID, keys } of await leasesOf(client, ids.slice(at, at + LEASE_ROWS), signal)) {
+      const ending = `/${ID.toString(16)}`;
+      const own = keys.map(keyText).filter((key) => key.endsWith(ending));
+      for (const key of own.slice(0, LINE_ROWS)) names.add(key.slice(0, -ending.length));
+      if (names.size >= LINE_ROWS) return upTo(ids.indexOf(ID) + 1);
+    }
+  return upTo(ids.length);
+}
+
+async function lineNamed(client: StoreClient, name: string, signal: AbortSignal): Promise<Line> {
+  const bytes = keyBytes(name);
+  const length = Number((await read(client, { ...lineOf(bytes), countOnly: true }, { signal })).count);
+  if (length > SORTED_MAX) return { name, kind: 'crowded', places: [], length };
+  const { kvs, count } = await read(client, { ...firstOf(bytes), limit: BigInt(PLACES_SHOWN) }, { signal });
+  const places = kvs.map(({ key, value, createRevision, lease }) => ({
+    key: keyText(key),
+    preview: previewOf(value),
+    created: Number(createRevision),
+    lease: lease === 0n ? undefined : leaseText(lease),
+  }));
+  // The two differ only in that candidates say who they are.
+  return { name, kind: kvs.some(({ value }) => value.length > 0) ? 'election' : 'lock', places, length: Number(count) };
+}

@@ -1,0 +1,38 @@
+/** How the feeds of this view stay up to date. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import type { StoreClient } from '../../../../shared/client/store/client.ts';
+import { spanOf } from '../../../../shared/client/store/keys.ts';
+import { read } from '../../../../shared/client/store/store.ts';
+
+export const LOOK_MS = 400;
+/** A feed rests so many times as long as it has worked, so that a costly page cannot keep a learner busy. */
+const REST = 4;
+const REST_MS_MAX = 10_000;
+
+export interface Looking<T> {
+  /** Cheap, and different whenever `look` may be. It also finds out that the store no longer answers. */
+  readonly stamp: () => Promise<number>;
+  readonly look: () => Promise<T>;
+  /** Default `LOOK_MS`. */
+  readonly everyMs?: number;
+}
+
+/** Looks whenever the stamp has changed, and yields what differs from the look before. */
+export async function* live<T>({ stamp, look, everyMs = LOOK_MS }: Looking<T>, signal: AbortSignal): AsyncGenerator<T> {
+  for (let [stamped, sent] = [NaN, '']; !signal.aborted;) {
+    const start = performance.now();
+    const now = await stamp();
+    const value = now === stamped ? undefined : await look();
+    const tookMs = performance.now() - start;
+    const json = value === undefined ? sent : JSON.stringify(value);
+    if (value !== undefined && json !== sent) yield value;
+    [stamped, sent] = [now, json];
+    await sleep(Math.max(everyMs - tookMs, Math.min(REST * tookMs, REST_MS_MAX)), undefined, { signal });
+  }
+}
+
+/** The present revision, by a read that whoever may read the prefix may make. */
+export async function revisionAt(client: StoreClient, prefix: Uint8Array, signal: AbortSignal): Promise<number> {
+  const { header } = await read(client, { key: spanOf(prefix, true).key, countOnly: true }, { signal });
+  return Number(header?.revision);
+}

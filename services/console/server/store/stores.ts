@@ -1,0 +1,81 @@
+/** The stores of the cluster, reached as synodctl reaches them. */
+import { SynodError } from '../../../../shared/base/errors.ts';
+import { connect } from '../../../../shared/client/index.ts';
+import { listens, readTls } from '../../../../shared/client/places.ts';
+import { StoreClient } from '../../../../shared/client/store/client.ts';
+import type { StorePlace } from '../../../../shared/client/store/client.ts';
+import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
+import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
+import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.ts';
+import { findStore, parseStore, parseUser } from '../../../../shared/view/store/place.ts';
+import { askLearners, placesOf } from '../../../../shared/view/store/served.ts';
+import { UsageError } from '../../../../shared/view/usage.ts';
+import { shared } from '../polled.ts';
+import type { Setting } from '../route.ts';
+
+const TIMEOUT_MS = 7_000;
+const LOGIN = 'start the console with SYNOD_USER=NAME and SYNOD_PASSWORD';
+
+export class Stores {
+  readonly #setting: Setting;
+  readonly #created = shared(1_000, () => this.#askCreated());
+
+  constructor(setting: Setting) {
+    this.#setting = setting;
+  }
+
+  async names(): Promise<string[]> {
+    return [DEFAULT_STORE, ...(await this.#created())].map(({ name }) => name);
+  }
+
+  /** The caller closes it. No client is kept, because the port of a deleted store goes to the next new one. */
+  async open(name: string): Promise<StoreClient> {
+    const { env } = this.#setting;
+    try {
+      const user = parseUser(env['SYNOD_USER'] === '' ? undefined : env['SYNOD_USER'], 'SYNOD_USER', env);
+      const limits = { failFast: true, timeoutMs: TIMEOUT_MS, timeoutName: 'the limit of the console' };
+      return new StoreClient({ ...(await this.#find(name)), ...limits, user, userAdvice: LOGIN });
+    } catch (error) {
+      if (!(error instanceof UsageError)) throw error;
+      const message = error.message.replace('give --endpoint HOST:PORT', 'add store=HOST:PORT to them');
+      throw new SynodError('FAILED_PRECONDITION', message);
+    }
+  }
+
+  async #find(name: string): Promise<Pick<StorePlace, 'addresses' | 'tls'>> {
+    const { env, reach, stopping } = this.#setting;
+    const files = readTls(env);
+    const tls = files === 'half' ? undefined : files;
+    if (name === DEFAULT_STORE.name) return findStore({}, tls, { env, listens });
+    const entry = (await this.#created()).find((each) => each.name === name);
+    if (entry === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
+    const { urls, notServed } = placesOf(entry, await askLearners(await reach(), stopping));
+    if (urls.length > 0) return parseStore(urls.join(','), `the address of store ${name}`, tls);
+    throw new SynodError('UNAVAILABLE', [`no learner that answers serves store ${name}`, ...notServed].join('; '));
+  }
+
+  async #askCreated(): Promise<readonly StoreEntry[]> {
+    const { endpoints, tls } = await this.#setting.reach();
+    if (!endpoints.roles.includes('learner')) return [];
+    const learners = endpoints.reachable('learner');
+    const client = connect({ learners, timeoutMs: TIMEOUT_MS, ...(tls === undefined ? {} : { tls }) });
+    try {
+      return (decodeJson(await client.ask('stores', encodeJson({}))) as StoresList).stores;
+    } finally {
+      await client.close();
+    }
+  }
+}
+
+/** etcd's refusals are terse, and give a missing login the code of a malformed request. */
+export function explained(error: unknown): unknown {
+  if (!(error instanceof SynodError)) return error;
+  const { message, outcome } = error;
+  if (message.includes('user name is empty'))
+    return new SynodError('UNAUTHENTICATED', `the store has users, and the console has no login: ${LOGIN}`, outcome);
+  if (message.includes('authentication failed'))
+    return new SynodError('UNAUTHENTICATED', 'the store refuses the login of SYNOD_USER and SYNOD_PASSWORD', outcome);
+  if (!message.includes('permission denied')) return error;
+  const why = 'permission denied: the roles of the console’s user do not cover all keys of this request';
+  return new SynodError('PERMISSION_DENIED', why, outcome);
+}

@@ -1,0 +1,162 @@
+/** Keys as a tree, and the search in their names. */
+import { after } from '../../../../shared/base/bytes.ts';
+import type { StoreClient } from '../../../../shared/client/store/client.ts';
+import { isTooLarge, spanOf } from '../../../../shared/client/store/keys.ts';
+import { readOf } from '../../../../shared/client/store/requests.ts';
+import { read } from '../../../../shared/client/store/store.ts';
+import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { KVService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { Finding, KeyPage, KeyRow, Search } from '../../api/store.ts';
+import { bufferOf, keyBytes, keyText } from './bytes.ts';
+import { live, revisionAt } from './live.ts';
+
+export const PAGE_ROWS = 50;
+/** Keys that a search reads at once, and before it waits to be told to go on. */
+const STEP_KEYS = 10_000;
+export const SEARCH_KEYS = 250_000;
+/** Keys that a seek reads for each row that the seek before it gave. */
+const KEYS_PER_ROW = 4;
+/** After so many empty windows in a row, the next one is the whole range. */
+const EMPTY_MAX = 3;
+
+type Wish = Omit<Finding, 'store'>;
+
+/** Reads the first keys from `key` on and below `rangeEnd`, without values. */
+export type Seek = (
+  key: Uint8Array,
+  rangeEnd: Uint8Array,
+  limit: number,
+) => Promise<Pick<RangeResponse, 'kvs' | 'more' | 'count'>>;
+
+/** Reads what the learner has. A linearizable read must come first. */
+export function seekOf(client: StoreClient, signal: AbortSignal): Seek {
+  const seek: Seek = (key, rangeEnd, limit) =>
+    read(client, { key, rangeEnd, limit: BigInt(limit), keysOnly: true, serializable: true }, { signal }).catch(
+      (error: unknown) => {
+        if (!isTooLarge(error) || limit === 1) throw error;
+        return seek(key, rangeEnd, Math.ceil(limit / 4));
+      },
+    );
+  return seek;
+}
+
+/**
+ * One page of a folder. A folder in it costs a seek, however many keys it has.
+ *
+ * The API of etcd makes the store count all keys of a range, whatever the limit. So seeks do not ask for all the rest, but for a window:
+ * the keys that begin as the last two rows do. It widens by a byte whenever it is used up.
+ */
+export async function listKeys(seek: Seek, wish: Wish): Promise<KeyPage> {
+  const folder = keyBytes(wish.folder);
+  const prefix = Buffer.concat([folder, keyBytes(wish.find)]);
+  const found: Entry[] = [];
+  let at = startOf(prefix, wish.from);
+  let window: Uint8Array = prefix;
+  let total: number | undefined;
+  for (let [limit, empty] = [PAGE_ROWS + 1, 0]; found.length <= PAGE_ROWS;) {
+    const end = endOf(window);
+    const { kvs, more, count } = await seek(at, end, limit);
+    total ??= Number(count);
+    const entries = entriesOf(kvs, prefix);
+    found.push(...entries);
+    const last = entries.at(-1);
+    if (more && last !== undefined) {
+      at = last.revision === undefined ? endOf(last.key) : after(last.key);
+      window = commonOf(found.at(-2)?.key ?? prefix, last.key);
+      limit = Math.min(PAGE_ROWS + 1, KEYS_PER_ROW * entries.length);
+      empty = 0;
+    } else if (Buffer.compare(end, endOf(prefix)) === 0) break;
+    else [at, window] = [end, ++empty > EMPTY_MAX ? prefix : window.subarray(0, -1)];
+  }
+  const next = found[PAGE_ROWS];
+  const rows = found.slice(0, PAGE_ROWS).map((entry) => rowOf(entry, folder));
+  return { rows, next: next && keyText(next.key), total: total ?? 0 };
+}
+
+interface Entry {
+  readonly key: Uint8Array;
+  /** Undefined: a folder. */
+  readonly revision?: number;
+}
+
+function entriesOf(kvs: readonly KeyValue[], prefix: Uint8Array): Entry[] {
+  const entries: Entry[] = [];
+  for (const { key, modRevision } of kvs) {
+    const slash = bufferOf(key).indexOf('/', prefix.length);
+    const entry = slash < 0 ? { key, revision: Number(modRevision) } : { key: key.subarray(0, slash + 1) };
+    const last = entries.at(-1);
+    if (last === undefined || Buffer.compare(last.key, entry.key) !== 0) entries.push(entry);
+  }
+  return entries;
+}
+
+function rowOf({ key, ...rest }: Entry, folder: Uint8Array): KeyRow {
+  return { key: keyText(key), name: keyText(key.subarray(folder.length)), ...rest };
+}
+
+function startOf(prefix: Uint8Array, from: string): Uint8Array {
+  const [first, wanted] = [spanOf(prefix, true).key, keyBytes(from)];
+  return Buffer.compare(wanted, first) > 0 ? wanted : first;
+}
+
+function endOf(prefix: Uint8Array): Uint8Array {
+  return spanOf(prefix, true).rangeEnd;
+}
+
+function commonOf(a: Uint8Array, b: Uint8Array): Uint8Array {
+  let length = 0;
+  while (length < a.length && a[length] === b[length]) length++;
+  return a.subarray(0, length);
+}
+
+/** Tells how far it has come after each step. It ends with a full page, with the last key, or after `SEARCH_KEYS`. */
+export async function* searchKeys(seek: Seek, wish: Wish): AsyncGenerator<Search> {
+  const [folder, part] = [keyBytes(wish.folder), keyBytes(wish.find)];
+  const rows: KeyRow[] = [];
+  let at = startOf(folder, wish.from);
+  for (let [examined, isRunning] = [0, true]; isRunning;) {
+    const { kvs, count } = await seek(at, endOf(folder), STEP_KEYS);
+    const total = examined + Number(count);
+    let last: Uint8Array | undefined;
+    for (const { key, modRevision } of kvs) {
+      if (rows.length === PAGE_ROWS) break;
+      if (bufferOf(key).includes(part, folder.length)) rows.push(rowOf({ key, revision: Number(modRevision) }, folder));
+      last = key;
+      examined++;
+    }
+    if (last !== undefined) at = after(last);
+    const hasMore = last !== undefined && examined < total;
+    isRunning = hasMore && rows.length < PAGE_ROWS && examined < SEARCH_KEYS;
+    yield { rows: [...rows], total, examined, isRunning, next: hasMore ? keyText(at) : undefined };
+  }
+}
+
+export function followKeys(client: StoreClient, wish: Finding, signal: AbortSignal): AsyncIterable<KeyPage> {
+  const stamp = (): Promise<number> => revisionAt(client, keyBytes(wish.folder + wish.find), signal);
+  return live({ stamp, look: () => listKeys(seekOf(client, signal), wish) }, signal);
+}
+
+/** Once the search has ended, keys that are deleted leave what it found. New ones need a new search. */
+export async function* followSearch(client: StoreClient, wish: Finding, signal: AbortSignal): AsyncGenerator<Search> {
+  const stamp = (): Promise<number> => revisionAt(client, keyBytes(wish.folder), signal);
+  await stamp();
+  for await (const search of searchKeys(seekOf(client, signal), wish)) {
+    yield search;
+    if (search.isRunning) continue;
+    const look = async (): Promise<Search> => ({ ...search, rows: await stillThere(client, search.rows, signal) });
+    yield* live({ stamp, look }, signal);
+  }
+}
+
+async function stillThere(client: StoreClient, rows: readonly KeyRow[], signal: AbortSignal): Promise<KeyRow[]> {
+  if (rows.length === 0) return [];
+  const success = rows.map(({ key }) => readOf({ key: keyBytes(key), keysOnly: true }));
+  const request = { compare: [], success, failure: [] };
+  const { responses } = await client.ask(KVService.txn, request, { effect: 'none', signal });
+  return rows.flatMap((row, at) => {
+    const answer = responses[at]?.response;
+    const kv = answer?.$case === 'responseRange' ? answer.value.kvs[0] : undefined;
+    return kv === undefined ? [] : [{ ...row, revision: Number(kv.modRevision) }];
+  });
+}

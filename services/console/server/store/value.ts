@@ -1,0 +1,99 @@
+/** A value in the forms that suit it. */
+import { isUtf8 } from 'node:buffer';
+import { leaseText } from '../../../../shared/view/store/lease.ts';
+import { showLine } from '../../../../shared/view/text.ts';
+import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
+import { DRAFT_MAX } from '../../api/store.ts';
+import type { Draft, Field, Form, Version } from '../../api/store.ts';
+import { bufferOf } from './bytes.ts';
+import { kubernetesOf } from './kubernetes.ts';
+
+/** Characters that are shown. */
+const SHOWN_MAX = 65_536;
+const HEX_BYTES_MAX = 8_192;
+const ROW_BYTES = 16;
+
+/** In the form that is wanted if it suits the value, and otherwise in the best one. */
+export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
+  const value = bufferOf(kv.value);
+  const text = isUtf8(value) ? value.toString() : undefined;
+  const json = jsonOf(text);
+  const object = kubernetesOf(value, json);
+  const isPlain = text !== undefined && !/[^\P{Cc}\t\n\r]/u.test(text);
+  const forms: Form[] = isPlain ? ['text', 'hex'] : ['hex', 'text'];
+  if (json !== undefined) forms.unshift('json');
+  if (object !== undefined) forms.unshift('kubernetes');
+  const form = forms.find((each) => each === wanted) ?? forms[0] ?? 'hex';
+  const shown = {
+    kubernetes: () => ({ isCut: false, ...object, text: outlineOf(object?.fields ?? [], '') }),
+    json: () => cut(indented(text ?? '')),
+    text: () => cut(value.toString()),
+    hex: () => ({ text: dumpOf(value.subarray(0, HEX_BYTES_MAX)), isCut: value.length > HEX_BYTES_MAX }),
+  }[form]();
+  return {
+    revision: Number(kv.modRevision),
+    created: Number(kv.createRevision),
+    version: Number(kv.version),
+    lease: kv.lease === 0n ? undefined : leaseText(kv.lease),
+    bytes: value.length,
+    forms,
+    form,
+    ...shown,
+    // A text field of a browser drops carriage returns.
+    draft: draftOf(value, isPlain && !text.includes('\r') ? text : undefined),
+  };
+}
+
+/** Only objects and arrays. */
+function jsonOf(text: string | undefined): unknown {
+  try {
+    return text !== undefined && /^\s*[[{]/.test(text) ? JSON.parse(text) : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
+function cut(text: string): Pick<Version, 'text' | 'isCut'> {
+  return { text: text.slice(0, SHOWN_MAX).replaceAll(/[^\t\n]+/g, showLine), isCut: text.length > SHOWN_MAX };
+}
+
+/** Token by token: parsing would round large numbers, and drop repeated names. It stops once there is too much to show. */
+function indented(json: string): string {
+  let [text, depth] = ['', 0];
+  for (const [token] of json.matchAll(/"[^"\\]*(?:\\.[^"\\]*)*"|\{\s*\}|\[\s*\]|[{}[\],:]|[^\s{}[\],:"]+/g)) {
+    if (token === '}' || token === ']') text += `\n${'  '.repeat(--depth)}`;
+    text += token === ':' ? ': ' : token;
+    if (token === '{' || token === '[') depth++;
+    if (['{', '[', ','].includes(token)) text += `\n${'  '.repeat(depth)}`;
+    if (text.length > SHOWN_MAX) break;
+  }
+  return text;
+}
+
+function outlineOf(fields: readonly Field[], indent: string): string {
+  return fields
+    .map(({ name, value = '', fields: inner = [] }) => `${indent}${name}: ${value}\n${outlineOf(inner, `${indent}  `)}`)
+    .join('');
+}
+
+function rowsOf(value: Buffer): Buffer[] {
+  const length = Math.ceil(value.length / ROW_BYTES);
+  return Array.from({ length }, (_, at) => value.subarray(at * ROW_BYTES, (at + 1) * ROW_BYTES));
+}
+
+function digitsOf(row: Buffer): string {
+  return row.toString('hex').replaceAll(/..(?!$)/g, '$& ');
+}
+
+function dumpOf(value: Buffer): string {
+  const lines = rowsOf(value).map((row, at) => {
+    const offset = (at * ROW_BYTES).toString(16).padStart(4, '0');
+    return `${offset}  ${digitsOf(row).padEnd(3 * ROW_BYTES)} ${row.toString('latin1').replaceAll(/[^ -~]/g, '.')}`;
+  });
+  return lines.join('\n');
+}
+
+function draftOf(value: Buffer, text: string | undefined): Draft | undefined {
+  if (text !== undefined) return text.length > DRAFT_MAX ? undefined : { form: 'text', text };
+  return 3 * value.length > DRAFT_MAX ? undefined : { form: 'hex', text: rowsOf(value).map(digitsOf).join('\n') };
+}

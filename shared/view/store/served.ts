@@ -1,0 +1,49 @@
+/** Where the learners serve the stores of a cluster. */
+import { setTimeout as sleep } from 'node:timers/promises';
+import { clientHeader } from '../../client/client.ts';
+import type { StoreEntry } from '../../machine/stores.ts';
+import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
+import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
+import { ask } from '../reach.ts';
+import type { Reach } from '../reach.ts';
+
+/** What one learner says of its stores. */
+export interface Learner {
+  readonly address: string;
+  readonly stores: readonly StoreAddress[];
+}
+
+const LOOK_MS = 50;
+
+/** The learners that serve clients of etcd and answer. `awaited`: a new store, which each is given time to learn of and to try. */
+export async function askLearners(reach: Reach, signal: AbortSignal, awaited?: StoreEntry): Promise<Learner[]> {
+  const end = performance.now() + reach.timeoutMs;
+  const asked = reach.endpoints.reachable('learner').map(async (address) => {
+    const request = { header: clientHeader() };
+    const { status } = LearnerServiceService;
+    for (;;) {
+      const { stores } = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
+      const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
+      if (isTried || performance.now() >= end || signal.aborted) return { address, stores };
+      await sleep(LOOK_MS);
+    }
+  });
+  const answers = await Promise.allSettled(asked);
+  return answers.flatMap((each) => (each.status === 'fulfilled' && each.value.stores.length > 0 ? [each.value] : []));
+}
+
+function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddress | undefined {
+  return stores.find(({ number, url, failure }) => number === store.number && (url !== '' || failure !== ''));
+}
+
+/** Only a learner knows whether it has the port of a store: clients must not be sent to another program that has it. */
+export function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: string[]; notServed: string[] } {
+  const urls: string[] = [];
+  const notServed: string[] = [];
+  for (const { address, stores } of learners) {
+    const { url, failure } = triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' };
+    if (url === '') notServed.push(`not served by the learner at ${address}: ${failure}`);
+    else urls.push(url);
+  }
+  return { urls, notServed };
+}
