@@ -1,5 +1,72 @@
 import type { VNode } from 'preact';
+import { useAddress } from '../address.ts';
+import { t } from '../language.ts';
+import { useQuery } from '../requests.ts';
+import { Changes } from './changes.tsx';
+import { NewKey } from './edit.tsx';
+import { KeyCard } from './key.tsx';
+import { Leases, Lines } from './leases.tsx';
+import { DEFAULT_STORE, linkIn, usePlace } from './place.ts';
+import { Tree } from './tree.tsx';
 
 export function StoreView(): VNode {
-  return <h1>Store</h1>;
+  const { store, tab, params } = usePlace();
+  const tabs = [
+    ['keys', t('Keys', '键')],
+    ['leases', t('Leases', '租约')],
+    ['locks', t('Locks and elections', '锁与选举')],
+  ] as const;
+  return (
+    <>
+      <div class="store-head">
+        <h1>{t('Store', '存储')}</h1>
+        <StoreChoice store={store} />
+        <nav class="store-tabs" aria-label={t('Parts of the store', '存储的各部分')}>
+          {tabs.map(([name, title]) => (
+            <a
+              key={name}
+              href={linkIn(params, { tab: name === 'keys' ? undefined : name })}
+              aria-current={name === tab ? 'true' : undefined}
+            >
+              {title}
+            </a>
+          ))}
+        </nav>
+      </div>
+      {tab === 'leases' ? <Leases /> : tab === 'locks' ? <Lines /> : <Keys key={store} />}
+    </>
+  );
+}
+
+function Keys(): VNode {
+  const { key, params } = usePlace();
+  const isNew = params['new'] !== undefined;
+  return (
+    <div class={key === '' && !isNew ? 'store-panes' : 'store-panes store-open'}>
+      <Tree />
+      {isNew ? <NewKey /> : key === '' ? <Changes /> : <KeyCard key={key} />}
+    </div>
+  );
+}
+
+/** Only where there is a choice. */
+function StoreChoice({ store }: { readonly store: string }): VNode | null {
+  const { params, set } = useAddress();
+  const names = new Set([DEFAULT_STORE, ...(useQuery('store.names', {}).value ?? []), store]);
+  if (names.size === 1) return null;
+  const choose = (name: string): void => {
+    const cleared = Object.fromEntries(Object.keys(params).map((each) => [each, undefined]));
+    set({ ...cleared, tab: params['tab'], store: name === DEFAULT_STORE ? undefined : name });
+  };
+  return (
+    <select
+      aria-label={t('Which store', '选择存储')}
+      value={store}
+      onChange={(event) => choose(event.currentTarget.value)}
+    >
+      {[...names].map((name) => (
+        <option key={name}>{name}</option>
+      ))}
+    </select>
+  );
 }

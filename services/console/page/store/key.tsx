@@ -1,0 +1,264 @@
+/** One key: its value, its history, and what can be done to it. */
+import type { VNode } from 'preact';
+import { useRef, useState } from 'preact/hooks';
+import { FORMS } from '../../api/store.ts';
+import type { Draft, History, KeyFacts, Version } from '../../api/store.ts';
+import { linkTo } from '../address.ts';
+import { t } from '../language.ts';
+import { ActButton, Confirm } from '../parts/act.tsx';
+import { Card } from '../parts/card.tsx';
+import { request, useFeed } from '../requests.ts';
+import { count, size } from '../units.ts';
+import { Editor } from './edit.tsx';
+import { Answer } from './parts.tsx';
+import { linkBeside, linkIn, revisionIn, usePlace } from './place.ts';
+import type { Place } from './place.ts';
+import { Diff, Value } from './value.tsx';
+
+/** Each holds the key as the user saw it when the button was pressed. */
+type Doing =
+  | { readonly what: 'edit'; readonly revision: number; readonly draft: Draft }
+  | { readonly what: 'delete'; readonly present: Version }
+  | { readonly what: 'restore'; readonly present: Version | undefined; readonly earlier: Version };
+
+interface Shown {
+  readonly facts: KeyFacts;
+  readonly place: Place;
+}
+
+export function KeyCard(): VNode {
+  const place = usePlace();
+  const { store, key, params } = place;
+  const [at, older] = [revisionIn(params['rev']), revisionIn(params['older'])];
+  const form = FORMS.find((each) => each === params['as']);
+  const { value, failure } = useFeed('store.key', { store, key, at, older, form });
+  // The card stays while another form or revision is on its way, and with it the focus and a draft.
+  const last = useRef(value);
+  last.current = value ?? last.current;
+  const [doing, setDoing] = useState<Doing>();
+  const done = (): void => setDoing(undefined);
+  const tools = (
+    <>
+      {value !== undefined && doing?.what !== 'edit' && <Tools facts={value} onDo={setDoing} />}
+      <a href={linkBeside(place, {})}>{t('Close', '关闭')}</a>
+    </>
+  );
+  return (
+    <Card title={key} tools={tools} class="store-key">
+      <Answer loaded={{ value: last.current, failure }}>
+        {(facts) =>
+          doing?.what === 'edit' ? (
+            <Editor name={key} start={doing} present={facts.present} onClose={done} />
+          ) : (
+            <>
+              <Contents facts={facts} place={place} />
+              <Revisions facts={facts} place={place} />
+            </>
+          )
+        }
+      </Answer>
+      {doing?.what === 'delete' && <Delete place={place} present={doing.present} onClose={done} />}
+      {doing?.what === 'restore' && <Restore place={place} {...doing} onClose={done} />}
+    </Card>
+  );
+}
+
+function Tools({ facts, onDo }: { readonly facts: KeyFacts; readonly onDo: (doing: Doing) => void }): VNode | null {
+  const { present, earlier } = facts;
+  if (typeof earlier === 'object' && earlier.revision !== present?.revision)
+    return (
+      <ActButton right="write" onClick={() => onDo({ what: 'restore', present, earlier })}>
+        {t('Restore this value', '恢复这个值')}
+      </ActButton>
+    );
+  if (present === undefined) return null;
+  const { draft, revision } = present;
+  return (
+    <>
+      {draft === undefined ? (
+        <span class="hint">{t('Too large to edit here', '太大，无法在此编辑')}</span>
+      ) : (
+        <ActButton right="write" onClick={() => onDo({ what: 'edit', revision, draft })}>
+          {t('Edit', '编辑')}
+        </ActButton>
+      )}
+      <ActButton right="write" onClick={() => onDo({ what: 'delete', present })}>
+        {t('Delete', '删除')}
+      </ActButton>
+    </>
+  );
+}
+
+/** What stands in the way of showing the key, or sets it apart from the present one. */
+function noteOf({ present, earlier, deletedAt }: KeyFacts, at: number): string | undefined {
+  if (typeof earlier === 'string')
+    return {
+      absent: t(`The key did not exist at revision ${at}.`, `在修订号 ${at} 时这个键不存在。`),
+      compacted: t(`Revision ${at} is compacted: it cannot be read any more.`, `修订号 ${at} 已被压缩，无法再读取。`),
+      future: t(`The store has not reached revision ${at}.`, `存储尚未到达修订号 ${at}。`),
+    }[earlier];
+  if (deletedAt !== undefined)
+    return t(`This key was deleted at revision ${deletedAt}.`, `这个键已在修订号 ${deletedAt} 被删除。`);
+  if (present === undefined) return t('There is no such key.', '没有这个键。');
+  if (earlier === undefined || earlier.revision === present.revision) return undefined;
+  return t(
+    `This is an earlier value. The present one has revision ${present.revision}.`,
+    `这是较早的值。当前值的修订号是 ${present.revision}。`,
+  );
+}
+
+function Contents({ facts, place }: Shown): VNode {
+  const { present, earlier = present } = facts;
+  const note = noteOf(facts, revisionIn(place.params['rev']));
+  const names = { kubernetes: 'Kubernetes', json: 'JSON', text: t('Text', '文本'), hex: t('Hex', '十六进制') };
+  return (
+    <>
+      {note !== undefined && <p class="store-note">{note}</p>}
+      {typeof earlier === 'object' && (
+        <>
+          <About version={earlier} place={place} />
+          <div class="row" role="group" aria-label={t('Show the value as', '值的显示方式')}>
+            {earlier.forms.map((form) => (
+              <button
+                key={form}
+                type="button"
+                class="quiet"
+                aria-pressed={form === earlier.form}
+                onClick={() => place.set({ as: form }, { replace: true })}
+              >
+                {names[form]}
+              </button>
+            ))}
+          </div>
+          <Value version={earlier} />
+          {present !== undefined && present.revision !== earlier.revision && <Between from={earlier} to={present} />}
+        </>
+      )}
+    </>
+  );
+}
+
+function Between({ from, to }: { readonly from: Version | undefined; readonly to: Version }): VNode {
+  const name = (version: Version | undefined): string =>
+    version === undefined ? t('absent', '不存在') : t(`revision ${version.revision}`, `修订号 ${version.revision}`);
+  const isCut = to.isCut || from?.isCut === true;
+  return <Diff before={from?.text ?? ''} after={to.text} names={[name(from), name(to)]} isCut={isCut} />;
+}
+
+function About({ version, place }: { readonly version: Version; readonly place: Place }): VNode {
+  const { lease } = version;
+  const facts = [
+    [t('Revision', '修订号'), version.revision],
+    [t('Created at', '创建于'), version.created],
+    [t('Version', '版本'), count(version.version)],
+    [t('Size', '大小'), size(version.bytes)],
+    [
+      t('Lease', '租约'),
+      lease === undefined ? (
+        t('none', '无')
+      ) : (
+        <a class="mono" href={linkIn(place.params, { tab: 'leases', from: lease })}>
+          {lease}
+        </a>
+      ),
+    ],
+  ] as const;
+  return (
+    <dl class="store-about">
+      {facts.map(([name, fact]) => (
+        <div key={name}>
+          <dt class="hint">{name}</dt>
+          <dd>{fact}</dd>
+        </div>
+      ))}
+    </dl>
+  );
+}
+
+function Revisions({ facts: { history, present, earlier = present }, place: { params } }: Shown): VNode {
+  const shown = typeof earlier === 'object' ? earlier.revision : undefined;
+  const oldest = history.rows.at(-1)?.revision ?? 0;
+  const ends: Readonly<Record<History['before'], VNode | string>> = {
+    more: <a href={linkTo('store', { ...params, older: String(oldest - 1) })}>{t('Older', '更早')}</a>,
+    creation: t(`The key was created at revision ${oldest}.`, `这个键创建于修订号 ${oldest}。`),
+    compacted: t('Older values are compacted: the store no longer has them.', '更早的值已被压缩，存储不再保留。'),
+    unknown: t(
+      'No recent value was found. synodctl kv history looks through all revisions.',
+      '没有找到近期的值。synodctl kv history 会查看所有修订号。',
+    ),
+  };
+  return (
+    <div class="store-history">
+      <h3>{t('History', '历史')}</h3>
+      <ol class="row">
+        {history.rows.map(({ revision, version, at }) => (
+          <li key={revision}>
+            <a
+              href={linkTo('store', { ...params, rev: at === 0 ? undefined : String(at) })}
+              aria-current={revision === shown ? 'true' : undefined}
+            >
+              <b>{t(`rev. ${revision}`, `修订号 ${revision}`)}</b>{' '}
+              <span class="hint">{at === 0 ? t('present', '当前') : t(`version ${version}`, `版本 ${version}`)}</span>
+            </a>
+          </li>
+        ))}
+      </ol>
+      <p class="row hint">
+        {params['older'] !== undefined && (
+          <a href={linkTo('store', { ...params, older: undefined })}>{t('Newest', '最新')}</a>
+        )}
+        {ends[history.before]}
+      </p>
+    </div>
+  );
+}
+
+interface Asking {
+  readonly place: Place;
+  readonly onClose: () => void;
+}
+
+function Delete({ place: { store, key }, present, onClose }: Asking & { readonly present: Version }): VNode {
+  const seen = present.revision;
+  return (
+    <Confirm
+      title={t('Delete this key?', '删除这个键？')}
+      label={t('Delete', '删除')}
+      run={() => request('store.delete', { store, key, seen })}
+      onClose={onClose}
+    >
+      <code class="store-name">{key}</code>
+      <p>
+        {t(
+          `It is deleted only if it is still at revision ${seen}. Its value can be restored until the store is compacted.`,
+          `仅当它仍是修订号 ${seen} 时才会删除。在存储被压缩之前，它的值可以恢复。`,
+        )}
+      </p>
+    </Confirm>
+  );
+}
+
+function Restore({ place, present, earlier, onClose }: Asking & Extract<Doing, { what: 'restore' }>): VNode {
+  const { store, key, params, set } = place;
+  const restore = async (): Promise<void> => {
+    await request('store.restore', { store, key, seen: present?.revision ?? 0, at: revisionIn(params['rev']) });
+    set({ rev: undefined, older: undefined });
+  };
+  return (
+    <Confirm
+      title={t(`Restore the value of revision ${earlier.revision}?`, `恢复修订号 ${earlier.revision} 的值？`)}
+      label={t('Restore', '恢复')}
+      run={restore}
+      onClose={onClose}
+    >
+      <code class="store-name">{key}</code>
+      <Between from={present} to={earlier} />
+      <p>
+        {t(
+          'It is written as a new revision, unless somebody else writes first. An earlier lease is not restored.',
+          '它将作为新的修订号写入，除非有人抢先写入。原来的租约不会恢复。',
+        )}
+      </p>
+    </Confirm>
+  );
+}

@@ -1,0 +1,171 @@
+/** Leases, locks and elections. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { LeaseRow, Line } from '../../api/store.ts';
+import type { Params } from '../address.ts';
+import { t } from '../language.ts';
+import { ActButton, Confirm } from '../parts/act.tsx';
+import { Card } from '../parts/card.tsx';
+import { request, useFeed } from '../requests.ts';
+import { count, duration } from '../units.ts';
+import { Answer, Pager, counted } from './parts.tsx';
+import { linkIn, usePlace } from './place.ts';
+
+/** `0:09`, `59:59`, `5 h` */
+function clockOf(seconds: number): string {
+  if (seconds >= 7_200) return duration(seconds * 1_000);
+  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
+}
+
+export function Leases(): VNode {
+  const { store, from, params } = usePlace();
+  const loaded = useFeed('store.leases', { store, from });
+  const [doomed, setDoomed] = useState<LeaseRow>();
+  const hint = t(
+    'A lease runs out unless its owner renews it, and takes its keys with it.',
+    '租约若不被持有者续期就会到期，它的键也随之删除。',
+  );
+  return (
+    <Card title={t('Leases', '租约')} hint={hint}>
+      <Answer loaded={loaded}>
+        {({ rows, total, next }) => (
+          <>
+            <Pager next={next}>{counted(total, 'lease', '个租约')}</Pager>
+            {rows.length === 0 && (
+              <p class="empty">
+                {t('No leases here. Try: synodctl kv lease grant 60', '这里没有租约。试试：synodctl kv lease grant 60')}
+              </p>
+            )}
+            <ul class="store-leases">
+              {rows.map((lease) => (
+                <li key={lease.id}>
+                  <code>{lease.id}</code>
+                  <div>
+                    <b role="timer">{clockOf(lease.left)}</b>
+                    <span class="hint">{t(` left of ${clockOf(lease.granted)}`, ` / 共 ${clockOf(lease.granted)}`)}</span>
+                    <progress class="store-bar" aria-hidden="true" value={lease.left} max={lease.granted} />
+                  </div>
+                  <LeaseKeys lease={lease} params={params} />
+                  <ActButton
+                    right="write"
+                    label={t(`Revoke ${lease.id}`, `撤销 ${lease.id}`)}
+                    onClick={() => setDoomed(lease)}
+                  >
+                    {t('Revoke', '撤销')}
+                  </ActButton>
+                </li>
+              ))}
+            </ul>
+          </>
+        )}
+      </Answer>
+      {doomed !== undefined && (
+        <Confirm
+          title={t(`Revoke lease ${doomed.id}?`, `撤销租约 ${doomed.id}？`)}
+          label={t('Revoke', '撤销')}
+          run={() => request('store.revoke', { store, lease: doomed.id })}
+          onClose={() => setDoomed(undefined)}
+        >
+          <p>
+            {t(
+              'All its keys are deleted. A lock that it holds goes to the next in line at once, while its owner may still be working.',
+              '它的所有键都会被删除。它持有的锁会立即交给下一位，而原持有者可能仍在工作。',
+            )}
+          </p>
+          <LeaseKeys lease={loaded.value?.rows.find(({ id }) => id === doomed.id) ?? doomed} params={params} />
+        </Confirm>
+      )}
+    </Card>
+  );
+}
+
+function LeaseKeys({ lease, params }: { readonly lease: LeaseRow; readonly params: Params }): VNode {
+  const more = lease.keyCount - lease.keys.length;
+  return (
+    <div class="store-attached">
+      {lease.keyCount === 0 && <span class="muted">{t('no keys', '没有键')}</span>}
+      {lease.keys.map((key) => (
+        <a key={key} class="mono store-name" href={linkIn(params, { key })}>
+          {key}
+        </a>
+      ))}
+      {more > 0 && <span class="muted">{t(`and ${count(more)} more`, `另有 ${count(more)} 个`)}</span>}
+    </div>
+  );
+}
+
+export function Lines(): VNode {
+  const { store, from, params } = usePlace();
+  const loaded = useFeed('store.lines', { store, from });
+  const hint = t(
+    'Everybody who wants a turn writes a key with a lease. The oldest key has the turn.',
+    '每个参与者都写入一个带租约的键。最早的键获得锁或领导权。',
+  );
+  return (
+    <Card title={t('Locks and elections', '锁与选举')} hint={hint}>
+      <Answer loaded={loaded}>
+        {({ rows, examined, leases, next }) => (
+          <>
+            <Pager next={next}>
+              {t(
+                `${rows.length} found by the keys of ${count(examined)} of ${count(leases)} leases`,
+                `已查 ${count(examined)} / ${count(leases)} 个租约的键，找到 ${rows.length} 个`,
+              )}
+            </Pager>
+            {rows.length === 0 && (
+              <p class="empty">
+                {t('Nobody holds or waits here. Try: synodctl kv lock nightly', '这里无人持有或等待。试试：synodctl kv lock nightly')}
+              </p>
+            )}
+            <div class="columns">
+              {rows.map((line) => (
+                <Queue key={line.name} line={line} params={params} />
+              ))}
+            </div>
+          </>
+        )}
+      </Answer>
+    </Card>
+  );
+}
+
+function Queue({ line, params }: { readonly line: Line; readonly params: Params }): VNode {
+  const { name, kind, places, length } = line;
+  const kinds = {
+    lock: t('lock', '锁'),
+    election: t('election', '选举'),
+    crowded: t('too many keys to put in order', '键太多，无法排序'),
+  };
+  const first = kind === 'lock' ? t('holds', '持有') : t('leads', '领导');
+  const more = count(length - places.length);
+  return (
+    <div class="store-line">
+      <div class="row">
+        <h3 class="mono store-name">{name || '/'}</h3>
+        <span class="hint">
+          {kinds[kind]} · {t(`${count(length - 1)} waiting`, `${count(length - 1)} 个在等待`)}
+        </span>
+      </div>
+      <ol>
+        {places.map(({ key, preview, created, lease }, at) => (
+          <li key={key}>
+            <span class={at === 0 ? 'store-tag store-turn' : 'store-tag'}>{at === 0 ? first : t('waits', '等待')}</span>
+            <a class="mono store-name" href={linkIn(params, { key })}>
+              {preview || key.slice(name.length + 1) || key}
+            </a>
+            <span class="hint">
+              {t(`in line since rev. ${created}`, `自修订号 ${created} 起排队`)}
+              {lease !== undefined && (
+                <>
+                  {' · '}
+                  <a href={linkIn(params, { tab: 'leases', from: lease })}>{t('lease', '租约')}</a>
+                </>
+              )}
+            </span>
+          </li>
+        ))}
+      </ol>
+      {length > places.length && <p class="hint">{t(`and ${more} more`, `另有 ${more} 个`)}</p>}
+    </div>
+  );
+}

@@ -1,0 +1,67 @@
+/** What the cards of this view share. */
+import type { ComponentChildren, VNode } from 'preact';
+import { linkTo, useAddress } from '../address.ts';
+import { t } from '../language.ts';
+import { Await } from '../parts/card.tsx';
+import { State } from '../parts/state.tsx';
+import type { Loaded } from '../requests.ts';
+import { count } from '../units.ts';
+
+/** As `Await`, and says what a store's failure means. */
+export function Answer<T>({
+  loaded,
+  children,
+}: {
+  readonly loaded: Loaded<T>;
+  readonly children: (value: T) => ComponentChildren;
+}): VNode {
+  const { value, failure } = loaded;
+  if (value !== undefined || failure === undefined) return <Await loaded={loaded}>{children}</Await>;
+  const isSilent = ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(failure.code);
+  const refusals: Readonly<Record<string, string>> = {
+    UNAUTHENTICATED: t('The store wants a valid login.', '存储要求有效的登录。'),
+    PERMISSION_DENIED: t(
+      'The console’s user may not read all of this. Search for a prefix that it may read.',
+      '控制台的用户无权读取全部内容。请搜索它有权读取的前缀。',
+    ),
+  };
+  const other = isSilent ? t('The store does not answer.', '存储没有应答。') : t('This cannot be shown.', '无法显示。');
+  return (
+    <p class="failed" role="alert">
+      <State health="bad">{refusals[failure.code] ?? other}</State>
+      <span class="store-wrap">{failure.message}</span>
+      {isSilent && (
+        <span>
+          {t('Trying again. ', '正在重试。')}
+          <a href={linkTo('overview')}>{t('See whether the cluster can decide.', '查看集群能否做出决定。')}</a>
+        </span>
+      )}
+    </p>
+  );
+}
+
+interface PagerProps {
+  readonly next: string | undefined;
+  /** The words of the link to `next`. */
+  readonly label?: string;
+  /** What this page holds. */
+  readonly children: ComponentChildren;
+}
+
+export function Pager({ next, label = t('Next page', '下一页'), children }: PagerProps): VNode {
+  const { params } = useAddress();
+  return (
+    <div class="store-pager">
+      <span class="hint">{children}</span>
+      {params['from'] !== undefined && (
+        <a href={linkTo('store', { ...params, from: undefined })}>{t('First page', '第一页')}</a>
+      )}
+      {next !== undefined && <a href={linkTo('store', { ...params, from: next })}>{label}</a>}
+    </div>
+  );
+}
+
+/** `1 key`, `2 keys`; in Chinese with the noun's measure word. */
+export function counted(n: number, en: string, zh: string): string {
+  return t(`${count(n)} ${en}${n === 1 ? '' : 's'}`, `${count(n)} ${zh}`);
+}

@@ -1,0 +1,156 @@
+/** The keys of a folder, or those that a search found. */
+import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
+import type { KeyPage, KeyRow, Search } from '../../api/store.ts';
+import { t } from '../language.ts';
+import { ActButton } from '../parts/act.tsx';
+import { Card } from '../parts/card.tsx';
+import { useFeed } from '../requests.ts';
+import { count } from '../units.ts';
+import { Answer, Pager, counted } from './parts.tsx';
+import { linkBeside, linkIn, usePlace } from './place.ts';
+import type { Place } from './place.ts';
+
+/** A search begins once typing has paused for so long. */
+const TYPING_MS = 200;
+const FOLDER = 'M1.5 3.5h4.5l1.5 2h7v7.5h-13Z';
+const KEY = 'M3.5 1.5h6l3 3v10h-9ZM6 8h4M6 11h4';
+
+export function Tree(): VNode {
+  const place = usePlace();
+  const { store, folder, find, from, params } = place;
+  const isSearch = params['match'] === 'part' && find !== '';
+  const wish = { store, folder, find, from };
+  const listed = useFeed('store.keys', isSearch ? null : wish);
+  const searched = useFeed('store.search', isSearch ? wish : null);
+  const create = (
+    <ActButton right="write" onClick={() => location.assign(linkBeside(place, { new: 'key' }))}>
+      {t('New key', '新建键')}
+    </ActButton>
+  );
+  return (
+    <Card title={t('Keys', '键')} tools={create} class="store-tree">
+      <div class="stack">
+        <Path place={place} />
+        <Finder key={folder} place={place} />
+        {isSearch ? (
+          <Answer loaded={searched}>{(search) => <Found search={search} place={place} />}</Answer>
+        ) : (
+          <Answer loaded={listed}>{(page) => <Listed page={page} place={place} />}</Answer>
+        )}
+      </div>
+    </Card>
+  );
+}
+
+function Path({ place: { folder, params } }: { readonly place: Place }): VNode {
+  const names = folder.match(/[^/]*\/|[^/]+/g) ?? [];
+  return (
+    <nav class="store-path" aria-label={t('Folder', '目录')}>
+      <a href={linkIn(params, {})}>{t('All keys', '所有键')}</a>
+      {names.map((name, at) => (
+        <a key={at} class="mono" href={linkIn(params, { in: names.slice(0, at + 1).join('') })}>
+          {name}
+        </a>
+      ))}
+    </nav>
+  );
+}
+
+function Finder({ place: { folder, find, params, set } }: { readonly place: Place }): VNode {
+  const [typed, setTyped] = useState<string>();
+  useEffect(() => {
+    if (typed === undefined) return undefined;
+    const search = (): void => set({ in: folder, find: typed, from: undefined }, { replace: true });
+    const timer = setTimeout(search, TYPING_MS);
+    return () => clearTimeout(timer);
+  }, [typed]);
+  useEffect(() => {
+    if (typed === find) setTyped(undefined);
+  }, [typed, find]);
+  return (
+    <div class="store-finder" role="search">
+      <select
+        aria-label={t('How to search', '搜索方式')}
+        value={params['match'] === 'part' ? 'part' : ''}
+        onChange={(event) => set({ match: event.currentTarget.value, from: undefined })}
+      >
+        <option value="">{t('Begins with', '开头是')}</option>
+        <option value="part">{t('Contains', '包含')}</option>
+      </select>
+      <input
+        type="search"
+        aria-label={t('Search in this folder', '在此目录中搜索')}
+        placeholder={t('Search in this folder', '在此目录中搜索')}
+        spellcheck={false}
+        maxLength={2_000}
+        value={typed ?? find}
+        onInput={(event) => setTyped(event.currentTarget.value)}
+      />
+    </div>
+  );
+}
+
+function Listed({ page, place }: { readonly page: KeyPage; readonly place: Place }): VNode {
+  const { folder, find, from } = place;
+  const none =
+    folder + find + from === ''
+      ? t('The store is empty. Try: synodctl kv put greeting hello', '存储是空的。试试：synodctl kv put greeting hello')
+      : t('No key begins like this.', '没有这样开头的键。');
+  return (
+    <>
+      <Pager next={page.next}>
+        {counted(page.total, 'key', '个键')}
+        {from !== '' && t(' from this page on', '（从本页起）')}
+      </Pager>
+      {page.rows.length === 0 ? <p class="empty">{none}</p> : <Rows rows={page.rows} place={place} />}
+    </>
+  );
+}
+
+function Found({ search, place }: { readonly search: Search; readonly place: Place }): VNode {
+  const { rows, examined, total, isRunning, next } = search;
+  const keys = `${count(examined)} / ${count(total)}`;
+  const rest = place.from === '' ? '' : t(' that were left', '（剩余部分）');
+  const none =
+    next === undefined
+      ? t('No key contains this. Upper and lower case differ.', '没有键包含此内容。区分大小写。')
+      : t('None so far.', '目前还没有找到。');
+  return (
+    <>
+      <Pager next={isRunning ? undefined : next} label={t('Search on', '继续搜索')}>
+        {t(`${rows.length} found in ${count(examined)} of ${count(total)} keys`, `已查 ${keys} 个键，找到 ${rows.length} 个`)}
+        {rest}
+        {isRunning && ' …'}
+      </Pager>
+      <progress class="store-bar" aria-label={t('Keys searched', '已搜索的键')} value={examined} max={total || 1} />
+      {rows.length === 0 ? <p class="empty">{none}</p> : <Rows rows={rows} place={place} />}
+    </>
+  );
+}
+
+function Rows({ rows, place }: { readonly rows: readonly KeyRow[]; readonly place: Place }): VNode {
+  return (
+    <ul class="store-rows" aria-label={t('Keys and folders', '键和目录')}>
+      {rows.map(({ key, name, revision }) => (
+        <li key={key}>
+          <a
+            href={revision === undefined ? linkIn(place.params, { in: key }) : linkBeside(place, { key })}
+            aria-current={revision !== undefined && key === place.key ? 'true' : undefined}
+          >
+            <svg viewBox="0 0 16 16" aria-hidden="true" class={revision === undefined ? 'store-folder' : undefined}>
+              <path d={revision === undefined ? FOLDER : KEY} />
+            </svg>
+            <span class="mono store-name">{name || key}</span>
+            {revision !== undefined && (
+              <span class="hint">
+                {t('rev. ', '修订号 ')}
+                {revision}
+              </span>
+            )}
+          </a>
+        </li>
+      ))}
+    </ul>
+  );
+}

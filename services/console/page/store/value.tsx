@@ -1,0 +1,107 @@
+/** A value, and the difference between two. */
+import { structuredPatch } from 'diff';
+import type { VNode } from 'preact';
+import { useMemo } from 'preact/hooks';
+import type { Field, Version } from '../../api/store.ts';
+import { t } from '../language.ts';
+import { count, size } from '../units.ts';
+
+const DIFF_LINES = 400;
+/** Lines that may differ before the search for common ones is given up. */
+const EDITS_MAX = 1_000;
+
+export function Value({ version }: { readonly version: Version }): VNode {
+  const { fields, text, form, bytes, isCut } = version;
+  if (bytes === 0) return <p class="empty">{t('The value is empty.', '值为空。')}</p>;
+  return (
+    <>
+      {isCut && (
+        <p class="store-note">
+          {t(
+            `Only a part of these ${size(bytes)} is shown. synodctl kv get prints all of it.`,
+            `共 ${size(bytes)}，这里只显示一部分。synodctl kv get 可输出全部内容。`,
+          )}
+        </p>
+      )}
+      <div class={`store-value store-${form}`} role="group" aria-label={t('Value', '值')} tabIndex={0}>
+        {fields === undefined ? <pre>{text}</pre> : <Fields fields={fields} />}
+      </div>
+      {fields?.some(({ name }) => name.startsWith('#')) === true && (
+        <p class="hint">
+          {t(
+            'Protobuf stores no names: #2 is field 2 of this kind, for most kinds its spec.',
+            'Protobuf 不保存字段名：#2 是此类对象的第 2 个字段，通常是 spec。',
+          )}
+        </p>
+      )}
+    </>
+  );
+}
+
+function Fields({ fields }: { readonly fields: readonly Field[] }): VNode {
+  return (
+    <ul class="store-fields">
+      {fields.map(({ name, value, fields: inner }, at) => (
+        <li key={at}>
+          {inner === undefined ? (
+            <>
+              <span class="store-field">{name}:</span> {value}
+            </>
+          ) : (
+            <details open={name !== 'managedFields'}>
+              <summary class="store-field">{name}</summary>
+              <Fields fields={inner} />
+            </details>
+          )}
+        </li>
+      ))}
+    </ul>
+  );
+}
+
+/** Lines that begin with `-`, `+` or a space; `@` begins a part. */
+function linesOf(before: string, after: string): string[] {
+  const ended = (text: string): string => (text === '' ? '' : `${text}\n`);
+  const options = { context: 3, maxEditLength: EDITS_MAX };
+  const patch = structuredPatch('', '', ended(before), ended(after), '', '', options);
+  if (patch === undefined)
+    return [...before.split('\n').map((line) => `-${line}`), ...after.split('\n').map((line) => `+${line}`)];
+  return patch.hunks.flatMap(({ oldStart, lines }) => (oldStart > 1 ? [`@${oldStart}`, ...lines] : lines));
+}
+
+interface DiffProps {
+  readonly before: string;
+  readonly after: string;
+  /** What the two are. */
+  readonly names: readonly [string, string];
+  /** They are only the beginnings of the values. */
+  readonly isCut?: boolean;
+}
+
+export function Diff({ before, after, names, isCut = false }: DiffProps): VNode {
+  const lines = useMemo(() => linesOf(before, after), [before, after]);
+  const left = count(lines.length - DIFF_LINES);
+  return (
+    <figure class="store-diff">
+      <figcaption class="row">
+        <span class="store-removed">− {names[0]}</span>
+        <span class="store-added">+ {names[1]}</span>
+        {isCut && <span>{t('Only a part of the values is compared.', '只比较了值的一部分。')}</span>}
+      </figcaption>
+      <div class="store-value" role="group" aria-label={t('Difference', '差异')} tabIndex={0}>
+        {lines.length === 0 && <p class="muted">{t('No difference.', '没有差异。')}</p>}
+        {lines.slice(0, DIFF_LINES).map((line, at) => {
+          const rest = line.slice(1);
+          if (line.startsWith('-')) return <del key={at}>− {rest}</del>;
+          if (line.startsWith('+')) return <ins key={at}>+ {rest}</ins>;
+          return (
+            <p key={at} class="muted">
+              {line.startsWith('@') ? t(`⋯ line ${rest}`, `⋯ 第 ${rest} 行`) : `  ${rest}`}
+            </p>
+          );
+        })}
+        {lines.length > DIFF_LINES && <p>{t(`${left} more lines are not shown.`, `另有 ${left} 行未显示。`)}</p>}
+      </div>
+    </figure>
+  );
+}
