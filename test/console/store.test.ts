@@ -1,0 +1,279 @@
+/**
+ * Goal: the view "store" shows what a store holds, at any size, and changes only what the user saw. Method: a real browser before a real
+ * cluster. SYNOD_CONSOLE_KEYS sets the number of keys, and has the times of a page and a search printed.
+ */
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
+import type { RunningConsole } from '../../services/console/server/console.ts';
+import { SEARCH_KEYS, listKeys, seekOf } from '../../services/console/server/store/tree.ts';
+import type { Seek } from '../../services/console/server/store/tree.ts';
+import { startTestCluster } from '../../services/embedded/testing.ts';
+import type { TestCluster } from '../../services/embedded/testing.ts';
+import type { SynodClient } from '../../shared/client/index.ts';
+import { StoreClient } from '../../shared/client/store/client.ts';
+import { storeOf } from '../../shared/client/store/store.ts';
+import { encodeJson } from '../../shared/machine/json.ts';
+import { AuthService, AuthUserAddRequest, KVService, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import type { Tab } from './browser.ts';
+import { POD } from './pod.ts';
+
+const WANTED = process.env['SYNOD_CONSOLE_KEYS'];
+const KEYS = Number(WANTED ?? 20_000);
+/** With so many keys, each folder has more than a page. */
+const [FOLDERS, FEW] = [60, 3_600];
+const [TRANSACTION_KEYS, WRITERS] = [128, 8];
+const PATIENT_MS = 120_000;
+const SMALL: BrowserContextOptions = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' };
+
+let cluster: TestCluster;
+let synod: SynodClient;
+let raw: StoreClient;
+let browser: Browser;
+let served: RunningConsole;
+const tabs: Tab[] = [];
+
+beforeAll(async () => {
+  [cluster, browser] = await Promise.all([startTestCluster({ clock: 'virtual' }), launchBrowser()]);
+  synod = cluster.connect({ timeoutMs: PATIENT_MS });
+  raw = new StoreClient({ addresses: cluster.stores, tls: undefined, user: undefined, timeoutMs: PATIENT_MS });
+  served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
+});
+
+afterEach(async () => {
+  const open = tabs.splice(0);
+  await Promise.all(open.map(({ page }) => page.close()));
+  expect(open.flatMap(({ troubles }) => troubles)).toEqual([]);
+});
+
+afterAll(async () => {
+  raw.close();
+  await browser.close();
+  await served.close();
+  await cluster.close();
+});
+
+async function open(query: string, options: BrowserContextOptions = {}, { url } = served): Promise<Page> {
+  const tab = await openTab(browser, `${url}#/store?${query}`, options);
+  tabs.push(tab);
+  return tab.page;
+}
+
+/** The same address in a small, dark window. Both have no barriers once they show the words. */
+async function expectReproduced(page: Page, words: string): Promise<void> {
+  const other = await open(page.url().split('?')[1] ?? '', SMALL);
+  for (const each of [page, other]) {
+    await each.getByText(words).first().waitFor();
+    expect(await barriersOf(each)).toEqual([]);
+  }
+  await other.close();
+}
+
+const rowsOf = (page: Page): Locator => page.getByRole('list', { name: 'Keys and folders' }).getByRole('link');
+const press = (within: Page | Locator, name: string): Promise<void> =>
+  within.getByRole('button', { name, exact: true }).click();
+const textOf = async (key: string | Uint8Array): Promise<string | undefined> => (await synod.store.get(key))?.text;
+const keyOf = (at: number): string =>
+  `many/team-${String(at % FOLDERS).padStart(2, '0')}/item-${String(at).padStart(7, '0')}`;
+
+async function fill(first: number, end: number): Promise<void> {
+  let next = first;
+  const write = async (): Promise<void> => {
+    while (next < end) {
+      const [start, length] = [next, Math.min(TRANSACTION_KEYS, end - next)];
+      next += length;
+      const then = Array.from({ length }, (_, at) => ({ put: keyOf(start + at), value: 'x' }));
+      await synod.store.transaction({ then });
+    }
+  };
+  await Promise.all(Array.from({ length: WRITERS }, write));
+}
+
+/** What the first page of a folder asks of the store. */
+async function workFor(folder: string): Promise<{ requests: number; keys: number }> {
+  const work = { requests: 0, keys: 0 };
+  const seek: Seek = async (...request) => {
+    const answer = await seekOf(raw, raw.closed)(...request);
+    work.requests++;
+    work.keys += answer.kvs.length;
+    return answer;
+  };
+  await storeOf(raw).get(folder);
+  expect((await listKeys(seek, { folder, find: '', from: '' })).rows).toHaveLength(50);
+  return work;
+}
+
+async function timed(what: string, run: () => Promise<unknown>): Promise<void> {
+  const start = performance.now();
+  await run();
+  const ms = (performance.now() - start).toFixed(0);
+  if (WANTED !== undefined) process.stderr.write(`${String(KEYS)} keys: ${what}: ${ms} ms\n`);
+}
+
+test('keys come and go as they are written, also one that is no UTF-8, and a Pod is shown by its fields', async () => {
+  const odd = Buffer.from('live/\xff<b>', 'latin1');
+  const page = await open('in=live/');
+  await page.getByText('0 changes since').waitFor();
+  await synod.store.put(odd, 'odd');
+  await synod.store.put('live/pod', POD);
+  await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor();
+  await synod.store.delete(odd);
+  await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor({ state: 'detached' });
+  await page.getByRole('listitem').filter({ hasText: 'deleted' }).getByRole('link').click();
+  await press(page, 'Restore this value');
+  await press(page, 'Restore');
+  await page.getByRole('button', { name: 'Edit' }).waitFor();
+  expect(await textOf(odd)).toBe('odd');
+  await rowsOf(page).filter({ hasText: 'pod' }).click();
+  await expectReproduced(page, 'namespace: shop');
+  await press(page, 'Hex');
+  await page.getByText('0000 6b 38 73 00').waitFor();
+});
+
+test('an edit does not replace what somebody else wrote until the user says so, and the key keeps its lease', async () => {
+  const lease = await synod.lease({ ttlMs: 600_000 });
+  await synod.store.put('app/colour', 'red', { lease });
+  const page = await open('key=app/colour');
+  await press(page, 'Edit');
+  await page.getByLabel('New value').fill('mine');
+  await press(page, 'Review and save');
+  expect(await page.getByRole('dialog').locator('del, ins').allTextContents()).toEqual(['− red', '+ mine']);
+  const { revision } = await synod.store.put('app/colour', 'theirs', { lease });
+  await press(page, 'Save');
+  await page.getByText(`somebody else wrote the key at revision ${String(revision)}`).waitFor();
+  expect(await textOf('app/colour')).toBe('theirs');
+  await press(page, 'Cancel');
+  await press(page, 'Let my draft replace it');
+  await press(page, 'Review and save');
+  await press(page, 'Save');
+  await page.getByRole('link', { name: lease.id }).waitFor();
+  await page.getByRole('link', { name: 'version 2' }).click();
+  expect(await textOf('app/colour')).toBe('mine');
+  await expectReproduced(page, '− theirs');
+  await lease.release();
+});
+
+test('a key is created and deleted, and history that is compacted is said to be', async () => {
+  const page = await open('in=old/');
+  await press(page, 'New key');
+  await page.getByRole('textbox', { name: 'Key', exact: true }).fill('old/key');
+  await page.getByLabel('New value').fill('first');
+  await press(page, 'Review and save');
+  await press(page, 'Save');
+  await page.getByText('The key was created at revision').waitFor();
+  const { revision } = await synod.store.put('old/key', 'second');
+  await raw.call(KVService.compact, { revision: BigInt(revision), physical: true });
+  await page.goto(`${served.url}#/store?key=old/key&rev=${String(revision - 1)}`);
+  await page.getByText(`Revision ${String(revision - 1)} is compacted`).waitFor();
+  await page.getByText('Older values are compacted').waitFor();
+  await page.getByRole('link', { name: 'present' }).click();
+  await page.getByText('second', { exact: true }).waitFor();
+  await press(page, 'Delete');
+  await press(page.getByRole('dialog'), 'Delete');
+  await page.getByText('This key was deleted at revision').waitFor();
+  expect(await textOf('old/key')).toBeUndefined();
+});
+
+test('a lease counts down, and is shown with its key', async () => {
+  await raw.call(LeaseService.leaseGrant, { ID: 1n, TTL: 3_600n });
+  await synod.store.put('visitor', 'here', { lease: '1' });
+  const page = await open('tab=leases');
+  await page.getByRole('timer').filter({ hasText: /^5\d:/ }).waitFor();
+  await cluster.clock.advance(20 * 60_000);
+  await page.getByRole('timer').filter({ hasText: /^3\d:/ }).waitFor();
+  await expectReproduced(page, 'visitor');
+});
+
+test('an election shows who leads and who waits, and when the lease of the leader is revoked the next one leads', async () => {
+  const election = synod.election('scheduler', { ttlMs: 3_600_000 });
+  await election.campaign('worker-1');
+  const waiting = election.campaign('worker-2');
+  const lock = await synod.lock('nightly', { ttlMs: 3_600_000 });
+  const page = await open('tab=locks');
+  const place = (text: string): Locator => page.getByRole('listitem').filter({ hasText: text });
+  await place('waitsworker-2').waitFor();
+  await place('holds').waitFor();
+  await expectReproduced(page, 'election · 1 waiting');
+  await place('leadsworker-1').getByRole('link', { name: 'lease' }).click();
+  await page.getByRole('button', { name: 'Revoke' }).first().click();
+  await press(page, 'Revoke');
+  const lead = await waiting;
+  await page.getByRole('link', { name: 'Locks and elections' }).click();
+  await place('leadsworker-2').waitFor();
+  await Promise.all([lead.resign(), lock.release()]);
+});
+
+test('a page takes as many requests and keys with many keys as with few, and a search finds the last key', async () => {
+  await fill(0, FEW);
+  const few = [await workFor('many/'), await workFor('many/team-07/')];
+  await timed('writing them', () => fill(FEW, KEYS));
+  expect([await workFor('many/'), await workFor('many/team-07/')]).toEqual(few);
+  expect(few.map(({ keys }) => keys < 400)).toEqual([true, true]);
+  const page = await open('in=none/');
+  const shows = (text: string): Promise<void> => rowsOf(page).filter({ hasText: text }).waitFor();
+  const go = (query: string, text: string) => () => page.goto(`${served.url}#/store?${query}`).then(() => shows(text));
+  await page.getByText('No key begins like this.').waitFor();
+  await timed('a page of folders', go('in=many/', 'team-49/'));
+  await page.getByText(`${KEYS.toLocaleString('en')} keys`).waitFor();
+  expect(await rowsOf(page).count()).toBe(50);
+  await page.getByRole('link', { name: 'Next page' }).click();
+  await shows('team-59/');
+  await timed('a page of keys', go('in=many/team-07/', 'item-0000007'));
+  const last = keyOf(KEYS - (KEYS % FOLDERS) - 1);
+  const name = last.slice(-'item-0000000'.length);
+  await timed('a search by prefix', go(`find=${last}`, name));
+  await page.goto(`${served.url}#/store?in=many/&match=part`);
+  await shows('team-49/');
+  await timed('a search for a part, through all keys', async () => {
+    await page.getByRole('searchbox').fill(name);
+    for (let left = KEYS; left > SEARCH_KEYS; left -= SEARCH_KEYS) {
+      await page.getByText(`in 250,000 of ${left.toLocaleString('en')} keys`).waitFor();
+      await page.getByRole('link', { name: 'Search on' }).click();
+    }
+    await shows(name);
+  });
+  await expectReproduced(page, '1 found in');
+  await synod.store.delete(last);
+  await rowsOf(page).waitFor({ state: 'detached' });
+}, 3_600_000);
+
+test('a watch that cannot follow says how much it has skipped', async () => {
+  const page = await open('in=many/');
+  await page.getByText('0 changes since').waitFor();
+  await synod.store.transaction({ then: [{ delete: 'many/team-00/item-000', prefix: true }, { delete: 'many/team-01/item-000', prefix: true }] });
+  await page.getByText('These are the latest 50.').waitFor();
+  expect(await page.getByText('were skipped').count()).toBe(0);
+  const folders = Array.from({ length: 30 }, (_, at) => `many/team-${String(10 + at)}/item-000`);
+  await synod.store.transaction({ then: folders.map((each) => ({ delete: each, prefix: true })) });
+  await page.getByText('were skipped').waitFor();
+});
+
+test('another store has keys of its own', async () => {
+  await synod.execute('stores', encodeJson({ create: 'orders' }));
+  const page = await open('');
+  await rowsOf(page).filter({ hasText: 'live/' }).waitFor();
+  await page.getByLabel('Which store').selectOption('orders');
+  await page.getByText('The store is empty.').waitFor();
+});
+
+test('a store that wants a login, refuses a user or does not answer is said to', async () => {
+  for (const name of ['root', 'ann'])
+    await raw.call(AuthService.userAdd, AuthUserAddRequest.fromPartial({ name, password: 'secret' }));
+  await raw.call(AuthService.roleAdd, { name: 'root' });
+  await raw.call(AuthService.userGrantRole, { user: 'root', role: 'root' });
+  await raw.call(AuthService.authEnable, {});
+  await (await open('')).getByText('the console has no login').first().waitFor();
+  const logins = [
+    ['root:wrong', 'the store refuses the login'],
+    ['ann:secret', 'The console’s user may not read all of this.'],
+    ['root:secret', 'live/'],
+  ] as const;
+  for (const [user, words] of logins) {
+    const other = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints, SYNOD_USER: user });
+    const page = await open('', {}, other);
+    await page.getByText(words).first().waitFor().finally(other.close);
+    await page.close();
+  }
+  await cluster.kill(...cluster.running.filter((name) => name.startsWith('learner')));
+  await (await open('')).getByText('The store does not answer.').first().waitFor();
+});

@@ -1,0 +1,119 @@
+/** Goal: the view "store" loses no key and misreads no value. Method: a sorted list in the place of a store, and values made by hand. */
+import { expect, test } from '@jest/globals';
+import type { Form, Search, Version } from '../../../services/console/api/store.ts';
+import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
+import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
+import type { Seek } from '../../../services/console/server/store/tree.ts';
+import { versionOf } from '../../../services/console/server/store/value.ts';
+import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import { POD, enveloped, message } from '../../console/pod.ts';
+
+const KV = KeyValue.fromPartial({ modRevision: 2n });
+
+/** Keys have one character for each byte. `counted`: the keys that a store would have counted. */
+function storeWith(keys: readonly string[]): { seek: Seek; work: { counted: number } } {
+  const sorted = [...new Set(keys)].sort();
+  const work = { counted: 0 };
+  const seek: Seek = (key, rangeEnd, limit) => {
+    const [first, end] = [Buffer.from(key).toString('latin1'), Buffer.from(rangeEnd).toString('latin1')];
+    const within = sorted.filter((each) => each >= first && (end === '\0' || each < end));
+    work.counted += within.length;
+    const kvs = within.slice(0, limit).map((each) => ({ ...KV, key: Buffer.from(each, 'latin1') }));
+    return Promise.resolve({ kvs, more: within.length > limit, count: BigInt(within.length) });
+  };
+  return { seek, work };
+}
+
+function shown(value: string | Uint8Array, form?: Form): Version {
+  return versionOf({ ...KV, value: Buffer.from(value) }, form);
+}
+
+test.each([
+  ['636166c3a92fe994ae', 'café/键'],
+  ['61ff2fc3a9c3', 'a\\xff/é\\xc3'],
+  ['5c783431', '\\\\x41'],
+  ['000ae280ae', '\\x00\\x0a\\xe2\\x80\\xae'],
+])('the key %s is written as %s, and read back', (hex, text) => {
+  expect(keyText(Buffer.from(hex, 'hex'))).toBe(text);
+  expect(keyBytes(text).toString('hex')).toBe(hex);
+});
+
+test.each(['', 'a', '/', '\xff', '\xff\xff'])('the pages of the prefix %j have each key and folder once', async (prefix) => {
+  const letters = ['\0', '/', '0', 'a', '\xff'];
+  const longer = (words: string[]): string[] => [...letters, ...words.flatMap((word) => letters.map((each) => word + each))];
+  const keys = longer(longer(longer(longer(letters)))).filter((_, at) => at % 7 < 3);
+  const rowOf = (key: string): string => key.slice(0, key.indexOf('/', prefix.length) + 1 || undefined);
+  const expected = [...new Set(keys.filter((key) => key.startsWith(prefix)).map(rowOf))].sort();
+  const { seek } = storeWith(keys);
+  const found: string[] = [];
+  for (let from: string | undefined = ''; from !== undefined;) {
+    const page = await listKeys(seek, { folder: '', find: keyText(Buffer.from(prefix, 'latin1')), from });
+    found.push(...page.rows.map(({ key }) => keyBytes(key).toString('latin1')));
+    from = page.next;
+  }
+  expect(found).toEqual(expected);
+  expect(found.length).toBeGreaterThan(20);
+});
+
+test('a page of fifty folders makes the store count its keys a few times, and not fifty times', async () => {
+  const keys = Array.from({ length: 10_000 }, (_, at) => `team-${String(at % 500).padStart(3, '0')}/${String(at)}`);
+  const { seek, work } = storeWith(keys);
+  const { rows, next, total } = await listKeys(seek, { folder: '', find: '', from: '' });
+  expect([rows.length, next, total]).toEqual([PAGE_ROWS, 'team-050/', 10_000]);
+  expect(work.counted).toBeLessThan(4 * keys.length);
+});
+
+test('a search goes on after its last find, and does not look into the name of the folder', async () => {
+  const keys = Array.from({ length: 1_000 }, (_, at) => `7/${String(at)}`).sort();
+  const { seek } = storeWith(keys);
+  const found: string[] = [];
+  for (let from: string | undefined = ''; from !== undefined;) {
+    const steps: AsyncIterable<Search> = searchKeys(seek, { folder: '7/', find: '7', from });
+    for await (const step of steps) {
+      found.push(...step.rows.map(({ key }) => key));
+      from = step.next;
+    }
+  }
+  expect(found).toEqual(keys.filter((key) => key.includes('7', 2)));
+});
+
+test('a search that finds nothing stops at its limit, and says where it can go on', async () => {
+  const kv = { ...KV, key: Buffer.from('a') };
+  let left = 1_000_000;
+  const seek: Seek = (_key, _end, limit) => {
+    left -= limit;
+    return Promise.resolve({ kvs: Array<KeyValue>(limit).fill(kv), more: true, count: BigInt(left + limit) });
+  };
+  let last: Search | undefined;
+  for await (const step of searchKeys(seek, { folder: '', find: 'b', from: '' })) last = step;
+  expect(last).toEqual({ rows: [], examined: SEARCH_KEYS, total: 1_000_000, isRunning: false, next: 'a\\x00' });
+});
+
+test('a Pod has its envelope and metadata by name, and the rest by number', () => {
+  const { forms, text, isCut } = shown(POD);
+  expect([forms, isCut]).toEqual([['kubernetes', 'hex', 'text'], false]);
+  expect(text.replaceAll(/ *\n/g, '|')).toBe(
+    'apiVersion: v1|kind: Pod|metadata:|  name: web-0|  namespace: shop|  creationTimestamp: 2023-11-14T22:13:20Z|' +
+      '  labels:|    app: web|    tier: front|#2:|  #2:|    #1: web|    #2: nginx:1.27|  #3: Always|  #4: 30|#3:|  #1: Running|',
+  );
+  expect(shown('{"apiVersion":"v1","kind":"Thing","spec":{"size":3}}').text).toContain('spec: \n  size: 3');
+});
+
+test('values that are cut off, too deep or too long are shown in part, and say so', () => {
+  for (let length = 0; length < POD.length - 4; length++) expect(shown(POD.subarray(0, length)).bytes).toBe(length);
+  let deep = message([1, 1]);
+  for (let depth = 0; depth < 100; depth++) deep = message([2, deep]);
+  for (const value of [enveloped(deep), '['.repeat(2_000) + ']'.repeat(2_000), 'x'.repeat(70_000), Buffer.alloc(30_000)]) {
+    expect(shown(value).isCut).toBe(true);
+    expect(shown(value).text.length).toBeLessThan(66_000);
+  }
+  expect(shown('x'.repeat(70_000)).draft).toBeUndefined();
+});
+
+test('JSON keeps its large numbers, and what a text field would change is edited in hex', () => {
+  expect(shown('{"id":12345678901234567890,"a":[],"b":"\\",{"}').text).toBe(
+    '{\n  "id": 12345678901234567890,\n  "a": [],\n  "b": "\\",{"\n}',
+  );
+  expect(shown('a\r\n').draft).toEqual({ form: 'hex', text: '61 0d 0a' });
+  expect(shown('a\n', 'json')).toMatchObject({ form: 'text', draft: { form: 'text', text: 'a\n' } });
+});
