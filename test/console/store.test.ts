@@ -240,12 +240,17 @@ test('a page takes as many requests and keys with many keys as with few, and a s
 test('a watch that cannot follow says how much it has skipped', async () => {
   const page = await open('in=many/');
   await page.getByText('0 changes since').waitFor();
-  await synod.store.transaction({ then: [{ delete: 'many/team-00/item-000', prefix: true }, { delete: 'many/team-01/item-000', prefix: true }] });
+  await synod.store.transaction({
+    then: [
+      { delete: 'many/team-00/item-000', prefix: true },
+      { delete: 'many/team-01/item-000', prefix: true },
+    ],
+  });
   await page.getByText('These are the latest 50.').waitFor();
-  expect(await page.getByText('were skipped').count()).toBe(0);
+  expect(await page.getByText('the console skipped').count()).toBe(0);
   const folders = Array.from({ length: 30 }, (_, at) => `many/team-${String(10 + at)}/item-000`);
   await synod.store.transaction({ then: folders.map((each) => ({ delete: each, prefix: true })) });
-  await page.getByText('were skipped').waitFor();
+  await page.getByText('the console skipped').waitFor();
 });
 
 test('another store has keys of its own', async () => {

@@ -59,7 +59,8 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   if ('late' in answer && 'create' in command) return change(command, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
-  const learners = 'delete' in command ? [] : await askLearners(context, context.io.signal, 'create' in command ? store : undefined);
+  const learners =
+    'delete' in command ? [] : await askLearners(context, context.io.signal, 'create' in command ? store : undefined);
   if (context.json) context.io.out(JSON.stringify(plain(store, learners)));
   else if ('delete' in command) context.io.out(`store ${store.name} is deleted, with all its keys`);
   else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);

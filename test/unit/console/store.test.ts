@@ -38,22 +38,28 @@ test.each([
   expect(keyBytes(text).toString('hex')).toBe(hex);
 });
 
-test.each(['', 'a', '/', '\xff', '\xff\xff'])('the pages of the prefix %j have each key and folder once', async (prefix) => {
-  const letters = ['\0', '/', '0', 'a', '\xff'];
-  const longer = (words: string[]): string[] => [...letters, ...words.flatMap((word) => letters.map((each) => word + each))];
-  const keys = longer(longer(longer(longer(letters)))).filter((_, at) => at % 7 < 3);
-  const rowOf = (key: string): string => key.slice(0, key.indexOf('/', prefix.length) + 1 || undefined);
-  const expected = [...new Set(keys.filter((key) => key.startsWith(prefix)).map(rowOf))].sort();
-  const { seek } = storeWith(keys);
-  const found: string[] = [];
-  for (let from: string | undefined = ''; from !== undefined;) {
-    const page = await listKeys(seek, { folder: '', find: keyText(Buffer.from(prefix, 'latin1')), from });
-    found.push(...page.rows.map(({ key }) => keyBytes(key).toString('latin1')));
-    from = page.next;
-  }
-  expect(found).toEqual(expected);
-  expect(found.length).toBeGreaterThan(20);
-});
+test.each(['', 'a', '/', '\xff', '\xff\xff'])(
+  'the pages of the prefix %j have each key and folder once',
+  async (prefix) => {
+    const letters = ['\0', '/', '0', 'a', '\xff'];
+    const longer = (words: string[]): string[] => [
+      ...letters,
+      ...words.flatMap((word) => letters.map((each) => word + each)),
+    ];
+    const keys = longer(longer(longer(longer(letters)))).filter((_, at) => at % 7 < 3);
+    const rowOf = (key: string): string => key.slice(0, key.indexOf('/', prefix.length) + 1 || undefined);
+    const expected = [...new Set(keys.filter((key) => key.startsWith(prefix)).map(rowOf))].sort();
+    const { seek } = storeWith(keys);
+    const found: string[] = [];
+    for (let from: string | undefined = ''; from !== undefined;) {
+      const page = await listKeys(seek, { folder: '', find: keyText(Buffer.from(prefix, 'latin1')), from });
+      found.push(...page.rows.map(({ key }) => keyBytes(key).toString('latin1')));
+      from = page.next;
+    }
+    expect(found).toEqual(expected);
+    expect(found.length).toBeGreaterThan(20);
+  },
+);
 
 test('a page of fifty folders makes the store count its keys a few times, and not fifty times', async () => {
   const keys = Array.from({ length: 10_000 }, (_, at) => `team-${String(at % 500).padStart(3, '0')}/${String(at)}`);
@@ -103,7 +109,12 @@ test('values that are cut off, too deep or too long are shown in part, and say s
   for (let length = 0; length < POD.length - 4; length++) expect(shown(POD.subarray(0, length)).bytes).toBe(length);
   let deep = message([1, 1]);
   for (let depth = 0; depth < 100; depth++) deep = message([2, deep]);
-  for (const value of [enveloped(deep), '['.repeat(2_000) + ']'.repeat(2_000), 'x'.repeat(70_000), Buffer.alloc(30_000)]) {
+  for (const value of [
+    enveloped(deep),
+    '['.repeat(2_000) + ']'.repeat(2_000),
+    'x'.repeat(70_000),
+    Buffer.alloc(30_000),
+  ]) {
     expect(shown(value).isCut).toBe(true);
     expect(shown(value).text.length).toBeLessThan(66_000);
   }

@@ -36,7 +36,7 @@ export function Changes(): VNode {
               {seen > rows.length && t(` These are the latest ${rows.length}.`, `以下是最新的 ${rows.length} 次。`)}
               {skipped > 0 &&
                 t(
-                  ` Too many to follow: ${count(skipped)} revisions were skipped. Open a smaller folder.`,
+                  ` Too many to follow: the console skipped ${counted(skipped, 'revision', '')}. Open a smaller folder.`,
                   `变更太多：已跳过 ${count(skipped)} 个修订号。请打开更小的目录。`,
                 )}
             </p>

@@ -59,7 +59,10 @@ export function Editor({ name, start, present, onClose }: EditorProps): VNode {
   const what =
     present === undefined
       ? t('Somebody else deleted this key while you were editing.', '在你编辑期间，有人删除了这个键。')
-      : t(`Somebody else wrote revision ${revision} while you were editing.`, `在你编辑期间，有人写入了修订号 ${revision}。`);
+      : t(
+          `Somebody else wrote revision ${revision} while you were editing.`,
+          `在你编辑期间，有人写入了修订号 ${revision}。`,
+        );
   return (
     <>
       <Writer name={name} seen={base.revision} before={base.draft} onClose={onClose} />

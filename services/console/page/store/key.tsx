@@ -51,8 +51,8 @@ export function KeyCard(): VNode {
             <Editor name={key} start={doing} present={facts.present} onClose={done} />
           ) : (
             <>
-              <Contents facts={facts} place={place} />
               <Revisions facts={facts} place={place} />
+              <Contents facts={facts} place={place} />
             </>
           )
         }
@@ -130,8 +130,8 @@ function Contents({ facts, place }: Shown): VNode {
               </button>
             ))}
           </div>
-          <Value version={earlier} />
           {present !== undefined && present.revision !== earlier.revision && <Between from={earlier} to={present} />}
+          <Value version={earlier} />
         </>
       )}
     </>
@@ -189,8 +189,7 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
   };
   return (
     <div class="store-history">
-      <h3>{t('History', '历史')}</h3>
-      <ol class="row">
+      <ol class="row" aria-label={t('History', '历史')}>
         {history.rows.map(({ revision, version, at }) => (
           <li key={revision}>
             <a

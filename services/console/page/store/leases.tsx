@@ -42,7 +42,9 @@ export function Leases(): VNode {
                   <code>{lease.id}</code>
                   <div>
                     <b role="timer">{clockOf(lease.left)}</b>
-                    <span class="hint">{t(` left of ${clockOf(lease.granted)}`, ` / 共 ${clockOf(lease.granted)}`)}</span>
+                    <span class="hint">
+                      {t(` left of ${clockOf(lease.granted)}`, ` / 共 ${clockOf(lease.granted)}`)}
+                    </span>
                     <progress class="store-bar" aria-hidden="true" value={lease.left} max={lease.granted} />
                   </div>
                   <LeaseKeys lease={lease} params={params} />
@@ -114,7 +116,10 @@ export function Lines(): VNode {
             </Pager>
             {rows.length === 0 && (
               <p class="empty">
-                {t('Nobody holds or waits here. Try: synodctl kv lock nightly', '这里无人持有或等待。试试：synodctl kv lock nightly')}
+                {t(
+                  'Nobody holds or waits here. Try: synodctl kv lock nightly',
+                  '这里无人持有或等待。试试：synodctl kv lock nightly',
+                )}
               </p>
             )}
             <div class="columns">

@@ -119,7 +119,10 @@ function Found({ search, place }: { readonly search: Search; readonly place: Pla
   return (
     <>
       <Pager next={isRunning ? undefined : next} label={t('Search on', '继续搜索')}>
-        {t(`${rows.length} found in ${count(examined)} of ${count(total)} keys`, `已查 ${keys} 个键，找到 ${rows.length} 个`)}
+        {t(
+          `${rows.length} found in ${count(examined)} of ${count(total)} keys`,
+          `已查 ${keys} 个键，找到 ${rows.length} 个`,
+        )}
         {rest}
         {isRunning && ' …'}
       </Pager>

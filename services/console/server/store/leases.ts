@@ -77,7 +77,9 @@ async function leasesOf(
   ids: readonly bigint[],
   signal: AbortSignal,
 ): Promise<LeaseTimeToLiveResponse[]> {
-  const asked = ids.map((ID) => client.ask(LeaseService.leaseTimeToLive, { ID, keys: true }, { effect: 'none', signal }));
+  const asked = ids.map((ID) =>
+    client.ask(LeaseService.leaseTimeToLive, { ID, keys: true }, { effect: 'none', signal }),
+  );
   return (await Promise.all(asked)).filter(({ TTL }) => TTL >= 0n);
 }
 
