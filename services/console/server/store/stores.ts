@@ -62,7 +62,7 @@ export class Stores {
     try {
       return (decodeJson(await client.ask('stores', encodeJson({}))) as StoresList).stores;
     } finally {
-      await client.close();
+      client.close();
     }
   }
 }
