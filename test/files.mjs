@@ -17,6 +17,7 @@ export const LONG = {
   'test/console/login.test.ts': 12,
   'test/console/overview.test.ts': 30,
   'test/console/members.test.ts': 40,
+  'test/console/store.test.ts': 30,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
@@ -138,6 +139,7 @@ export const USUAL = {
   'test/unit/paxos/phase1.test.ts': 5,
   'test/unit/paxos/faulty-members.test.ts': 1,
   'test/unit/runtime/full-journal.test.ts': 4,
+  'test/unit/console/store.test.ts': 1,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,
