@@ -4,7 +4,7 @@
  * by line, and what the shipped traces tell of it as well, for a chart.
  */
 import { TextChart } from '../../services/cli/trace/chart.ts';
-import { Rows, lanesOf } from '../../services/cli/trace/rows.ts';
+import { Rows, lanesOf } from '../../shared/view/trace/rows.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { TraceMerger } from '../../shared/client/trace.ts';
 import type { Traced } from '../../shared/client/trace.ts';

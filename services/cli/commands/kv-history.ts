@@ -16,7 +16,7 @@ import type { Form, FormOptions } from '../store/shown.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
 import { showLine } from '../../../shared/view/text.ts';
-import { textOf } from '../values.ts';
+import { textOf } from '../../../shared/view/values.ts';
 import { requireKey } from './kv.ts';
 
 /** A key after one change. */

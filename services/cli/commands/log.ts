@@ -4,7 +4,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { Entry, Page, ReadOptions, SynodClient } from '../../../shared/client/index.ts';
 import { OK, parseNumber, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import { jsonValue, showValue } from '../values.ts';
+import { jsonValue, showValue } from '../../../shared/view/values.ts';
 
 export interface LogOptions extends CommonOptions {
   readonly log: string;

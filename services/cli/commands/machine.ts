@@ -3,7 +3,7 @@ import type { Executed } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
-import { jsonValue, parseValue, showValue } from '../values.ts';
+import { jsonValue, parseValue, showValue } from '../../../shared/view/values.ts';
 
 export interface MachineOptions {
   readonly base64?: boolean;

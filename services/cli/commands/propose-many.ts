@@ -7,7 +7,7 @@ import { OK } from '../context.ts';
 import { EXIT, PartialError, exitCodeOf, worseCode } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { showName } from '../../../shared/view/text.ts';
-import { parseValue } from '../values.ts';
+import { parseValue } from '../../../shared/view/values.ts';
 import type { Printer, Ranges } from './propose-printer.ts';
 
 export type Given = string | Uint8Array;

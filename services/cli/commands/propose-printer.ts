@@ -12,7 +12,7 @@ import type {
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { Context } from '../context.ts';
 import { showName, countText } from '../../../shared/view/text.ts';
-import { jsonValue, showValue } from '../values.ts';
+import { jsonValue, showValue } from '../../../shared/view/values.ts';
 
 /** Numbers of values, from the first to the last. */
 type Range = [number, number];

@@ -4,7 +4,7 @@ import { OK, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { showName } from '../../../shared/view/text.ts';
-import { linesOf, linesOfFile } from '../values.ts';
+import { linesOf, linesOfFile } from '../../../shared/view/values.ts';
 import { NO_VALUES, proposeMany, readValue } from './propose-many.ts';
 import type { Given } from './propose-many.ts';
 import { Printer } from './propose-printer.ts';

@@ -15,10 +15,10 @@ import { ageText, showLine, showName } from '../../../shared/view/text.ts';
 import { TextChart } from '../trace/chart.ts';
 import { jsonLine } from '../../../shared/view/trace/recording.ts';
 import { timelineLine } from '../trace/line.ts';
-import { lanesOf, Rows } from '../trace/rows.ts';
-import type { Row } from '../trace/rows.ts';
+import { lanesOf, Rows } from '../../../shared/view/trace/rows.ts';
+import type { Row } from '../../../shared/view/trace/rows.ts';
 import { sceneOf, svgOf } from '../trace/svg.ts';
-import { parseValue } from '../values.ts';
+import { parseValue } from '../../../shared/view/values.ts';
 import { withPresentAcceptors } from '../../../shared/view/gather.ts';
 
 export interface TraceOptions extends CommonOptions {

@@ -7,9 +7,9 @@ import type { Io } from '../io.ts';
 import { ageText } from '../../../shared/view/text.ts';
 import { TextChart } from '../trace/chart.ts';
 import { jsonLine } from '../../../shared/view/trace/recording.ts';
-import type { Row } from '../trace/rows.ts';
+import type { Row } from '../../../shared/view/trace/rows.ts';
 import { wrapWords } from '../trace/wrap.ts';
-import type { Verdict } from './claims.ts';
+import type { Verdict } from '../../../shared/view/demo/claims.ts';
 
 const COLUMNS = 80;
 const BOLD = 1;

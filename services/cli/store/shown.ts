@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
-import { jsonValue, parseValue, showValue, textOf } from '../values.ts';
+import { jsonValue, parseValue, showValue, textOf } from '../../../shared/view/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { showLine } from '../../../shared/view/text.ts';
 

@@ -2,7 +2,7 @@
 import { memberShort } from '../../../shared/client/trace.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
 import { showLine, timeText } from '../../../shared/view/text.ts';
-import { describe, logText } from './words.ts';
+import { describe, logText } from '../../../shared/view/trace/words.ts';
 
 /** `16:02:03.412  p1 ──▶ a*   prepare 4.p1` */
 export function timelineLine(event: Traced, showLog: boolean): string {

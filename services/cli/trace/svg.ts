@@ -3,8 +3,8 @@
  * and the words of each row stand to the right of all lanes, where they hide nothing.
  */
 import { showLine } from '../../../shared/view/text.ts';
-import type { Row } from './rows.ts';
-import type { Part } from './words.ts';
+import type { Row } from '../../../shared/view/trace/rows.ts';
+import type { Part } from '../../../shared/view/trace/words.ts';
 import { wrapWords } from './wrap.ts';
 
 /** A row of a picture. Several members that did or sent the same may share it. */

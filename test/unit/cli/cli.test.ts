@@ -20,7 +20,7 @@ import { run } from '../../../services/cli/program.ts';
 import { EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { table } from '../../../shared/view/table.ts';
 import { ageText, bytesText } from '../../../shared/view/text.ts';
-import { linesOf, parseValue, showValue } from '../../../services/cli/values.ts';
+import { linesOf, parseValue, showValue } from '../../../shared/view/values.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';

@@ -1,6 +1,6 @@
 /** Without a minority, work continues. Without a majority, nothing is chosen, and nothing is lost. */
-import { ClientError } from '../../../shared/client/index.ts';
-import type { Ballot } from '../../../shared/client/index.ts';
+import { ClientError } from '../../client/index.ts';
+import type { Ballot } from '../../client/index.ts';
 import { isChosen, isEqual, named, nothingChosen, those, verdict } from './claims.ts';
 import { DemoError } from './stage.ts';
 import type { Stage } from './stage.ts';

@@ -2,9 +2,9 @@
  * The picture of a demonstration: the few steps of each scene that carry its point, and who was cut off meanwhile. The steps come from the
  * members' events, and the shading from the faults that were in force.
  */
-import { memberShort } from '../../../shared/client/trace.ts';
-import type { Traced, TraceKind, TraceMessage } from '../../../shared/client/trace.ts';
-import type { Scene, Step } from '../trace/svg.ts';
+import { memberShort } from '../../client/trace.ts';
+import type { Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
+import type { Scene, Step } from '../../../services/cli/trace/svg.ts';
 import { describe, partOf } from '../trace/words.ts';
 
 /** What the picture shows of a scene. */

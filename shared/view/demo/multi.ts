@@ -1,5 +1,5 @@
 /** A log with a leader: phase 1 once, and what happens to a half-done slot when the leader is gone. */
-import type { Ballot, SynodClient } from '../../../shared/client/index.ts';
+import type { Ballot, SynodClient } from '../../client/index.ts';
 import { shortBallot } from '../trace/words.ts';
 import {
   foundVote,

@@ -1,9 +1,9 @@
 /** What an event says to a person, without who and when. */
-import { memberShort } from '../../../shared/client/trace.ts';
-import type { ProposalId, Ballot } from '../../../shared/client/index.ts';
-import type { Traced, TracedVotes } from '../../../shared/client/trace.ts';
-import { FAST, formatBallot, isFast, sameBallot } from '../../../shared/paxos/ballot.ts';
-import { showName } from '../../../shared/view/text.ts';
+import { memberShort } from '../../client/trace.ts';
+import type { ProposalId, Ballot } from '../../client/index.ts';
+import type { Traced, TracedVotes } from '../../client/trace.ts';
+import { FAST, formatBallot, isFast, sameBallot } from '../../paxos/ballot.ts';
+import { showName } from '../text.ts';
 import { showValue } from '../values.ts';
 
 /** Which part of the protocol an event belongs to: how it is coloured. */

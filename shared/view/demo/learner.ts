@@ -1,5 +1,5 @@
 /** Each learner counts votes by itself. One falls behind, and catches up. */
-import { memberShort } from '../../../shared/client/trace.ts';
+import { memberShort } from '../../client/trace.ts';
 import { slotsText } from '../trace/words.ts';
 import { appliedInOrder, counted, isEqual, named, stoodStill, those, verdict } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';

@@ -1,5 +1,5 @@
 /** Two proposers want different values, and the second has to take the value of the first. */
-import type { Ballot, Decided } from '../../../shared/client/index.ts';
+import type { Ballot, Decided } from '../../client/index.ts';
 import { shortBallot } from '../trace/words.ts';
 import {
   foundVote,

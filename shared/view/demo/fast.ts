@@ -1,8 +1,8 @@
 /** Fast Paxos: a value in two message delays, two values that collide, both recoveries, and what happens without a fast quorum. */
-import type { Decided, SynodClient } from '../../../shared/client/index.ts';
-import type { Traced } from '../../../shared/client/trace.ts';
-import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
-import { bitCount, majority } from '../../../shared/paxos/quorum/quorum.ts';
+import type { Decided, SynodClient } from '../../client/index.ts';
+import type { Traced } from '../../client/trace.ts';
+import { BALLOT_ZERO } from '../../paxos/ballot.ts';
+import { bitCount, majority } from '../../paxos/quorum/quorum.ts';
 import { shortBallot } from '../trace/words.ts';
 import { isChosen, isEqual, membersOf, named, those, verdict, voters } from './claims.ts';
 import type { Verdict } from './claims.ts';

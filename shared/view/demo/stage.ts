@@ -1,18 +1,18 @@
 /** What a demonstration is played on: a running cluster, the events of its members, and faults that are healed at the end. */
 import { randomBytes } from 'node:crypto';
-import { faults } from '../../../shared/client/faults.ts';
-import { connect } from '../../../shared/client/index.ts';
-import { memberShort, mergeTraces } from '../../../shared/client/trace.ts';
-import type { FaultAction, FaultDirection } from '../../../shared/client/faults.ts';
-import type { SynodClient } from '../../../shared/client/index.ts';
-import type { MergedTrace, Traced, TraceKind, TraceMessage } from '../../../shared/client/trace.ts';
-import { sleep } from '../../../shared/client/retry.ts';
-import { realClock } from '../../../shared/platform/clock.ts';
-import { gather } from '../../../shared/view/gather.ts';
-import type { Member } from '../../../shared/view/gather.ts';
-import type { Context } from '../context.ts';
-import type { Place, RoleName } from '../../../shared/view/endpoints.ts';
-import { EXIT, PartialError } from '../exit.ts';
+import { faults } from '../../client/faults.ts';
+import { connect } from '../../client/index.ts';
+import { memberShort, mergeTraces } from '../../client/trace.ts';
+import type { FaultAction, FaultDirection } from '../../client/faults.ts';
+import type { SynodClient } from '../../client/index.ts';
+import type { MergedTrace, Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
+import { sleep } from '../../client/retry.ts';
+import { realClock } from '../../platform/clock.ts';
+import { gather } from '../gather.ts';
+import type { Member } from '../gather.ts';
+import type { Context } from '../../../services/cli/context.ts';
+import type { Place, RoleName } from '../endpoints.ts';
+import { EXIT, PartialError } from '../../../services/cli/exit.ts';
 import { lanesOf, Rows } from '../trace/rows.ts';
 import type { Row } from '../trace/rows.ts';
 import { describe } from '../trace/words.ts';
@@ -20,7 +20,7 @@ import { isTold, those } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 import { Picture } from './picture.ts';
 import type { Band } from './picture.ts';
-import { Teller } from './teller.ts';
+import { Teller } from '../../../services/cli/demo/teller.ts';
 
 /** Kills a proposer's process and waits until it is gone. Only possible for a cluster that ends with the demonstration. */
 export type Kill = (proposer: number) => Promise<void>;

@@ -1,9 +1,9 @@
 /** What the demonstration of Fast Paxos states, checked as in `claims.ts`. */
-import { memberShort } from '../../../shared/client/trace.ts';
-import type { Ballot } from '../../../shared/client/index.ts';
-import type { Traced } from '../../../shared/client/trace.ts';
-import { compareBallots } from '../../../shared/paxos/ballot.ts';
-import type { Member } from '../../../shared/view/gather.ts';
+import { memberShort } from '../../client/trace.ts';
+import type { Ballot } from '../../client/index.ts';
+import type { Traced } from '../../client/trace.ts';
+import { compareBallots } from '../../paxos/ballot.ts';
+import type { Member } from '../gather.ts';
 import { shortBallot } from '../trace/words.ts';
 import { covers, isSame, membersOf, named, those, valueText, verdict, voters, withoutPrepare } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';

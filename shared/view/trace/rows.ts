@@ -2,8 +2,8 @@
  * The rows of a message-sequence chart: one for each thing that happened in a member, and one for each message where it was received.
  * One message to several members is one row, as long as nothing else happened to the later receivers in between.
  */
-import { memberShort } from '../../../shared/client/trace.ts';
-import type { Traced, TraceMember } from '../../../shared/client/trace.ts';
+import { memberShort } from '../../client/trace.ts';
+import type { Traced, TraceMember } from '../../client/trace.ts';
 import { describe, partOf, shortBallot } from './words.ts';
 import type { Part } from './words.ts';
 

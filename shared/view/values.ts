@@ -1,9 +1,9 @@
 /** Values: read from arguments, files and standard input, and shown so that a person can read them. */
 import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
-import { messageOf } from '../../shared/base/errors.ts';
-import { UsageError } from '../../shared/view/usage.ts';
-import { showName } from '../../shared/view/text.ts';
+import { messageOf } from '../base/errors.ts';
+import { UsageError } from './usage.ts';
+import { showName } from './text.ts';
 
 const LF = 0x0a;
 const CR = 0x0d;
