@@ -10,7 +10,8 @@ import { messageOf } from '../../shared/base/errors.ts';
 import { ClientError } from '../../shared/client/index.ts';
 import { contextOf } from '../../services/cli/context.ts';
 import type { Context } from '../../services/cli/context.ts';
-import { DEMOS, demo } from '../../services/cli/commands/demo.ts';
+import { demo } from '../../services/cli/commands/demo.ts';
+import { DEMOS } from '../../shared/view/demo/demos.ts';
 import { errorLine, EXIT, exitCodeOf } from '../../services/cli/exit.ts';
 import { UsageError } from '../../shared/view/usage.ts';
 import { processIo } from '../../services/cli/io.ts';
@@ -21,7 +22,7 @@ import type { Cluster } from './cluster.ts';
 const HELP = `npm run demo -- NAME [flags]: Paxos shown on a real cluster, and told from what its members do
 
 ${Object.entries(DEMOS)
-  .map(([name, { about }]) => `  ${name.padEnd(14)}${about}`)
+  .map(([name, { about }]) => `  ${name.padEnd(14)}${about.en}`)
   .join('\n')}
 
   --fast          without the pauses for reading

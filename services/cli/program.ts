@@ -5,7 +5,8 @@ import type { CertOptions } from './commands/cert.ts';
 import type { ChangeOptions } from './commands/change.ts';
 import { addToCounter, clearCounters, getCounter, setCounter, showCounters } from './commands/counter.ts';
 import type { CounterOptions } from './commands/counter.ts';
-import { DEMOS, demo } from './commands/demo.ts';
+import { DEMOS } from '../../shared/view/demo/demos.ts';
+import { demo } from './commands/demo.ts';
 import type { DemoOptions } from './commands/demo.ts';
 import { delay, drop, heal, list, partition } from './commands/fault.ts';
 import type { FaultOptions } from './commands/fault.ts';
@@ -428,7 +429,7 @@ function demoCommands(program: Command, add: Add, cluster: Cluster): void {
     )
     .exitOverride();
   for (const [name, { about }] of Object.entries(DEMOS))
-    clusterOptions(add(parent, name, about, [`synodctl demo ${name}`, `synodctl demo ${name} --fast`]))
+    clusterOptions(add(parent, name, about.en, [`synodctl demo ${name}`, `synodctl demo ${name} --fast`]))
       .option('--fast', 'without the pauses for reading')
       .option('--svg <file>', 'write what happened as a picture at the end')
       .action(cluster((_args, options, context) => demo(name, options, context)));

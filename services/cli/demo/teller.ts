@@ -10,6 +10,7 @@ import { jsonLine } from '../../../shared/view/trace/recording.ts';
 import type { Row } from '../../../shared/view/trace/rows.ts';
 import { wrapWords } from '../trace/wrap.ts';
 import type { Verdict } from '../../../shared/view/demo/claims.ts';
+import type { Teller, Words } from '../../../shared/view/demo/teller.ts';
 
 const COLUMNS = 80;
 const BOLD = 1;
@@ -29,7 +30,7 @@ export interface TellerOptions {
   readonly wait: (ms: number) => Promise<void>;
 }
 
-export class Teller {
+export class TerminalTeller implements Teller {
   readonly #io: Io;
   readonly #options: TellerOptions;
   readonly #chart: TextChart;
@@ -43,17 +44,17 @@ export class Teller {
     this.#chart = new TextChart(options.lanes, COLUMNS, io.color ?? false);
   }
 
-  title(text: string): void {
+  title({ en: text }: Words): void {
     this.#say({ title: text }, ['', this.#paint(BOLD, text)]);
   }
 
   /** A scene begins. Says what will be done, before it is done. */
-  scene(text: string): void {
+  scene({ en: text }: Words): void {
     const head = this.#paint(GRAY, this.#chart.head());
     this.#say({ scene: text }, ['', ...wrap(`${String(++this.#scenes)}. ${text}`, ''), '', head], readingMs(text));
   }
 
-  say(text: string): void {
+  say({ en: text }: Words): void {
     this.#say({ text }, wrap(text, '   '), readingMs(text));
   }
 
@@ -68,7 +69,7 @@ export class Teller {
     this.#print(this.#chart.lines(row), ROW_MS);
   }
 
-  claim(text: string, { holds, because }: Verdict): void {
+  claim({ en: text }: Words, { holds, because }: Verdict): void {
     const mark = this.#paint(holds ? GREEN : RED, holds ? '✓' : '✗');
     const [first = '', ...rest] = wrap(text, '     ');
     const lines = [

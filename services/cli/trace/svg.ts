@@ -3,23 +3,9 @@
  * and the words of each row stand to the right of all lanes, where they hide nothing.
  */
 import { showLine } from '../../../shared/view/text.ts';
-import type { Row } from '../../../shared/view/trace/rows.ts';
+import type { Row, Scene, Step } from '../../../shared/view/trace/rows.ts';
 import type { Part } from '../../../shared/view/trace/words.ts';
 import { wrapWords } from './wrap.ts';
-
-/** A row of a picture. Several members that did or sent the same may share it. */
-export interface Step extends Omit<Row, 'from' | 'to'> {
-  readonly from: readonly string[];
-  readonly to: readonly string[];
-  /** The lanes of members that are cut off or dead. */
-  readonly shaded: readonly string[];
-}
-
-export interface Scene {
-  /** Stands in a band above the steps. Without it, there is no band. */
-  readonly sentence?: string;
-  readonly steps: readonly Step[];
-}
 
 export interface SvgOptions {
   readonly title: string;

@@ -4,7 +4,7 @@
  */
 import { memberShort } from '../../client/trace.ts';
 import type { Traced, TraceKind, TraceMessage } from '../../client/trace.ts';
-import type { Scene, Step } from '../../../services/cli/trace/svg.ts';
+import type { Scene, Step } from '../trace/rows.ts';
 import { describe, partOf } from '../trace/words.ts';
 
 /** What the picture shows of a scene. */

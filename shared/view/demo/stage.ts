@@ -10,9 +10,8 @@ import { sleep } from '../../client/retry.ts';
 import { realClock } from '../../platform/clock.ts';
 import { gather } from '../gather.ts';
 import type { Member } from '../gather.ts';
-import type { Context } from '../../../services/cli/context.ts';
+import type { Reach } from '../reach.ts';
 import type { Place, RoleName } from '../endpoints.ts';
-import { EXIT, PartialError } from '../../../services/cli/exit.ts';
 import { lanesOf, Rows } from '../trace/rows.ts';
 import type { Row } from '../trace/rows.ts';
 import { describe } from '../trace/words.ts';
@@ -20,15 +19,19 @@ import { isTold, those } from './claims.ts';
 import type { Events, Verdict } from './claims.ts';
 import { Picture } from './picture.ts';
 import type { Band } from './picture.ts';
-import { Teller } from '../../../services/cli/demo/teller.ts';
+import type { Teller, Words } from './teller.ts';
 
 /** Kills a proposer's process and waits until it is gone. Only possible for a cluster that ends with the demonstration. */
 export type Kill = (proposer: number) => Promise<void>;
 
 export interface StageOptions {
   readonly demo: string;
-  /** Without pauses for the reader. */
-  readonly fast: boolean;
+  /** Is called once for each stage, when its lanes are known. */
+  readonly teller: (stage: Stage) => Teller;
+  /** Interrupts the demonstration. */
+  readonly signal: AbortSignal;
+  /** How long the teller may hold up all scenes together. Faults and proposals last that much longer. Milliseconds, default 0. */
+  readonly heldMsMax?: number;
   /** Roles with lanes. */
   readonly drawn: readonly RoleName[];
   /** Events that are not drawn, because others show the same. */
@@ -37,11 +40,7 @@ export interface StageOptions {
 }
 
 /** A demonstration that cannot go on, or whose text the events contradict. */
-export class DemoError extends PartialError {
-  constructor(message: string) {
-    super(message, EXIT.refused);
-  }
-}
+export class DemoError extends Error {}
 
 /** Something came too late between two messages. With a new log, it may be in time. */
 export class TooLateError extends DemoError {
@@ -78,7 +77,7 @@ export class Stage {
   /** The members that are drawn. */
   readonly lanes: readonly string[];
   log = '';
-  readonly #context: Context;
+  readonly #reach: Reach;
   readonly #options: StageOptions;
   readonly #places: readonly Place[];
   readonly #teller: Teller;
@@ -100,10 +99,10 @@ export class Stage {
   #claims = 0;
   #cancelFlush: (() => void) | undefined;
 
-  constructor(context: Context, options: StageOptions) {
-    this.#context = context;
+  constructor(reach: Reach, options: StageOptions) {
+    this.#reach = reach;
     this.#options = options;
-    this.#places = context.endpoints.places;
+    this.#places = reach.endpoints.places;
     const lanes = (...roles: readonly RoleName[]): string[] =>
       lanesOf(this.#places.filter(({ role }) => roles.includes(role)));
     this.acceptors = lanes('acceptor');
@@ -111,13 +110,9 @@ export class Stage {
     this.learners = lanes('learner');
     this.lanes = lanes(...options.drawn);
     this.picture = new Picture(this.lanes);
-    this.#teller = new Teller(context.io, {
-      demo: options.demo,
-      json: context.json,
-      fast: options.fast,
-      lanes: this.lanes,
-      wait: (ms) => this.#sleep(ms),
-    });
+    this.#teller = options.teller(this);
+    // A proposal may wait for long. It fails when its client is closed.
+    options.signal.addEventListener('abort', this.#closeClients);
   }
 
   /** The number of acceptors in a majority. */
@@ -140,7 +135,7 @@ export class Stage {
       this.#places.map(({ address }) => address),
       {
         log: this.log,
-        tls: this.#context.tls,
+        tls: this.#reach.tls,
         values: true,
         settleMs: SETTLE_MS,
         signal: stop.signal,
@@ -162,33 +157,45 @@ export class Stage {
 
   /** The present state of the members. */
   members(): Promise<Member[]> {
-    return gather(this.#context, { log: this.log, all: false, logsMax: 1 });
+    return gather(this.#reach, { log: this.log, all: false, logsMax: 1 });
   }
 
-  title(text: string): void {
+  title(text: Words): void {
     this.#teller.title(text);
   }
 
   /** `band`: what the picture shows of this scene. Without it, the scene is only told as text. */
-  async scene(text: string, band?: Band): Promise<void> {
+  async scene(text: Words, band?: Band): Promise<void> {
     await this.settle();
     this.#flush();
+    // What happens while the reader reads belongs to no scene.
+    this.picture.scene(undefined);
+    await this.#teller.before?.(text);
+    this.#flush();
     this.picture.scene(band);
-    this.#teller.scene(text);
+    this.#teller.scene(text, band !== undefined);
   }
 
-  say(text: string): void {
+  /** A scene that cannot wait for the reader, because the cluster goes on by itself. It is not in the picture. */
+  async nextScene(text: Words): Promise<void> {
+    await this.settle();
+    this.#flush();
+    this.picture.scene(undefined);
+    this.#teller.scene(text, false);
+  }
+
+  say(text: Words): void {
     this.#flush();
     this.#teller.say(text);
   }
 
   /** States something that the events must confirm. Throws a DemoError if they do not. */
-  claim(text: string, check: Verdict): void {
+  claim(text: Words, check: Verdict): void {
     this.#flush();
     const checked = judged(check, this.#merged?.dropped ?? 0, this.#lost);
     this.#claims++;
     this.#teller.claim(text, checked);
-    if (!checked.holds) throw contradiction(text, checked);
+    if (!checked.holds) throw contradiction(text.en, checked);
   }
 
   end(): void {
@@ -208,7 +215,7 @@ export class Stage {
     for (const end = realClock.now() + msMax; ;) {
       const found = find(this.events);
       if (found !== undefined && found !== false) return found;
-      if (this.#context.io.signal.aborted) throw new DemoError('interrupted');
+      if (this.#options.signal.aborted) throw new DemoError('interrupted');
       if (realClock.now() >= end) return undefined;
       await this.#sleep(5);
     }
@@ -243,7 +250,9 @@ export class Stage {
       return (chosen.length > 0 ? chosen : all).map(({ address }) => address);
     };
     const [proposers, learners] = [addresses('proposer'), addresses('learner')];
-    const client = connect({ proposers, learners, timeoutMs: PROPOSE_MS, tls: this.#context.tls });
+    this.#options.signal.throwIfAborted();
+    const timeoutMs = PROPOSE_MS + (this.#options.heldMsMax ?? 0);
+    const client = connect({ proposers, learners, timeoutMs, tls: this.#reach.tls });
     this.#clients.push(client);
     return client;
   }
@@ -281,19 +290,19 @@ export class Stage {
     this.picture.heal(ids, Date.now());
     // A member that is down has no faults any more.
     await Promise.allSettled(
-      this.#places.map(({ address }) => faults.heal(address, ids, this.#context.timeoutMs, this.#context.tls)),
+      this.#places.map(({ address }) => faults.heal(address, ids, this.#reach.timeoutMs, this.#reach.tls)),
     );
     for (const id of ids) this.#faults.delete(id);
   }
 
   /** Removes a proposer: kills its process if possible, otherwise isolates it. Says which. */
-  async remove(proposer: string): Promise<string> {
+  async remove(proposer: string): Promise<Words> {
     this.#removed = proposer;
     const { kill } = this.#options;
     await (kill === undefined ? this.isolate([proposer]) : kill(Number(proposer.slice(1))));
-    const how = kill === undefined ? 'is cut off from everybody' : 'is dead (SIGKILL)';
+    const how = kill === undefined ? { en: 'is cut off from everybody', zh: '与所有人的联系都被切断' } : { en: 'is dead (SIGKILL)', zh: '已被杀死（SIGKILL）' };
     if (kill !== undefined) this.picture.cut([proposer], this.acceptors, [], Date.now());
-    this.picture.mark(proposer, how, Date.now());
+    this.picture.mark(proposer, how.en, Date.now());
     return how;
   }
 
@@ -301,10 +310,15 @@ export class Stage {
   async close(): Promise<void> {
     this.#flush();
     await this.heal();
-    for (const client of this.#clients) client.close();
+    this.#closeClients();
+    this.#options.signal.removeEventListener('abort', this.#closeClients);
     this.#stop.abort();
-    await this.#teller.printed();
+    await this.#teller.printed?.();
   }
+
+  readonly #closeClients = (): void => {
+    for (const client of this.#clients.splice(0)) client.close();
+  };
 
   async #make(
     action: FaultAction,
@@ -321,9 +335,9 @@ export class Stage {
         this.#faults.add(id);
         await faults.add(
           address,
-          { id, action, peers, direction, forMs: FAULT_MS },
-          this.#context.timeoutMs,
-          this.#context.tls,
+          { id, action, peers, direction, forMs: FAULT_MS + (this.#options.heldMsMax ?? 0) },
+          this.#reach.timeoutMs,
+          this.#reach.tls,
         );
         return id;
       }),
@@ -337,7 +351,7 @@ export class Stage {
       this.events.push(event);
       const sending = merged.sendingOf(event);
       if (sending !== undefined) this.#sendings.set(event, sending);
-      this.#teller.event(event);
+      this.#teller.event?.(event);
       this.picture.event(event);
       if (!this.#isDrawn(event)) continue;
       this.#drawn++;
@@ -367,7 +381,7 @@ export class Stage {
   }
 
   #sleep(ms: number): Promise<void> {
-    return sleep(realClock, ms, this.#context.io.signal);
+    return sleep(realClock, ms, this.#options.signal);
   }
 }
 

@@ -20,6 +20,20 @@ export interface Row {
   readonly promisedTo: number | undefined;
 }
 
+/** A row of a picture. Several members that did or sent the same may share it. */
+export interface Step extends Omit<Row, 'from' | 'to'> {
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+  /** The lanes of members that are cut off or dead. */
+  readonly shaded: readonly string[];
+}
+
+export interface Scene {
+  /** Stands in a band above the steps. Without it, there is no band. */
+  readonly sentence?: string;
+  readonly steps: readonly Step[];
+}
+
 interface Open {
   readonly row: Row;
   readonly send: Traced | undefined;
