@@ -12,6 +12,7 @@ export const LONG = {
   'test/sim/trace.test.ts': 18,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
+  'test/console/play.test.ts': 25,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
@@ -88,6 +89,7 @@ export const USUAL = {
   'test/integration/learner-peers.test.ts': 4,
   'test/integration/platform-grpc-js.test.ts': 4,
   'test/integration/proposer-links.test.ts': 8,
+  'test/unit/console/play.test.ts': 1,
   'test/integration/proposer.test.ts': 25,
   'test/integration/two-clusters.test.ts': 4,
   'test/integration/quorums.test.ts': 5,

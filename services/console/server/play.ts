@@ -1,6 +1,132 @@
-import type { PlayApi } from '../api/play.ts';
-import type { Routes, Setting } from './route.ts';
+/** "Try to break it". The playground and the tours take turns: a tour's statements only hold on a cluster that nobody else hurts. */
+import { z } from 'zod';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
+import { checkCluster, DEMOS } from '../../../shared/view/demo/demos.ts';
+import type { Demo } from '../../../shared/view/demo/demos.ts';
+import { withPresentAcceptors } from '../../../shared/view/gather.ts';
+import { keyOf } from '../api/overview.ts';
+import { LINK_HURTS, MEMBER_HURTS, TOURS } from '../api/play.ts';
+import type { PlayApi, TourOffer } from '../api/play.ts';
+import type { Nothing } from '../api/protocol.ts';
+import { Audience } from './play/audience.ts';
+import { Ground } from './play/playground.ts';
+import { RunningTour } from './play/tour.ts';
+import { changes, shared } from './polled.ts';
+import { text } from './route.ts';
+import type { Call, Routes, Setting } from './route.ts';
 
-export function playRoutes(_setting: Setting): Routes<PlayApi> {
-  return {};
+/** How often a page is told what is new. Members are asked less often. */
+const TELL_MS = 200;
+/** How long the probe and a tour go on without a page. */
+const GRACE_MS = 30_000;
+
+const NOTHING = z.strictObject({});
+const WHO = z.strictObject({ role: z.enum(['proposer', 'acceptor', 'learner']), id: z.int().min(1).max(1_000) });
+const HURT = z.union([
+  z.strictObject({ kind: z.enum(MEMBER_HURTS), member: WHO }),
+  z
+    .strictObject({ kind: z.enum(LINK_HURTS), member: WHO, to: WHO })
+    .refine(({ member, to }) => keyOf(member) !== keyOf(to), 'a link has two different ends'),
+]);
+const FAULT_ID = z.string().regex(/^[\w.-]{1,64}$/);
+
+/** `graceMs`: for tests. */
+export function playRoutes(setting: Setting, graceMs = GRACE_MS): Routes<PlayApi> {
+  const ground = new Ground(setting);
+  let tour: RunningTour | undefined;
+  const players = new Audience(graceMs, () => ground.stopProbe());
+  const tourists = new Audience(graceMs, () => void tour?.stop(text('No page showed it any more.', '已经没有页面在显示它。')));
+  const { act, idle } = inTurns(setting.stopping);
+  const offers = shared(1_000, () => offersOf(setting));
+  const requireNoTour = (): void => {
+    if (tour?.isRunning === true)
+      throw new SynodError('FAILED_PRECONDITION', `the tour "${tour.shown.name}" is running: finish or stop it first`);
+  };
+  setting.onStop?.(async () => {
+    await idle();
+    await tour?.stop(text('The console has stopped.', '控制台已停止。'));
+    await ground.stop(true);
+  });
+  const follow = <T>(audience: Audience, look: () => Promise<T>) => ({
+    kind: 'feed' as const,
+    input: NOTHING,
+    run: (_: Nothing, { signal }: Call) => audience.of(changes(TELL_MS, look, signal)),
+  });
+  return {
+    play: follow(players, () => ground.show(tour?.isRunning === true)),
+    'play.start': act(NOTHING, async () => {
+      requireNoTour();
+      await ground.start();
+      players.expect();
+    }),
+    'play.stop': act(NOTHING, () => ground.stop()),
+    'play.hurt': act(HURT, async (hurt) => {
+      requireNoTour();
+      await ground.hurt(hurt);
+    }),
+    'play.heal': act(z.strictObject({ id: FAULT_ID.optional() }), async ({ id }) => {
+      requireNoTour();
+      await ground.heal(id);
+    }),
+    tours: { kind: 'query', input: NOTHING, run: offers },
+    tour: follow(tourists, () => Promise.resolve({ tour: tour?.shown ?? null })),
+    'tour.start': act(z.strictObject({ name: z.enum(TOURS) }), async ({ name }) => {
+      requireNoTour();
+      const [fault] = await ground.faults();
+      if (fault !== undefined)
+        throw new SynodError('FAILED_PRECONDITION', `a fault is in force (${fault.text.en}): heal all faults before a tour`);
+      const reach = await stageOf(setting);
+      await checkCluster(name, DEMOS[name] as Demo, reach);
+      ground.stopProbe();
+      tour = new RunningTour(name, DEMOS[name] as Demo, reach);
+      tourists.expect();
+    }),
+    'tour.next': act(z.strictObject({ played: z.int().min(0).max(100) }), ({ played }) => {
+      if (tour === undefined) throw new SynodError('FAILED_PRECONDITION', 'no tour is running: start one');
+      tour.next(played);
+    }),
+    'tour.stop': act(NOTHING, () => tour?.stop(text('It was stopped.', '导览已被停止。'))),
+  };
+}
+
+/** Acts that may wait for their turn. */
+const WAITING_MAX = 16;
+
+/** Makes acts that run one after the other, so that what one has checked still holds when it acts. `idle` waits for all of them. */
+function inTurns(stopping: AbortSignal) {
+  let last: Promise<unknown> = Promise.resolve();
+  let waiting = 0;
+  const act = <Input>(input: z.ZodType<Input>, run: (input: Input) => Promise<void> | void) => ({
+    kind: 'act' as const,
+    right: 'faults' as const,
+    input,
+    run: async (given: Input): Promise<Nothing> => {
+      if (waiting >= WAITING_MAX)
+        throw new SynodError('RESOURCE_EXHAUSTED', `${WAITING_MAX} acts wait for their turn already: try again soon`);
+      waiting++;
+      const done = last.then(() => {
+        if (stopping.aborted) throw new SynodError('UNAVAILABLE', 'the console is stopping');
+        return run(given);
+      });
+      last = done.catch(() => undefined).finally(() => waiting--);
+      await done;
+      return {};
+    },
+  });
+  return { act, idle: () => last };
+}
+
+/** With the patience of synodctl: a member that is slow must not fail a tour. */
+async function stageOf(setting: Setting) {
+  return withPresentAcceptors({ ...(await setting.reach()), timeoutMs: 5_000 }, { spares: false });
+}
+
+async function offersOf(setting: Setting): Promise<TourOffer[]> {
+  const reach = await stageOf(setting);
+  return Promise.all(
+    TOURS.map(async (name) => {
+      const demo = DEMOS[name] as Demo;
+      return { name, about: demo.about, refusal: await checkCluster(name, demo, reach).then(() => null, messageOf) };
+    }),
+  );
 }

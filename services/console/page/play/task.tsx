@@ -1,0 +1,92 @@
+/** The first task: a switch for each acceptor, and beside it that acceptor's votes, second by second. */
+import type { ComponentChildren, VNode } from 'preact';
+import type { Who } from '../../api/overview.ts';
+import { BEATS_MAX, PROBE_LOG, TASK_STEPS } from '../../api/play.ts';
+import type { Beat, Playground } from '../../api/play.ts';
+import { linkTo } from '../address.ts';
+import { said, t } from '../language.ts';
+import { MemberName, Shape, State } from '../parts/state.tsx';
+import { clock, duration } from '../units.ts';
+
+interface TaskProps {
+  readonly play: Playground;
+  readonly switchOf: (acceptor: Who) => ComponentChildren;
+}
+
+export function Task({ play, switchOf }: TaskProps): VNode {
+  const { step, hint, outcome, acceptors, beats, isProbing } = play;
+  const at = TASK_STEPS.indexOf(step);
+  const steps = [
+    t('Take one acceptor away', '拿走一个接受者'),
+    t('Make it stop deciding', '让它停止决定'),
+    t('Heal it', '把它修好'),
+  ];
+  const invitation = t(
+    'Press Start. The console then proposes a value every second, and you see who votes for it.',
+    '按“开始”。控制台随后每秒提议一个值，你能看到谁为它投票。',
+  );
+  return (
+    <div class="pl-task">
+      <div class="pl-lesson">
+        <ol class="pl-steps">
+          {steps.map((words, index) => (
+            <li key={index} aria-current={index === at ? 'step' : undefined} class={index < at ? 'pl-done' : ''}>
+              <b aria-hidden="true">{index < at ? '✓' : index + 1}</b>
+              {words}
+              {index < at && <span class="unseen">{t(' (done)', '（已完成）')}</span>}
+            </li>
+          ))}
+        </ol>
+        <p class="pl-hint" role="status" data-step={step}>
+          {isProbing || step === 'done' ? said(hint) : invitation}
+        </p>
+      </div>
+      <div class={isProbing ? 'pl-votes' : 'pl-votes pl-resting'}>
+        {acceptors.map(({ id, isAway }) => (
+          <div key={id} class={isAway ? 'pl-lane pl-away' : 'pl-lane'}>
+            <MemberName role="acceptor" id={id} />
+            {switchOf({ role: 'acceptor', id })}
+            <Strip beats={beats}>{({ voters }) => <i class={voters.includes(id) ? 'pl-vote' : 'pl-none'} />}</Strip>
+          </div>
+        ))}
+        <div class="pl-lane pl-sum">
+          <b>{t('Chosen?', '被选定？')}</b>
+          <Strip beats={beats}>{({ slot }) => <Shape health={slot === null ? 'bad' : 'good'} />}</Strip>
+        </div>
+        <p class="pl-outcome">
+          <State health={outcome.health}>{said(outcome.text)}</State>
+        </p>
+        <p class="hint">
+          {t('One column a second, the newest on the right. A dot is a vote. ', '每秒一列，最新的在右边。一个圆点是一票。')}
+          <a href={linkTo('proposals', { log: PROBE_LOG })}>{t('See these proposals', '查看这些提议')}</a>
+        </p>
+      </div>
+    </div>
+  );
+}
+
+/** Screen readers get the same from the outcome and the story. */
+function Strip({ beats, children }: { readonly beats: readonly Beat[]; readonly children: (beat: Beat) => VNode }): VNode {
+  return (
+    <div class="pl-strip" aria-hidden="true">
+      {Array.from({ length: BEATS_MAX }, (_, age) => {
+        const beat = beats.at(-1 - age);
+        return (
+          <span key={age} title={beat && titleOf(beat)}>
+            {beat && children(beat)}
+          </span>
+        );
+      })}
+    </div>
+  );
+}
+
+function titleOf({ atMs, value, slot, waitedMs }: Beat): string {
+  const long = duration(waitedMs);
+  return slot === null
+    ? t(`${clock(atMs)}: value ${value} has waited for ${long}`, `${clock(atMs)}：值 ${value} 已等待 ${long}`)
+    : t(
+        `${clock(atMs)}: value ${value} was chosen in slot ${slot} after ${long}`,
+        `${clock(atMs)}：值 ${value} 用时 ${long}，在槽位 ${slot} 被选定`,
+      );
+}

@@ -1,0 +1,211 @@
+/** The guided tours: the demonstrations of `synodctl demo`, one scene for each Next. */
+import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
+import type { Tour, TourName, TourScene } from '../../api/play.ts';
+import { linkTo } from '../address.ts';
+import { said, t } from '../language.ts';
+import { ActButton, Confirm } from '../parts/act.tsx';
+import { Await, Card } from '../parts/card.tsx';
+import { Shape, State } from '../parts/state.tsx';
+import { request, useFeed, useQuery } from '../requests.ts';
+import { useSession } from '../session.ts';
+import { useActs } from './acts.tsx';
+import { Chart } from './chart.tsx';
+
+function titleOf(name: TourName): string {
+  return {
+    partition: t('Partitions', '分区'),
+    basic: t('A duel', '一场对决'),
+    multi: t('A leader is lost', '领导者失联'),
+    learner: t('A learner catches up', '学习者追上来'),
+    fast: 'Fast Paxos',
+  }[name];
+}
+
+function isRunning(tour: Tour | null): tour is Tour {
+  return tour?.state === 'playing' || tour?.state === 'waiting';
+}
+
+/** `version`: the offers are asked for again when it changes. */
+export function Tours({ version }: { readonly version: unknown }): VNode {
+  const offers = useQuery('tours', {}, version);
+  return (
+    <Card
+      title={t('Guided tours', '导览')}
+      hint={t(
+        'Each is played on this cluster, step by step. What it states is checked against the members’ events.',
+        '每个导览都在这个集群上一步步真实上演。它的每个论断都会用成员的事件来核对。',
+      )}
+    >
+      <Await loaded={offers}>
+        {(all) => (
+          <ul class="pl-offers">
+            {all.map(({ name, about, refusal }) => (
+              <li key={name}>
+                <a href={linkTo('play', { tour: name })}>{titleOf(name)}</a>
+                <p>{said(about)}</p>
+                {refusal !== null && <p class="hint">{t('Not on this cluster now. Open it to see why.', '此集群目前无法演示。打开可看原因。')}</p>}
+              </li>
+            ))}
+          </ul>
+        )}
+      </Await>
+    </Card>
+  );
+}
+
+export function TourView({ name }: { readonly name: TourName }): VNode {
+  const feed = useFeed('tour', {});
+  return (
+    <div class="stack pl-tour">
+      <a href={linkTo('play')}>{t('← Try to break it', '← 试着弄坏它')}</a>
+      <h1>{t(`Tour: ${titleOf(name)}`, `导览：${titleOf(name)}`)}</h1>
+      <Await loaded={feed}>{({ tour }) => <Played name={name} last={tour} />}</Await>
+    </div>
+  );
+}
+
+function Played({ name, last }: { readonly name: TourName; readonly last: Tour | null }): VNode {
+  const offer = useQuery('tours', {}, isRunning(last)).value?.find((each) => each.name === name);
+  const tour = last?.name === name ? last : null;
+  if (tour === null && isRunning(last))
+    return (
+      <p class="card">
+        {t('One tour runs at a time, and this one is running: ', '同一时间只能进行一个导览，正在进行的是：')}
+        <a href={linkTo('play', { tour: last.name })}>{titleOf(last.name)}</a>
+      </p>
+    );
+  const about = tour?.title ?? offer?.about;
+  return (
+    <>
+      <div>
+        <p class="pl-about">{about && said(about)}</p>
+        <p class="hint">
+          {t(
+            'p is a proposer, a an acceptor, l a learner; ballot 2.p1 is round 2 of proposer 1. Dots send and arrowheads receive. A shaded lane is cut off.',
+            'p 是提议者，a 是接受者，l 是学习者；编号 2.p1 是提议者 1 的第 2 轮。圆点是发送方，箭头是接收方。有阴影的泳道已被切断。',
+          )}
+        </p>
+      </div>
+      {tour?.scenes.map((scene, at) => (
+        <Scene key={at} number={at + 1} scene={scene} lanes={tour.lanes} />
+      ))}
+      <Controls name={name} tour={tour} refusal={offer?.refusal ?? null} />
+    </>
+  );
+}
+
+interface SceneProps {
+  readonly number: number;
+  readonly scene: TourScene;
+  readonly lanes: readonly string[];
+}
+
+function Scene({ number, scene, lanes }: SceneProps): VNode {
+  return (
+    <Card title={t(`Step ${number}`, `第 ${number} 步`)}>
+      <div class="columns">
+        <div class="stack">
+          <p class="pl-told">{said(scene.text)}</p>
+          <ul class="pl-claims" aria-live="polite">
+            {scene.lines.map(({ text, check }, at) => (
+              <li key={at} data-holds={check?.holds}>
+                {check === undefined ? <span /> : <Shape health={check.holds ? 'good' : 'bad'} />}
+                <div>
+                  <p>{said(text)}</p>
+                  {check !== undefined && (
+                    <p class="hint">
+                      {check.holds ? t('Checked: ', '已核对：') : t('Contradicted: ', '与事件不符：')}
+                      <span lang="en">{check.because}</span>
+                    </p>
+                  )}
+                </div>
+              </li>
+            ))}
+          </ul>
+        </div>
+        <Chart lanes={lanes} scene={scene} />
+      </div>
+    </Card>
+  );
+}
+
+function Status({ tour }: { readonly tour: Tour }): VNode {
+  const { state, next, note, scenes, log } = tour;
+  const claims = scenes.flatMap(({ lines }) => lines).filter(({ check }) => check !== undefined).length;
+  const noted = note === null ? '' : said(note);
+  if (next !== null)
+    return (
+      <p>
+        <b>{t(`Step ${scenes.length + 1}: `, `第 ${scenes.length + 1} 步：`)}</b>
+        {said(next)} <span class="hint">{noted}</span>
+      </p>
+    );
+  if (state === 'failed') return <State health="bad">{noted}</State>;
+  if (state === 'stopped') return <State health="unknown">{noted + t(' Its faults are healed.', '它的故障已修复。')}</State>;
+  if (state !== 'done') return <p class="muted">{t('The cluster is at work …', '集群正在工作……')}</p>;
+  return (
+    <p>
+      <State health="good">
+        {t(`All ${claims} statements match the members’ events.`, `全部 ${claims} 个论断都与成员的事件相符。`)}
+      </State>{' '}
+      <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提议')}</a>
+    </p>
+  );
+}
+
+interface ControlsProps {
+  readonly name: TourName;
+  readonly tour: Tour | null;
+  readonly refusal: string | null;
+}
+
+function Controls({ name, tour, refusal }: ControlsProps): VNode {
+  const [isAsking, setIsAsking] = useState(false);
+  const { run, notice } = useActs();
+  const cluster = useSession().name;
+  const runs: boolean = isRunning(tour);
+  const isOff = runs ? tour?.state !== 'waiting' : refusal !== null;
+  const goOn = (): void => {
+    if (isOff) return;
+    if (runs) run(request('tour.next', { played: tour?.scenes.length ?? 0 }));
+    else setIsAsking(true);
+  };
+  const start = tour === null ? t('Start the tour', '开始导览') : t('Play it again', '再演一遍');
+  return (
+    <div class="card pl-controls" data-state={tour?.state}>
+      <div role="status">
+        {tour !== null && <Status tour={tour} />}
+        {!runs && refusal !== null && <State health="unknown">{refusal}</State>}
+        {tour === null && refusal === null && t('Each step waits for you.', '每一步都会等你。')}
+      </div>
+      <div class="row">
+        {runs && (
+          <ActButton right="faults" onClick={() => run(request('tour.stop', {}))}>
+            {t('Stop and heal', '停止并修复')}
+          </ActButton>
+        )}
+        {/* One button throughout, so that the keyboard's focus stays on it. */}
+        <button key="on" type="button" class="primary" aria-disabled={isOff} onClick={goOn}>
+          {runs ? t('Next', '下一步') : start}
+        </button>
+      </div>
+      {notice}
+      {isAsking && (
+        <Confirm
+          title={t('Play this tour on the cluster?', '要在集群上进行这个导览吗？')}
+          label={t('Play', '开始')}
+          run={() => request('tour.start', { name })}
+          onClose={() => setIsAsking(false)}
+        >
+          <p>
+            {t(
+              `It writes to new logs in ${cluster} and cuts members off from one another, which all its clients will feel. The faults are healed when the tour ends, when you stop it, or soon after you leave this page.`,
+              `它会向 ${cluster} 的新日志写入，并切断成员之间的联系，所有客户端都会受影响。导览结束、被你停止或你离开此页后不久，故障都会修复。`,
+            )}
+          </p>
+        </Confirm>
+      )}
+    </div>
+  );
+}

@@ -1,0 +1,150 @@
+/** The one playground that all pages share: the probe, the task, and the story of what was done and what came of it. */
+import { messageOf } from '../../../../shared/base/errors.ts';
+import { withPresentAcceptors } from '../../../../shared/view/gather.ts';
+import { BEATS_MAX } from '../../api/play.ts';
+import type { Beat, Hurt, Playground, TaskStep, Told } from '../../api/play.ts';
+import type { Text } from '../../api/protocol.ts';
+import { shared } from '../polled.ts';
+import { text } from '../route.ts';
+import type { Setting } from '../route.ts';
+import { Hurts } from './hurts.ts';
+import type { Look } from './hurts.ts';
+import { probe } from './probe.ts';
+import { hintOf, outcomeOf, seatsOf, stepAfter } from './task.ts';
+import type { Seats } from './task.ts';
+import { hurtOf, hurtText } from './words.ts';
+
+const LOOK_MS = 1_000;
+const STORY_MAX = 30;
+const FAULTS_MAX = 100;
+
+export class Ground {
+  readonly #setting: Setting;
+  readonly #hurts: Hurts;
+  #look: () => Promise<Look>;
+  #seats: Seats = { acceptors: [], hasQuorum: null, needed: null };
+  #probing: AbortController | undefined;
+  #beats: Beat[] = [];
+  #step: TaskStep = 'spare';
+  #outcome = outcomeOf(undefined, this.#seats);
+  #story: Playground['story'] = [];
+  /** The first beat after an act is told, also if nothing has changed: that is the lesson. */
+  #actedAtMs: number | undefined;
+
+  constructor(setting: Setting) {
+    this.#setting = setting;
+    this.#hurts = new Hurts(setting);
+    this.#look = this.#newLook();
+  }
+
+  /** `isTouring`: a tour has the cluster to itself. */
+  async show(isTouring: boolean): Promise<Playground> {
+    const { faults, unwilling } = await this.#look();
+    return {
+      refusal: refusalOf(unwilling, isTouring),
+      hasProcesses: this.#setting.processes !== undefined,
+      faults: faults.slice(0, FAULTS_MAX),
+      faultsOmitted: Math.max(0, faults.length - FAULTS_MAX),
+      acceptors: this.#seats.acceptors,
+      isProbing: this.#probing !== undefined,
+      beats: this.#beats,
+      step: this.#step,
+      hint: hintOf(this.#step, this.#seats),
+      outcome: this.#outcome,
+      story: this.#story,
+    };
+  }
+
+  /** The faults that are in force now. */
+  async faults(): Promise<Look['faults']> {
+    return (await this.#hurts.look()).faults;
+  }
+
+  async start(): Promise<void> {
+    const reach = await withPresentAcceptors(await this.#setting.reach(), { spares: false });
+    this.#step = 'spare';
+    if (this.#probing !== undefined) return;
+    const probing = new AbortController();
+    this.#probing = probing;
+    this.#beats = [];
+    this.#actedAtMs = 0;
+    const signal = AbortSignal.any([probing.signal, this.#setting.stopping]);
+    probe(reach, { signal, onBeat: (beat) => this.#beat(beat) }).catch((error: unknown) => {
+      const why = messageOf(error);
+      this.stopProbe();
+      this.#outcome = { health: 'bad', text: text(`The probe has stopped: ${why}`, `探测已停止：${why}`) };
+      this.#tell(this.#outcome);
+    });
+  }
+
+  stopProbe(): void {
+    if (this.#probing === undefined) return;
+    this.#probing.abort();
+    this.#probing = undefined;
+    this.#outcome = { health: 'unknown', text: text('The probe is stopped.', '探测已停止。') };
+  }
+
+  /** `isStopping`: the console stops. */
+  async stop(isStopping = false): Promise<void> {
+    this.stopProbe();
+    await this.#hurts.undo(isStopping);
+    this.#look = this.#newLook();
+  }
+
+  async hurt(hurt: Hurt): Promise<void> {
+    await this.#hurts.make(hurt);
+    const { en, zh } = hurtText(hurt);
+    this.#acted(text(`Fault: ${en}.`, `故障：${zh}。`));
+  }
+
+  async heal(id: string | undefined): Promise<void> {
+    await this.#hurts.heal(id === undefined ? undefined : [id]);
+    const hurt = id === undefined ? null : hurtOf(id);
+    const { en, zh } = hurt === null ? text(id ?? 'all faults', id ?? '所有故障') : hurtText(hurt);
+    this.#acted(text(`Healed: ${en}.`, `已修复：${zh}。`));
+  }
+
+  #acted(what: Text): void {
+    this.#look = this.#newLook();
+    this.#actedAtMs = Date.now();
+    this.#tell({ health: 'unknown', text: what });
+  }
+
+  #beat(beat: Beat): void {
+    const outcome = outcomeOf(beat, this.#seats);
+    // A value that was proposed before the act says nothing about it.
+    const isAnswer = this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + LOOK_MS / 2;
+    if (isAnswer || outcome.health !== this.#outcome.health) {
+      this.#tell(outcome);
+      this.#actedAtMs = undefined;
+    }
+    this.#outcome = outcome;
+    this.#beats = [...this.#beats, beat].slice(-BEATS_MAX);
+    this.#step = stepAfter(this.#step, beat, this.#seats);
+  }
+
+  #tell(told: Told): void {
+    const number = (this.#story[0]?.number ?? 0) + 1;
+    this.#story = [{ ...told, number, atMs: Date.now() }, ...this.#story].slice(0, STORY_MAX);
+  }
+
+  #newLook(): () => Promise<Look> {
+    const look = shared(LOOK_MS, async () => {
+      const seen = await this.#hurts.look();
+      if (this.#look === look) this.#seats = seatsOf(seen);
+      return seen;
+    });
+    return look;
+  }
+}
+
+function refusalOf(unwilling: readonly string[], isTouring: boolean): Text | null {
+  if (unwilling.length > 0)
+    return text(
+      `Faults are switched off at ${unwilling.join(', ')}, as they should be in production. To play, start a cluster with --faults: npm start -- --faults`,
+      `${unwilling.join('、')} 关闭了故障注入，生产环境本应如此。想动手试试，请用 --faults 启动集群：npm start -- --faults`,
+    );
+  return isTouring
+    ? text('A tour is running. It has the cluster to itself until it ends.', '导览正在进行。结束之前，集群归它独用。')
+    : null;
+}

@@ -1,0 +1,100 @@
+/** Proposes one value after the other, about one a second, and notes each second what became of it. */
+import { messageOf } from '../../../../shared/base/errors.ts';
+import { connect } from '../../../../shared/client/index.ts';
+import type { Progress, SynodClient } from '../../../../shared/client/index.ts';
+import { sleep } from '../../../../shared/client/retry.ts';
+import { mergeTraces } from '../../../../shared/client/trace.ts';
+import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
+import type { RetentionCommand, RetentionResult } from '../../../../shared/machine/retention.ts';
+import { realClock } from '../../../../shared/platform/clock.ts';
+import type { Reach } from '../../../../shared/view/reach.ts';
+import { FAULT_MINUTES, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
+import type { Beat } from '../../api/play.ts';
+
+const BEAT_MS = 1_000;
+/** The answer comes with the vote that completes a quorum. The other votes get this long to be seen. */
+const LATE_VOTES_MS = 200;
+/** Slots whose votes are remembered. */
+const SLOTS_MAX = 16;
+/** A value outwaits the faults that hold it up. */
+const PROPOSE_MS = 2 * FAULT_MINUTES * 60_000;
+
+export interface ProbeOptions {
+  readonly signal: AbortSignal;
+  readonly onBeat: (beat: Beat) => void;
+}
+
+/** The ids of the acceptors that voted, by slot. */
+type Votes = Map<number, Set<number>>;
+
+/** Resolves after the signal. Rejects if the cluster refuses a value, or to limit the log. */
+export async function probe(reach: Reach, { signal: given, onBeat }: ProbeOptions): Promise<void> {
+  const addresses = (role: 'proposer' | 'learner'): string[] => reach.endpoints.of(role).map(({ address }) => address);
+  const client = connect({ proposers: addresses('proposer'), learners: addresses('learner'), tls: reach.tls });
+  const over = new AbortController();
+  const signal = AbortSignal.any([given, over.signal]);
+  const votes: Votes = new Map();
+  const beats = async (): Promise<void> => {
+    for (let value = 1; !signal.aborted; value++) {
+      const rest = sleep(realClock, BEAT_MS, signal);
+      await proposeOne(client, value, votes, { signal, onBeat });
+      await rest;
+    }
+  };
+  try {
+    await Promise.all([beats(), countVotes(reach, votes, signal), limitLog(client, signal)]);
+  } catch (error) {
+    if (!given.aborted) throw error;
+  } finally {
+    over.abort();
+    client.close();
+  }
+}
+
+async function proposeOne(client: SynodClient, value: number, votes: Votes, options: ProbeOptions): Promise<void> {
+  const { signal, onBeat } = options;
+  const began = performance.now();
+  const voters = new Set<number>();
+  const beat = (slot: number | null, waitedMs: number): void => {
+    if (!signal.aborted) onBeat({ atMs: Date.now(), value, slot, voters: [...voters].sort((a, b) => a - b), waitedMs });
+  };
+  const onProgress = (progress: Progress): void => {
+    if (progress.kind === 'accepted') voters.add(progress.acceptor);
+  };
+  const stuck = setInterval(() => beat(null, performance.now() - began), BEAT_MS);
+  const { slot } = await client
+    .propose(PROBE_LOG, `probe ${value}`, { signal, onProgress, timeoutMs: PROPOSE_MS })
+    .finally(() => clearInterval(stuck));
+  const waitedMs = performance.now() - began;
+  await sleep(realClock, LATE_VOTES_MS, signal);
+  for (const acceptor of votes.get(slot) ?? []) voters.add(acceptor);
+  beat(slot, waitedMs);
+}
+
+/** The acceptors' own word: a proposer stops telling of votes once it has a quorum. */
+async function countVotes({ endpoints, tls }: Reach, votes: Votes, signal: AbortSignal): Promise<void> {
+  const acceptors = endpoints.of('acceptor').map(({ address }) => address);
+  for await (const event of mergeTraces(acceptors, { log: PROBE_LOG, tls, signal, settleMs: 20 })) {
+    if (event.kind !== 'voted') continue;
+    const end = event.first + event.count;
+    for (let slot = Math.max(event.first, end - SLOTS_MAX); slot < end; slot++)
+      votes.set(slot, (votes.get(slot) ?? new Set<number>()).add(event.member.id));
+    for (const slot of votes.keys()) if (votes.size > SLOTS_MAX) votes.delete(slot);
+  }
+}
+
+/** It is a command in a log itself, so it may have to wait for a quorum. */
+async function limitLog(client: SynodClient, signal: AbortSignal): Promise<void> {
+  const command: RetentionCommand = { keep: PROBE_LOG, slots: PROBE_SLOTS };
+  for (;;) {
+    const answer = await client.execute('retention', encodeJson(command), { signal }).catch((error: unknown) => {
+      if (signal.aborted || (error as { code?: string }).code === 'PERMISSION_DENIED') throw error;
+    });
+    if (answer !== undefined) {
+      const { refused } = decodeJson(answer.result) as RetentionResult;
+      if (refused === undefined) return;
+      throw new Error(`the log ${PROBE_LOG} cannot be limited: ${messageOf(refused)}`);
+    }
+    await sleep(realClock, BEAT_MS, signal);
+  }
+}

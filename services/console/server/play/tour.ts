@@ -1,0 +1,123 @@
+/** One demonstration of `synodctl demo`, played scene by scene for a page. */
+import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
+import { playDemo } from '../../../../shared/view/demo/demos.ts';
+import type { Demo } from '../../../../shared/view/demo/demos.ts';
+import type { Stage } from '../../../../shared/view/demo/stage.ts';
+import type { Teller } from '../../../../shared/view/demo/teller.ts';
+import type { Reach } from '../../../../shared/view/reach.ts';
+import { FAULT_MINUTES } from '../../api/play.ts';
+import type { ChartRow, Tour, TourName, TourScene } from '../../api/play.ts';
+import type { Text } from '../../api/protocol.ts';
+import { text } from '../route.ts';
+
+const ROWS_MAX = 40;
+const WAIT_MS_MAX = FAULT_MINUTES * 60_000;
+/** No demonstration keeps a fault or a proposal through more pauses than this. */
+const PAUSES_MAX = 2;
+
+export class RunningTour {
+  /** Resolves when it is over and its faults are healed. */
+  readonly over: Promise<void>;
+  #tour: Tour;
+  readonly #stop = new AbortController();
+  /** How many scenes the reader has asked for. A second try plays these without waiting. */
+  #allowed = 1;
+  #goOn: (() => void) | undefined;
+  /** Ends the scene that is being played: its main steps take the place of all its rows. */
+  #endScene: (() => void) | undefined;
+
+  constructor(name: TourName, demo: Demo, reach: Reach) {
+    this.#tour = { name, state: 'playing', title: demo.about, log: '', lanes: [], scenes: [], next: null, note: null };
+    this.over = playDemo(demo, reach, {
+      demo: name,
+      kill: undefined,
+      signal: this.#stop.signal,
+      heldMsMax: PAUSES_MAX * WAIT_MS_MAX,
+      teller: (stage) => this.#tellerOn(stage),
+      onAgain: (why) => this.#set({ note: text(`Played again, with another log: ${why}.`, `换了一个日志重新演示：${why}。`) }),
+      onClosed: () => this.#endScene?.(),
+    }).then(
+      () => this.#set({ state: 'done' }),
+      (error: unknown) =>
+        this.#set(
+          this.#stop.signal.aborted
+            ? { state: 'stopped', next: null, note: this.#stop.signal.reason as Text }
+            : { state: 'failed', next: null, note: text(messageOf(error)) },
+        ),
+    );
+  }
+
+  get shown(): Tour {
+    return this.#tour;
+  }
+
+  get isRunning(): boolean {
+    return this.#tour.state === 'playing' || this.#tour.state === 'waiting';
+  }
+
+  next(played: number): void {
+    if (this.#tour.state !== 'waiting' || played !== this.#tour.scenes.length)
+      throw new SynodError('FAILED_PRECONDITION', `the tour does not wait after step ${played}: it has gone on, or ended`);
+    this.#allowed = played + 1;
+    this.#goOn?.();
+  }
+
+  stop(why: Text): Promise<void> {
+    this.#stop.abort(why);
+    this.#goOn?.();
+    return this.over;
+  }
+
+  #tellerOn(stage: Stage): Teller {
+    this.#set({ lanes: stage.lanes, scenes: [] });
+    return {
+      title: (title) => this.#set({ title }),
+      before: (next) => this.#wait(next),
+      scene: (said, isPictured) => {
+        this.#endScene?.();
+        const scene = { text: said, lines: [], rows: [], rowsOmitted: 0 };
+        this.#set({ log: stage.log, scenes: [...this.#tour.scenes, scene] });
+        this.#endScene = () => {
+          this.#endScene = undefined;
+          if (isPictured) this.#change(() => chartOf(stage.picture.scenes().at(-1)?.steps ?? [], 0));
+        };
+      },
+      say: (said) => this.#change(({ lines }) => ({ lines: [...lines, { text: said }] })),
+      claim: (said, check) => this.#change(({ lines }) => ({ lines: [...lines, { text: said, check }] })),
+      row: (row) => {
+        if (this.#endScene === undefined) return;
+        this.#change(({ rows, rowsOmitted }) => chartOf([...rows, { ...row, from: [row.from], shaded: [] }], rowsOmitted));
+      },
+      end: () => this.#endScene?.(),
+    };
+  }
+
+  async #wait(next: Text): Promise<void> {
+    this.#endScene?.();
+    if (this.#tour.scenes.length >= this.#allowed && !this.#stop.signal.aborted) {
+      const why = text(`Nobody went on for ${FAULT_MINUTES} minutes.`, `${FAULT_MINUTES} 分钟内没有人继续。`);
+      const timer = setTimeout(() => void this.stop(why), WAIT_MS_MAX);
+      this.#set({ state: 'waiting', next });
+      await new Promise<void>((resolve) => (this.#goOn = resolve));
+      clearTimeout(timer);
+      this.#set({ state: 'playing', next: null });
+    }
+    this.#stop.signal.throwIfAborted();
+  }
+
+  #set(changes: Partial<Tour>): void {
+    this.#tour = { ...this.#tour, ...changes };
+  }
+
+  /** Changes the last scene. Once the tour is stopped, its statements would be about a run that was broken off. */
+  #change(changes: (scene: TourScene) => Partial<TourScene>): void {
+    const last = this.#tour.scenes.at(-1);
+    if (last === undefined || this.#stop.signal.aborted) return;
+    this.#set({ scenes: this.#tour.scenes.with(-1, { ...last, ...changes(last) }) });
+  }
+}
+
+function chartOf(all: readonly ChartRow[], omitted: number): Pick<TourScene, 'rows' | 'rowsOmitted'> {
+  const rows = all.slice(0, ROWS_MAX).map(({ from, to, shaded, text, part }) => ({ from, to, shaded, text, part }));
+  return { rows, rowsOmitted: omitted + all.length - rows.length };
+}
