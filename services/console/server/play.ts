@@ -35,7 +35,10 @@ export function playRoutes(setting: Setting, graceMs = GRACE_MS): Routes<PlayApi
   const ground = new Ground(setting);
   let tour: RunningTour | undefined;
   const players = new Audience(graceMs, () => ground.stopProbe());
-  const tourists = new Audience(graceMs, () => void tour?.stop(text('No page showed it any more.', '已经没有页面在显示它。')));
+  const tourists = new Audience(
+    graceMs,
+    () => void tour?.stop(text('No page showed it any more.', '已经没有页面在显示它。')),
+  );
   const { act, idle } = inTurns(setting.stopping);
   const offers = shared(1_000, () => offersOf(setting));
   const requireNoTour = (): void => {
@@ -74,7 +77,10 @@ export function playRoutes(setting: Setting, graceMs = GRACE_MS): Routes<PlayApi
       requireNoTour();
       const [fault] = await ground.faults();
       if (fault !== undefined)
-        throw new SynodError('FAILED_PRECONDITION', `a fault is in force (${fault.text.en}): heal all faults before a tour`);
+        throw new SynodError(
+          'FAILED_PRECONDITION',
+          `a fault is in force (${fault.text.en}): heal all faults before a tour`,
+        );
       const reach = await stageOf(setting);
       await checkCluster(name, DEMOS[name] as Demo, reach);
       ground.stopProbe();

@@ -29,21 +29,30 @@ export interface Demo extends Pick<StageOptions, 'drawn' | 'omitted'> {
 
 export const DEMOS: Readonly<Record<string, Demo>> = {
   basic: {
-    about: { en: 'Two proposers duel over one decision; the second has to take the value of the first.', zh: '两个提议者争夺同一个决定；第二个不得不采用第一个的值。' },
+    about: {
+      en: 'Two proposers duel over one decision; the second has to take the value of the first.',
+      zh: '两个提议者争夺同一个决定；第二个不得不采用第一个的值。',
+    },
     takes: { proposer: 2 },
     drawn: ['proposer', 'acceptor'],
     omitted: [],
     play: basic,
   },
   multi: {
-    about: { en: 'A leader is elected and streams; it is lost, and another finishes its half-done slot.', zh: '选出领导者，连续写入；领导者失联后，另一个提议者完成它做了一半的槽位。' },
+    about: {
+      en: 'A leader is elected and streams; it is lost, and another finishes its half-done slot.',
+      zh: '选出领导者，连续写入；领导者失联后，另一个提议者完成它做了一半的槽位。',
+    },
     takes: { proposer: 2 },
     drawn: ['proposer', 'acceptor'],
     omitted: ['accepted', 'reject', 'forward', 'forwarded'],
     play: multi,
   },
   partition: {
-    about: { en: 'A minority is cut off, then a majority: what goes on, what waits, and what clients hear.', zh: '先切断少数派，再切断多数派：什么继续，什么等待，客户端听到什么。' },
+    about: {
+      en: 'A minority is cut off, then a majority: what goes on, what waits, and what clients hear.',
+      zh: '先切断少数派，再切断多数派：什么继续，什么等待，客户端听到什么。',
+    },
     caption: 'A minority is cut off, then a majority: what goes on, and what waits',
     takes: {},
     drawn: ['proposer', 'acceptor'],
@@ -51,14 +60,20 @@ export const DEMOS: Readonly<Record<string, Demo>> = {
     play: partition,
   },
   learner: {
-    about: { en: 'Learners count votes; one falls behind, and catches up.', zh: '学习者计票；其中一个落后，又追了上来。' },
+    about: {
+      en: 'Learners count votes; one falls behind, and catches up.',
+      zh: '学习者计票；其中一个落后，又追了上来。',
+    },
     takes: { learner: 2 },
     drawn: ['acceptor', 'learner'],
     omitted: ['promised'],
     play: learner,
   },
   fast: {
-    about: { en: 'A value in two message delays; two that collide, and both recoveries; too few acceptors.', zh: '两次消息延迟选定一个值；两个值冲突，以及两种恢复；接受者不够的情形。' },
+    about: {
+      en: 'A value in two message delays; two that collide, and both recoveries; too few acceptors.',
+      zh: '两次消息延迟选定一个值；两个值冲突，以及两种恢复；接受者不够的情形。',
+    },
     caption: 'A value in two message delays; two that collide, and a classic recovery',
     takes: { proposer: 2 },
     drawn: ['proposer', 'acceptor'],

@@ -300,7 +300,10 @@ export class Stage {
     this.#removed = proposer;
     const { kill } = this.#options;
     await (kill === undefined ? this.isolate([proposer]) : kill(Number(proposer.slice(1))));
-    const how = kill === undefined ? { en: 'is cut off from everybody', zh: '与所有人的联系都被切断' } : { en: 'is dead (SIGKILL)', zh: '已被杀死（SIGKILL）' };
+    const how =
+      kill === undefined
+        ? { en: 'is cut off from everybody', zh: '与所有人的联系都被切断' }
+        : { en: 'is dead (SIGKILL)', zh: '已被杀死（SIGKILL）' };
     if (kill !== undefined) this.picture.cut([proposer], this.acceptors, [], Date.now());
     this.picture.mark(proposer, how.en, Date.now());
     return how;

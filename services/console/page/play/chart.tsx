@@ -48,7 +48,13 @@ function Drawn({ lanes, row }: { readonly lanes: readonly string[]; readonly row
           <rect key={lane} class="pl-shade" x={xOf(lane) - LANE / 2 + 3} width={LANE - 6} height="100%" />
         ))}
         {lanes.map((lane) => (
-          <line key={lane} class={row.shaded.includes(lane) ? 'pl-life pl-off' : 'pl-life'} x1={xOf(lane)} x2={xOf(lane)} y2="100%" />
+          <line
+            key={lane}
+            class={row.shaded.includes(lane) ? 'pl-life pl-off' : 'pl-life'}
+            x1={xOf(lane)}
+            x2={xOf(lane)}
+            y2="100%"
+          />
         ))}
         {to.length > 0 && <path class="pl-wire" d={`M${Math.min(...from, ...to)} 13H${Math.max(...from, ...to)}`} />}
         {from.map((x) => (

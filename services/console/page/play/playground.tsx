@@ -93,7 +93,12 @@ function Arm({ isProbing, onClose }: { readonly isProbing: boolean; readonly onC
     isArmed = true;
   };
   return (
-    <Confirm title={t('Hurt this cluster on purpose?', '要故意弄坏这个集群吗？')} label={t('Let me play', '让我试试')} run={arm} onClose={onClose}>
+    <Confirm
+      title={t('Hurt this cluster on purpose?', '要故意弄坏这个集群吗？')}
+      label={t('Let me play', '让我试试')}
+      run={arm}
+      onClose={onClose}
+    >
       <p>
         {t(
           `From now on a click here makes a real fault in ${name}, without another question. All its clients will feel it. Each fault ends by itself after ${FAULT_MINUTES} minutes.`,
@@ -114,7 +119,13 @@ function faultAt({ faults }: Playground, member: Who, kinds: readonly MemberHurt
   return faults.find(({ hurt }) => kinds.some((kind) => kind === hurt?.kind && keyOf(hurt.member) === keyOf(member)));
 }
 
-function AcceptorSwitch({ hands: { play, hurt, heal }, member }: { readonly hands: Hands; readonly member: Who }): VNode {
+function AcceptorSwitch({
+  hands: { play, hurt, heal },
+  member,
+}: {
+  readonly hands: Hands;
+  readonly member: Who;
+}): VNode {
   const fault = faultAt(play, member, ['isolate', 'pause', 'kill']);
   const words = fault === undefined ? t('Cut off', '切断') : t('Bring back', '接回');
   return (
@@ -193,7 +204,10 @@ function Cluster({ hands, overview }: { readonly hands: Hands; readonly overview
           title={t('Hurt a member', '弄坏一个成员')}
           hint={t('A second click heals.', '再点一次即可修复。') + (play.hasProcesses ? '' : noProcesses)}
         >
-          <MembersPicture overview={overview} tools={({ role, id }) => <MemberTools hands={hands} member={{ role, id }} />} />
+          <MembersPicture
+            overview={overview}
+            tools={({ role, id }) => <MemberTools hands={hands} member={{ role, id }} />}
+          />
         </Card>
         <Card
           title={t('Cut a link', '切断一条链路')}
@@ -257,7 +271,9 @@ function Story({ story }: Pick<Playground, 'story'>): VNode {
     <Card title={title}>
       <div class="pl-list" role="log" aria-label={title} tabIndex={0}>
         {story.length === 0 && (
-          <p class="empty">{t('What you do, and what the cluster does then, appears here.', '你的操作和集群的反应会显示在这里。')}</p>
+          <p class="empty">
+            {t('What you do, and what the cluster does then, appears here.', '你的操作和集群的反应会显示在这里。')}
+          </p>
         )}
         <ol class="pl-story">
           {story.map(({ number, atMs, health, text }) => (

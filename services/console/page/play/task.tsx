@@ -57,7 +57,10 @@ export function Task({ play, switchOf }: TaskProps): VNode {
           <State health={outcome.health}>{said(outcome.text)}</State>
         </p>
         <p class="hint">
-          {t('One column a second, the newest on the right. A dot is a vote. ', '每秒一列，最新的在右边。一个圆点是一票。')}
+          {t(
+            'One column a second, the newest on the right. A dot is a vote. ',
+            '每秒一列，最新的在右边。一个圆点是一票。',
+          )}
           <a href={linkTo('proposals', { log: PROBE_LOG })}>{t('See these proposals', '查看这些提议')}</a>
         </p>
       </div>
@@ -66,7 +69,13 @@ export function Task({ play, switchOf }: TaskProps): VNode {
 }
 
 /** Screen readers get the same from the outcome and the story. */
-function Strip({ beats, children }: { readonly beats: readonly Beat[]; readonly children: (beat: Beat) => VNode }): VNode {
+function Strip({
+  beats,
+  children,
+}: {
+  readonly beats: readonly Beat[];
+  readonly children: (beat: Beat) => VNode;
+}): VNode {
   return (
     <div class="pl-strip" aria-hidden="true">
       {Array.from({ length: BEATS_MAX }, (_, age) => {

@@ -44,7 +44,11 @@ export function Tours({ version }: { readonly version: unknown }): VNode {
               <li key={name}>
                 <a href={linkTo('play', { tour: name })}>{titleOf(name)}</a>
                 <p>{said(about)}</p>
-                {refusal !== null && <p class="hint">{t('Not on this cluster now. Open it to see why.', '此集群目前无法演示。打开可看原因。')}</p>}
+                {refusal !== null && (
+                  <p class="hint">
+                    {t('Not on this cluster now. Open it to see why.', '此集群目前无法演示。打开可看原因。')}
+                  </p>
+                )}
               </li>
             ))}
           </ul>
@@ -142,7 +146,8 @@ function Status({ tour }: { readonly tour: Tour }): VNode {
       </p>
     );
   if (state === 'failed') return <State health="bad">{noted}</State>;
-  if (state === 'stopped') return <State health="unknown">{noted + t(' Its faults are healed.', '它的故障已修复。')}</State>;
+  if (state === 'stopped')
+    return <State health="unknown">{noted + t(' Its faults are healed.', '它的故障已修复。')}</State>;
   if (state !== 'done') return <p class="muted">{t('The cluster is at work …', '集群正在工作……')}</p>;
   return (
     <p>

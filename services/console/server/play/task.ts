@@ -111,7 +111,10 @@ function chosenText({ value, voters, waitedMs }: Beat, { needed }: Seats): Told 
   const who = acceptorsText(voters);
   const takes = needed === null ? text('') : text(` It takes ${needed} votes.`, `需要 ${needed} 票。`);
   const by = isKnown ? text(`: ${who.en} voted.${takes.en}`, `：${who.zh} 投了票。${takes.zh}`) : text('.', '。');
-  return { health: 'good', text: text(`Value ${value} was chosen${after.en}${by.en}`, `值 ${value} ${after.zh}被选定${by.zh}`) };
+  return {
+    health: 'good',
+    text: text(`Value ${value} was chosen${after.en}${by.en}`, `值 ${value} ${after.zh}被选定${by.zh}`),
+  };
 }
 
 function stuckText({ value }: Beat, { acceptors, hasQuorum, needed }: Seats): Told {
@@ -124,7 +127,8 @@ function stuckText({ value }: Beat, { acceptors, hasQuorum, needed }: Seats): To
         `值 ${value} 在等待，尽管接受者够多。先得有领导者联系上它们。`,
       ),
     };
-  const takes = needed === null ? text('that is no quorum', '不构成法定人数') : text(`it takes ${needed}`, `而需要 ${needed} 个`);
+  const takes =
+    needed === null ? text('that is no quorum', '不构成法定人数') : text(`it takes ${needed}`, `而需要 ${needed} 个`);
   return {
     health: 'bad',
     text: text(

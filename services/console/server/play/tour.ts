@@ -34,7 +34,8 @@ export class RunningTour {
       signal: this.#stop.signal,
       heldMsMax: PAUSES_MAX * WAIT_MS_MAX,
       teller: (stage) => this.#tellerOn(stage),
-      onAgain: (why) => this.#set({ note: text(`Played again, with another log: ${why}.`, `换了一个日志重新演示：${why}。`) }),
+      onAgain: (why) =>
+        this.#set({ note: text(`Played again, with another log: ${why}.`, `换了一个日志重新演示：${why}。`) }),
       onClosed: () => this.#endScene?.(),
     }).then(
       () => this.#set({ state: 'done' }),
@@ -57,7 +58,10 @@ export class RunningTour {
 
   next(played: number): void {
     if (this.#tour.state !== 'waiting' || played !== this.#tour.scenes.length)
-      throw new SynodError('FAILED_PRECONDITION', `the tour does not wait after step ${played}: it has gone on, or ended`);
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `the tour does not wait after step ${played}: it has gone on, or ended`,
+      );
     this.#allowed = played + 1;
     this.#goOn?.();
   }
@@ -86,7 +90,9 @@ export class RunningTour {
       claim: (said, check) => this.#change(({ lines }) => ({ lines: [...lines, { text: said, check }] })),
       row: (row) => {
         if (this.#endScene === undefined) return;
-        this.#change(({ rows, rowsOmitted }) => chartOf([...rows, { ...row, from: [row.from], shaded: [] }], rowsOmitted));
+        this.#change(({ rows, rowsOmitted }) =>
+          chartOf([...rows, { ...row, from: [row.from], shaded: [] }], rowsOmitted),
+        );
       },
       end: () => this.#endScene?.(),
     };
