@@ -60,7 +60,8 @@ test(
     const { page, troubles } = await openTab(browser, `${served.url}#/play`);
     await click(page, 'Cut off acceptor 3');
     await click(page, 'Cancel');
-    expect([await inForce(), await values()]).toEqual([[], []]);
+    expect(await inForce()).toEqual([]);
+    await expect(values()).rejects.toThrow('is not known');
 
     await click(page, 'Start');
     await click(page, 'Let me play');

@@ -23,6 +23,8 @@ export class Ground {
   readonly #hurts: Hurts;
   #look: () => Promise<Look>;
   #seats: Seats = { acceptors: [], hasQuorum: null, needed: null };
+  /** Seats from before an act would explain a beat wrongly. */
+  #seen: 'fresh' | 'acting' | 'stale' = 'fresh';
   #probing: AbortController | undefined;
   #beats: Beat[] = [];
   #step: TaskStep = 'spare';
@@ -92,25 +94,36 @@ export class Ground {
   }
 
   async hurt(hurt: Hurt): Promise<void> {
-    await this.#hurts.make(hurt);
+    await this.#change(this.#hurts.make(hurt));
     const { en, zh } = hurtText(hurt);
     this.#acted(text(`Fault: ${en}.`, `故障：${zh}。`));
   }
 
   async heal(id: string | undefined): Promise<void> {
-    await this.#hurts.heal(id === undefined ? undefined : [id]);
+    await this.#change(this.#hurts.heal(id === undefined ? undefined : [id]));
     const hurt = id === undefined ? null : hurtOf(id);
     const { en, zh } = hurt === null ? text(id ?? 'all faults', id ?? '所有故障') : hurtText(hurt);
     this.#acted(text(`Healed: ${en}.`, `已修复：${zh}。`));
   }
 
+  async #change(act: Promise<void>): Promise<void> {
+    this.#seen = 'acting';
+    try {
+      await act;
+    } finally {
+      this.#seen = 'stale';
+      this.#look = this.#newLook();
+    }
+  }
+
   #acted(what: Text): void {
-    this.#look = this.#newLook();
     this.#actedAtMs = Date.now();
     this.#tell({ health: 'unknown', text: what });
   }
 
   #beat(beat: Beat): void {
+    this.#beats = [...this.#beats, beat].slice(-BEATS_MAX);
+    if (this.#seen !== 'fresh') return;
     const outcome = outcomeOf(beat, this.#seats);
     // A value that was proposed before the act says nothing about it.
     const isAnswer = this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + LOOK_MS / 2;
@@ -119,7 +132,6 @@ export class Ground {
       this.#actedAtMs = undefined;
     }
     this.#outcome = outcome;
-    this.#beats = [...this.#beats, beat].slice(-BEATS_MAX);
     this.#step = stepAfter(this.#step, beat, this.#seats);
   }
 
@@ -131,7 +143,9 @@ export class Ground {
   #newLook(): () => Promise<Look> {
     const look = shared(LOOK_MS, async () => {
       const seen = await this.#hurts.look();
-      if (this.#look === look) this.#seats = seatsOf(seen);
+      if (this.#look !== look) return seen;
+      this.#seats = seatsOf(seen);
+      if (this.#seen === 'stale') this.#seen = 'fresh';
       return seen;
     });
     return look;
