@@ -7,6 +7,7 @@ import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import type { Browser, Page } from 'playwright-core';
 import { PROBE_LOG, PROBE_SLOTS } from '../../services/console/api/play.ts';
 import type { RunningConsole } from '../../services/console/server/console.ts';
+import type { Processes } from '../../services/console/server/route.ts';
 import { startTestCluster } from '../../services/embedded/testing.ts';
 import type { TestCluster } from '../../services/embedded/testing.ts';
 import { faults } from '../../shared/client/faults.ts';
@@ -160,6 +161,31 @@ test(
     await own.close();
     expect(await inForce()).toEqual([]);
     await page.close();
+  },
+  LONG_MS,
+);
+
+test(
+  'a member that is killed through its parent is listed with an end, and healing starts it again',
+  async () => {
+    const processes: Processes = {
+      signal: (role, id) => cluster.kill(`${role}-${id}`),
+      revive: (role, id) => cluster.restart(`${role}-${id}`),
+      hurt: () =>
+        Promise.resolve(cluster.running.includes('acceptor-2') ? [] : [{ role: 'acceptor', id: 2, what: 'kill' }]),
+    };
+    const own = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints }, { processes });
+    const { page } = await openTab(browser, `${own.url}#/play`);
+    await click(page, 'Start');
+    await click(page, 'Let me play');
+    await click(page, 'Kill acceptor 2');
+    await page.getByText(/^ends in/).waitFor();
+    await outcome(page, /acceptors 1 and 3 voted/);
+    expect(cluster.running).not.toContain('acceptor-2');
+    await click(page, 'Bring back acceptor 2');
+    await outcome(page, /acceptors 1, 2 and 3 voted/);
+    await page.close();
+    await own.close();
   },
   LONG_MS,
 );

@@ -1,6 +1,6 @@
 /** The guided tours: the demonstrations of `synodctl demo`, one scene for each Next. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useEffect, useState } from 'preact/hooks';
 import type { Tour, TourName, TourScene } from '../../api/play.ts';
 import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
@@ -72,6 +72,10 @@ export function TourView({ name }: { readonly name: TourName }): VNode {
 function Played({ name, last }: { readonly name: TourName; readonly last: Tour | null }): VNode {
   const offer = useQuery('tours', {}, isRunning(last)).value?.find((each) => each.name === name);
   const tour = last?.name === name ? last : null;
+  // A new step must not begin below the window.
+  useEffect(() => {
+    if (isRunning(tour)) document.querySelector('.pl-scene:last-of-type')?.scrollIntoView({ block: 'start' });
+  }, [tour?.scenes.length]);
   if (tour === null && isRunning(last))
     return (
       <p class="card">
@@ -107,7 +111,7 @@ interface SceneProps {
 
 function Scene({ number, scene, lanes }: SceneProps): VNode {
   return (
-    <Card title={t(`Step ${number}`, `第 ${number} 步`)}>
+    <Card class="pl-scene" title={t(`Step ${number}`, `第 ${number} 步`)}>
       <div class="columns">
         <div class="stack">
           <p class="pl-told">{said(scene.text)}</p>
@@ -150,10 +154,10 @@ function Status({ tour }: { readonly tour: Tour }): VNode {
     return <State health="unknown">{noted + t(' Its faults are healed.', '它的故障已修复。')}</State>;
   if (state !== 'done') return <p class="muted">{t('The cluster is at work …', '集群正在工作……')}</p>;
   return (
-    <p>
+    <p class="row">
       <State health="good">
         {t(`All ${claims} statements match the members’ events.`, `全部 ${claims} 个论断都与成员的事件相符。`)}
-      </State>{' '}
+      </State>
       <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提议')}</a>
     </p>
   );
