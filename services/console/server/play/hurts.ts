@@ -105,7 +105,9 @@ export class Hurts {
     const id = idOf({ kind, member });
     clearTimeout(this.#revivals.get(id)?.timer);
     const timer = setTimeout(() => {
-      this.heal([id]).catch((error: unknown) => this.#setting.log.warn(`${id} is not healed: ${messageOf(error)}`));
+      this.heal([id]).catch((error: unknown) =>
+        this.#setting.log.warn({ id, why: messageOf(error) }, 'a fault is not healed'),
+      );
     }, FAULT_MS).unref();
     this.#revivals.set(id, { atMs: Date.now() + FAULT_MS, timer });
   }
