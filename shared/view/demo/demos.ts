@@ -101,7 +101,8 @@ export async function playDemo({ play, drawn, omitted }: Demo, reach: Reach, opt
     try {
       await stage.newLog();
       await play(stage);
-      return stage.end();
+      stage.end();
+      return;
     } catch (error) {
       if (options.signal.aborted) throw new DemoError('interrupted');
       if (!(error instanceof TooLateError) || tries >= TRIES_MAX) throw error;
