@@ -18,6 +18,10 @@ export const LONG = {
   'test/console/overview.test.ts': 30,
   'test/console/members.test.ts': 40,
   'test/console/store.test.ts': 30,
+  'test/console/play.test.ts': 25,
+  'test/console/local.test.ts': 35,
+  'test/console/login.test.ts': 12,
+  'test/console/overview.test.ts': 30,
   'test/deploy/compose.test.ts': 30,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
@@ -96,6 +100,7 @@ export const USUAL = {
   'test/integration/learner-peers.test.ts': 4,
   'test/integration/platform-grpc-js.test.ts': 4,
   'test/integration/proposer-links.test.ts': 8,
+  'test/unit/console/play.test.ts': 1,
   'test/integration/proposer.test.ts': 25,
   'test/integration/two-clusters.test.ts': 4,
   'test/integration/quorums.test.ts': 5,

@@ -2,8 +2,8 @@
  * The rows of a message-sequence chart: one for each thing that happened in a member, and one for each message where it was received.
  * One message to several members is one row, as long as nothing else happened to the later receivers in between.
  */
-import { memberShort } from '../../../shared/client/trace.ts';
-import type { Traced, TraceMember } from '../../../shared/client/trace.ts';
+import { memberShort } from '../../client/trace.ts';
+import type { Traced, TraceMember } from '../../client/trace.ts';
 import { describe, partOf, shortBallot } from './words.ts';
 import type { Part } from './words.ts';
 
@@ -18,6 +18,20 @@ export interface Row {
   readonly log: string;
   /** An acceptor's promise of the log that changed hands here: the proposer that has it now. */
   readonly promisedTo: number | undefined;
+}
+
+/** A row of a picture. Several members that did or sent the same may share it. */
+export interface Step extends Omit<Row, 'from' | 'to'> {
+  readonly from: readonly string[];
+  readonly to: readonly string[];
+  /** The lanes of members that are cut off or dead. */
+  readonly shaded: readonly string[];
+}
+
+export interface Scene {
+  /** Stands in a band above the steps. Without it, there is no band. */
+  readonly sentence?: string;
+  readonly steps: readonly Step[];
 }
 
 interface Open {
