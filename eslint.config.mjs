@@ -136,6 +136,19 @@ export default defineConfig(
     },
   },
   {
+    files: ['services/console/page/**/*.{ts,tsx}'],
+    rules: {
+      'no-restricted-syntax': [
+        'error',
+        {
+          selector:
+            ':matches(Identifier, JSXIdentifier)[name=/^(dangerouslySetInnerHTML|innerHTML|outerHTML|insertAdjacentHTML)$/]',
+          message: 'Strangers choose names, keys and values: show them as text, never as HTML.',
+        },
+      ],
+    },
+  },
+  {
     files: ['{deploy,test}/monitoring/**/*.ts'],
     // Dashboards of the first schema are called deprecated. They are what Grafana reads from files and ConfigMaps, of any age.
     rules: { '@typescript-eslint/no-deprecated': 'off' },

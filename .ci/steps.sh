@@ -100,6 +100,12 @@ system_packages() {
     command -v javac >/dev/null || missing+=(default-jdk-headless)
     command -v mvn >/dev/null || missing+=(maven)
   fi
+  # The console is tried in a real browser (test/console), which cannot lay out text without fonts, Latin and Chinese.
+  if [ -d test/console ]; then
+    [ -n "${SYNOD_CHROMIUM:-}" ] || command -v chromium chromium-browser google-chrome >/dev/null || missing+=(chromium)
+    [ -d /usr/share/fonts/truetype/dejavu ] || missing+=(fonts-dejavu-core)
+    [ -d /usr/share/fonts/truetype/wqy ] || missing+=(fonts-wqy-microhei)
+  fi
   [ ${#missing[@]} = 0 ] && return 0
   local root=()
   [ "$(id -u)" = 0 ] || root=(sudo -n)

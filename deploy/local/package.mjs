@@ -10,5 +10,7 @@ const COMPILED = /\.(js|js\.map|d\.ts)$/;
 const packed = ['shared', 'services'].flatMap((folder) =>
   readdirSync(join(ROOT, 'dist', folder), { recursive: true }).map((file) => join(folder, file)),
 );
-for (const file of packed)
+// The page of the console is bundled, not compiled file by file.
+const PAGE = join('services', 'console', 'static');
+for (const file of packed.filter((each) => !each.startsWith(PAGE)))
   if (COMPILED.test(file) && !existsSync(join(ROOT, file.replace(COMPILED, '.ts')))) rmSync(join(ROOT, 'dist', file));

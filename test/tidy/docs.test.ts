@@ -4,11 +4,11 @@ import { join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import { PLANTED_FAULTS } from '../sim/planted.ts';
 import { brokenLinkOf, parsePage } from './markdown.ts';
-import { ROOT, filesOf, textOf } from './source.ts';
+import { ROOT, filesOf, isTypeScript, textOf } from './source.ts';
 
 const MAP_BYTES_MAX = 12 * 1024;
 
-const sources = filesOf(ROOT, ['shared', 'services'], (path) => path.endsWith('.ts'));
+const sources = filesOf(ROOT, ['shared', 'services'], isTypeScript);
 const pages = filesOf(ROOT, ['.'], (path) => path.endsWith('.md') && path !== 'CHANGELOG.md');
 
 const sourcesNamed = (name: string): string[] => sources.filter((path) => `/${path}`.endsWith(`/${name}`));
@@ -18,7 +18,7 @@ const codesOf = (text: string): string[] => [...text.matchAll(/`([^`]+)`/g)].map
 function missing(text: string): string[] {
   let files: readonly string[] = [];
   return codesOf(text).filter((code) => {
-    if (code.endsWith('.ts')) {
+    if (isTypeScript(code)) {
       files = sourcesNamed(code);
       return files.length === 0;
     }
@@ -91,10 +91,10 @@ describe('README files beside the code', () => {
 
   test.each(readmes)('%s: names source files and private functions that exist', (path) => {
     const codes = codesOf(textOf(ROOT, path).replace(/^```[^]*?^```/gm, ''));
-    const files = codes.filter((code) => /^[\w./-]+\.ts$/.test(code));
+    const files = codes.filter((code) => /^[\w./-]+\.tsx?$/.test(code));
     expect(files.filter((name) => sourcesNamed(name).length === 0)).toEqual([]);
     const text = sources.map((source) => textOf(ROOT, source)).join('\n');
-    expect(codes.filter((code) => code.startsWith('#') && !text.includes(`${code}(`))).toEqual([]);
+    expect(codes.filter((code) => /^#\w/.test(code) && !text.includes(`${code}(`))).toEqual([]);
   });
 });
 

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { describe, expect, test } from '@jest/globals';
 import type { Import } from './source.ts';
-import { ROOT, filesOf, importsOf } from './source.ts';
+import { ROOT, filesOf, importsOf, isTypeScript } from './source.ts';
 
 /** Which shared rooms a room may import. What is not named here may not be. */
 const BELOW: Readonly<Record<string, readonly string[]>> = {
@@ -39,6 +39,20 @@ const OUTSIDE: Readonly<Record<string, RegExp>> = {
 /** What an embedded cluster may import of other services: the roles, without their programs. */
 const EMBEDDED = /^services\/(acceptor|proposer|learner)\/(?!main\.ts)/;
 
+const API = 'services/console/api/';
+const PAGE = 'services/console/page/';
+/** What is bundled into the page. An installed package does not have them, so no server may need them. */
+const OF_THE_PAGE = /^(preact|diff)(\/|$)/;
+
+/** The page runs in a browser and the rest in Node. They share only `api/`. */
+function consoleFault({ from, to, local }: Import): string | undefined {
+  if (from.startsWith(API)) return to.startsWith(API) ? undefined : `${from} imports ${to}: api imports only api`;
+  const isOfThePage = local ? to.startsWith(PAGE) : OF_THE_PAGE.test(to);
+  if (!from.startsWith(PAGE)) return isOfThePage ? `${from} imports ${to}: only the page may` : undefined;
+  const isAllowed = isOfThePage || to.startsWith(API);
+  return isAllowed ? undefined : `${from} imports ${to}: the page imports only api, page, preact and diff`;
+}
+
 function roomOf(path: string): { readonly top: string; readonly room: string } {
   const [top = '', room = ''] = path.split('/');
   return { top, room };
@@ -66,7 +80,7 @@ function fault({ from, to, local }: Import): string | undefined {
 
 function faults(root: string): string[] {
   return all(root)
-    .map(fault)
+    .map((each) => consoleFault(each) ?? fault(each))
     .filter((text): text is string => text !== undefined);
 }
 
@@ -91,7 +105,7 @@ function cycles(root: string): string[] {
 }
 
 function all(root: string): Import[] {
-  const files = filesOf(root, ['shared', 'services'], (path) => path.endsWith('.ts'));
+  const files = filesOf(root, ['shared', 'services'], isTypeScript);
   return files.flatMap((file) => importsOf(root, file));
 }
 
@@ -138,6 +152,17 @@ describe('planted faults are found', () => {
     ['a package in the heart', 'shared/paxos/a.ts', `import Denque from 'denque';`],
     ['Node in the journal', 'shared/journal/a.ts', `import { open } from 'node:fs/promises';`],
     ['a test that is needed to run', 'services/acceptor/a.ts', `import { b } from '../../test/support/b.ts';`],
+    ['a client that imports a view', 'shared/client/a.ts', `import { b } from '../view/b.ts';`],
+    ['a view that imports synodctl', 'shared/view/a.ts', `import { b } from '../../services/cli/b.ts';`],
+    ['a console that imports synodctl', 'services/console/server/a.ts', `import { b } from '../../cli/b.ts';`],
+    ['an api that imports its server', `${API}a.ts`, `import type { B } from '../server/b.ts';`],
+    ['an api that imports a shared room', `${API}a.ts`, `import type { B } from '../../../shared/base/b.ts';`],
+    ['an api that imports a package', `${API}a.ts`, `import { z } from 'zod';`],
+    ['a page that imports its server', `${PAGE}a.tsx`, `import type { B } from '../server/b.ts';`],
+    ['a page that imports a shared room', `${PAGE}a.tsx`, `import { b } from '../../../shared/view/b.ts';`],
+    ['a page that imports another package', `${PAGE}a.tsx`, `import { z } from 'zod';`],
+    ['a server that imports the page', 'services/console/server/a.ts', `import { b } from '../page/b.tsx';`],
+    ['a server that imports a package of the page', 'services/console/server/a.ts', `import { b } from 'diff';`],
   ])('%s', (_, path, text) => {
     expect(withTree({ [path]: text }, faults)).toHaveLength(1);
   });
@@ -158,6 +183,8 @@ describe('planted faults are found', () => {
       'shared/node/a.ts': `import type { B } from '../ports/b.ts';\nimport { c } from '../base/c.ts';`,
       'shared/journal/a.ts': `import { crc32 } from 'node:zlib';`,
       'services/embedded/a.ts': `import { b } from '../learner/b.ts';`,
+      [`${PAGE}a.tsx`]: `import { b } from 'preact/hooks';\nimport { c } from '../api/c.ts';\nimport { d } from './d.tsx';`,
+      'services/console/server/a.ts': `import { b } from '../api/b.ts';\nimport { c } from '../../../shared/view/c.ts';`,
       'services/learner/a.ts': `import { open } from 'lmdb';\nimport { b } from '../../shared/wire/b.ts';`,
     };
     expect(withTree(files, faults)).toEqual([]);

@@ -47,7 +47,7 @@ function tooLong(lengths: readonly Length[], max: number, allowed = ALLOWED): st
     .map(({ what, statements }) => `${what}: ${statements} statements`);
 }
 
-const paths = filesOf(ROOT, ['shared', 'services', 'deploy', 'bin'], (path) => /\.(ts|mjs)$/.test(path));
+const paths = filesOf(ROOT, ['shared', 'services', 'deploy', 'bin'], (path) => /\.(tsx?|mjs)$/.test(path));
 const all = paths.map((path) => lengthsOf(path, textOf(ROOT, path)));
 
 describe('lengths', () => {
@@ -72,6 +72,12 @@ describe('lengths', () => {
   test('what is back within the limits has no allowance any more', () => {
     const long = all.filter(({ file }) => file.statements > FILE_MAX).map(({ file }) => file.what);
     expect(Object.keys(ALLOWED).filter((what) => !long.includes(what))).toEqual([]);
+  });
+
+  test('the page of the console is counted, with the functions inside its JSX', () => {
+    expect(paths).toContain('services/console/page/main.tsx');
+    const { functions } = lengthsOf('x.tsx', `const a = <p onClick={() => { ${'b(); '.repeat(46)} }}>it's</p>;`);
+    expect(tooLong(functions, FUNCTION_MAX)).toEqual(['x.tsx (unnamed): 46 statements']);
   });
 
   test('a planted function of 46 statements is found, by its name', () => {

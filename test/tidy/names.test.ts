@@ -20,7 +20,7 @@ const REGISTRY =
   /\b(?!registry\.npmjs\.org)[\w-]*(registry|artifactory|nexus|verdaccio|mirror|pypi|proxy)[\w-]*\.[\w.-]+\.(com|org|net|io|dev|internal|local|corp)\b/i;
 
 const TEXT =
-  /(\.(ts|mjs|cjs|js|json|proto|md|ya?ml|sh|toml|css|html|svg|txt|editorconfig)|(^|\/)(Dockerfile|LICENSE|run|nightly|\.npmrc|\.gitignore))$/;
+  /(\.(tsx?|mjs|cjs|js|json|proto|md|ya?ml|sh|toml|css|html|svg|txt|editorconfig)|(^|\/)(Dockerfile|LICENSE|run|nightly|\.npmrc|\.gitignore))$/;
 
 function linesMatching(paths: readonly string[], pattern: RegExp, root = ROOT): string[] {
   return paths.flatMap((path) =>
@@ -33,7 +33,7 @@ function linesMatching(paths: readonly string[], pattern: RegExp, root = ROOT): 
 describe('words', () => {
   // The calls of etcd have etcd's words.
   const isOurs = (path: string): boolean =>
-    /\.(ts|proto)$/.test(path) && !/^(proto|services\/learner)\/etcd\//.test(path);
+    /\.(tsx?|proto)$/.test(path) && !/^(proto|services\/learner)\/etcd\//.test(path);
   const paths = filesOf(ROOT, ['shared', 'services', 'proto'], isOurs);
 
   test.each(OTHER_WORDS.map((word) => [word.say, word.pattern] as const))(
@@ -42,6 +42,10 @@ describe('words', () => {
       expect(linesMatching(paths, pattern)).toEqual([]);
     },
   );
+
+  test('the page of the console is read, too', () => {
+    expect(paths).toContain('services/console/page/main.tsx');
+  });
 
   test('the check sees the words that it looks for, and not their neighbours', () => {
     const seen = (text: string): boolean => OTHER_WORDS.some(({ pattern }) => pattern.test(text));

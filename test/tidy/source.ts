@@ -28,6 +28,9 @@ export function filesOf(root: string, folders: readonly string[], wanted: (path:
   return found.sort();
 }
 
+/** Whether a file is TypeScript. The page of the console has JSX in it. */
+export const isTypeScript = (path: string): boolean => /\.tsx?$/.test(path);
+
 export function textOf(root: string, path: string): string {
   return readFileSync(join(root, path), 'utf8');
 }
