@@ -294,7 +294,7 @@ export class SimAcceptor extends SimNode {
 
   #ports(start: number): ConfigurationsPorts {
     const { world } = this;
-    const tracer = world.watch?.begin(this.name, () => this.now());
+    const tracer = world.watch?.begin(this.name, () => world.schedule.now);
     const learnerOf = (name: string): number | undefined => world.learners.find((l) => l.name === name)?.id;
     const prng = world.stream(`${this.name} calls ${String(start)}`);
     const caller = { acceptor: this, clock: this.clock(), lives: () => this.lives(start), prng };

@@ -328,7 +328,7 @@ export class SimLearner extends SimNode {
     const { world, prng } = this;
     const start = this.startNumber;
     const clock = this.clock();
-    const tracer = world.watch?.begin(this.name, () => this.now());
+    const tracer = world.watch?.begin(this.name, () => world.schedule.now);
     const acceptors = this.#acceptors.map(({ id }) => id);
     return {
       clock,

@@ -8,11 +8,11 @@ import { Batch, type BatchResult } from './batch.ts';
 import { COVERED_FROM_SEEDS } from './coverage.ts';
 import { minimise } from './minimise.ts';
 import { describe, drawPlan } from './plan.ts';
-import { PLANTED_FAULTS } from './planted.ts';
-import { plantAll } from './planting.ts';
+import { PLANTED_FAULTS, type PlantedFault } from './planted.ts';
+import { Planter, plantAll } from './planting.ts';
 import { runPlan } from './world.ts';
 
-const HELP = `usage: npm run sim -- [--seeds N] [--from S] | --seed S [--keep 3,7-9] [--trace] | --planted
+const HELP = `usage: npm run sim -- [--seeds N] [--from S] | --seed S [--keep 3,7-9] [--trace] [--open] | --planted
 
 Runs whole clusters of the shipped machines in virtual time under faults drawn from a seed, and watches them from outside.
   --seeds N        how many seeds to run (default 200); a run says how many take a minute on this machine
@@ -25,8 +25,10 @@ Runs whole clusters of the shipped machines in virtual time under faults drawn f
   --seed S         one seed alone; it prints its plan
   --keep 3,7-9     with --seed: only these parts of its plan
   --trace          with --seed: everything that happened
+  --open           with --seed or --fault: write the trace into results/, and show it in the console until Ctrl-C
   --planted        plant one fault after the other into the shipped source, and say how many seeds it takes to find each
   --fault TEXT     with --planted: only the faults whose name begins with the text
+                   with --seed or --open: plant this one fault; without --seed, open the first seed that finds it
   --seeds-max N    with --planted: seeds for each fault (default 2000)
   --json           one line of JSON at the end, and nothing else on standard output
   --out FILE       write that JSON to a file
@@ -56,7 +58,7 @@ function parseFlags(): {
   keep: number[] | undefined;
   minimiseMs: number;
   seedsMax: number;
-  flags: Record<'keepGoing' | 'store' | 'changes' | 'trace' | 'planted' | 'json' | 'help', boolean>;
+  flags: Record<'keepGoing' | 'store' | 'changes' | 'trace' | 'open' | 'planted' | 'json' | 'help', boolean>;
   fault: string;
   out: string | undefined;
 } {
@@ -76,6 +78,7 @@ function parseFlags(): {
       store: flag,
       changes: flag,
       trace: flag,
+      open: flag,
       planted: flag,
       json: flag,
       help: flag,
@@ -104,6 +107,7 @@ function parseFlags(): {
       store: values.store,
       changes: values.changes,
       trace: values.trace,
+      open: values.open,
       planted: values.planted,
       json: values.json,
       help: values.help,
@@ -158,24 +162,29 @@ async function explain(seed: number, violation: string): Promise<object> {
   for (const [i, part] of short.parts.entries()) say(`    ${String(short.keep[i]).padStart(4)}  ${describe(part)}`);
   say(`  it ends in: ${short.violation}`);
   say(`  repeat: ${repeat}`);
+  say('  or look at it in the console, with --open in place of --trace');
   return { seed, violation, keep: short.keep, parts: short.parts, shortViolation: short.violation, repeat };
 }
 
-async function one(seed: number): Promise<number> {
+async function one(seed: number, run = runPlan): Promise<number> {
   const plan = drawPlan(seed);
   const { keep } = options;
-  if (!options.flags.trace) {
+  if (!options.flags.trace && !options.flags.open) {
     say(JSON.stringify(plan.setup));
     for (const [number, part] of plan.parts.entries())
       if (keep === undefined || keep.includes(number)) say(`${String(number).padStart(4)}  ${describe(part)}`);
   }
   const trace = options.flags.trace ? { trace: say } : {};
-  const result = await runPlan(plan, { ...trace, ...(keep === undefined ? {} : { keep }) });
+  // Loaded only now: the copies with planted faults have no console.
+  const showing = options.flags.open ? await import('./open.ts') : undefined;
+  const recorder = showing && new showing.Recorder();
+  const result = await run(plan, { ...trace, ...(keep && { keep }), ...(recorder && { watch: recorder }) });
   say(
     `seed ${String(seed)}: ${result.violation ?? 'nothing was broken'}; ${String(result.chosen)} slots chosen, ` +
       `${String(result.answered)} answers, ${String(result.reads)} reads, ${String(result.virtualMs)} virtual ms`,
   );
   give(result);
+  if (showing !== undefined && recorder !== undefined) await showing.open({ plan, keep, recorder, result }, say);
   return result.violation === undefined ? 0 : 1;
 }
 
@@ -245,10 +254,30 @@ async function many(): Promise<number> {
   return violations.length > 0 ? 1 : isNotRun ? 3 : 0;
 }
 
-async function planted(): Promise<number> {
+function namedFaults(): PlantedFault[] {
   const faults = PLANTED_FAULTS.filter(({ name }) => name.startsWith(options.fault));
   if (faults.length === 0) usage(`no planted fault begins with "${options.fault}"`);
-  const found = await plantAll(faults, {
+  return faults;
+}
+
+/** One seed with one planted fault: the seed that is named, or else the first that finds the fault. */
+async function onePlanted(): Promise<number> {
+  const faults = namedFaults();
+  const fault = faults.length === 1 ? faults[0] : faults.find(({ name }) => name === options.fault);
+  if (fault === undefined)
+    usage(`--fault must name one fault here, and these fit:\n${faults.map(({ name }) => `  ${name}\n`).join('')}`);
+  say(`planted: ${fault.name}`);
+  const planter = new Planter();
+  const seed = options.seed ?? (await planter.plant(fault, options.seedsMax, options.from)).seed;
+  const run = await planter.load(fault);
+  planter.close();
+  if (seed !== undefined) return one(seed, run);
+  say(`not found within ${String(options.seedsMax)} seeds; raise --seeds-max`);
+  return 1;
+}
+
+async function planted(): Promise<number> {
+  const found = await plantAll(namedFaults(), {
     seedsMax: options.seedsMax,
     workers: options.workers,
     onFound: (row) => {
@@ -268,8 +297,13 @@ async function main(): Promise<number> {
     process.stdout.write(`${HELP}\n`);
     return 0;
   }
-  if (options.flags.planted) return planted();
-  return options.seed === undefined ? many() : one(options.seed);
+  const { seed, fault, flags } = options;
+  if (flags.open && flags.json) usage('--open prints an address, which --json would hide; use --out for the result');
+  const isPlanted = flags.planted || fault !== '';
+  if (isPlanted && (flags.open || seed !== undefined)) return onePlanted();
+  if (flags.planted) return planted();
+  if (seed !== undefined) return one(seed);
+  return flags.open ? usage('--open needs --seed or --fault') : many();
 }
 
 // A copy of the sources that it made is removed at its exit.

@@ -17,7 +17,7 @@ import type { Setup } from './plan.ts';
 import type { Schedule } from './schedule.ts';
 import type { StoreOracle } from './store/oracle.ts';
 import type { QuorumSets } from './quorums.ts';
-import type { TraceWatch } from './trace-watch.ts';
+import type { Watch } from './trace-watch.ts';
 
 /** What the nodes share. */
 export interface World {
@@ -42,7 +42,7 @@ export interface World {
   /** The greatest trim floor of each log at any acceptor. */
   readonly floors: Map<string, number>;
   /** Follows the traces of all nodes, where a test wants them. */
-  readonly watch: TraceWatch | undefined;
+  readonly watch: Watch | undefined;
   /** A source of chance of its own, drawn from the seed and a name. */
   stream(name: string): Prng;
   /** The acceptors of a configuration, by position; undefined is the first. */

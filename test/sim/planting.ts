@@ -5,8 +5,10 @@
 import { spawn, type ChildProcess } from 'node:child_process';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import ts from 'typescript';
 import type { PlantedFault } from './planted.ts';
+import type { runPlan } from './world.ts';
 
 const FOLDERS = [
   ...['base', 'paxos', 'machine', 'ports', 'replica', 'store', 'node', 'wire', 'journal'].map(
@@ -27,6 +29,8 @@ export interface Found {
   readonly name: string;
   /** Seeds that it took, from 1 on. */
   readonly seeds: number;
+  /** The seed that found it. */
+  readonly seed: number | undefined;
   /** What was seen first, undefined when it was not found. */
   readonly violation: string | undefined;
 }
@@ -68,6 +72,23 @@ export class Planter {
 
   /** Runs up to so many seeds with the fault. Throws when its edit does not fit the source. */
   async plant(fault: PlantedFault, seedsMax: number, firstSeed = 1): Promise<Found> {
+    const folder = this.#copyWith(fault);
+    try {
+      const flags = ['--from', String(firstSeed), ...(fault.only === undefined ? [] : [fault.only])];
+      const { seeds, seed, violation } = await this.run(folder, seedsMax, flags);
+      return { name: fault.name, seeds, seed, violation };
+    } finally {
+      rmSync(folder, { recursive: true, force: true });
+    }
+  }
+
+  /** Loads the simulator with the fault into this process. */
+  async load(fault: PlantedFault): Promise<typeof runPlan> {
+    const { href } = pathToFileURL(join(this.#copyWith(fault), 'test/sim/world.js'));
+    return ((await import(href)) as { runPlan: typeof runPlan }).runPlan;
+  }
+
+  #copyWith(fault: PlantedFault): string {
     const folder = join(this.#work, fault.name.replace(/\W+/g, '-'));
     const texts = new Map<string, string>();
     for (const edit of [fault, ...(fault.also === undefined ? [] : [fault.also])]) {
@@ -82,13 +103,7 @@ export class Planter {
     }
     cpSync(this.clean, folder, { recursive: true });
     for (const [file, text] of texts) this.#write(folder, file, text);
-    try {
-      const flags = ['--from', String(firstSeed), ...(fault.only === undefined ? [] : [fault.only])];
-      const { seeds, violation } = await this.run(folder, seedsMax, flags);
-      return { name: fault.name, seeds, violation };
-    } finally {
-      rmSync(folder, { recursive: true, force: true });
-    }
+    return folder;
   }
 
   /** Runs seeds in a folder until one fails. */
@@ -96,7 +111,7 @@ export class Planter {
     folder: string,
     seeds: number,
     more: readonly string[] = [],
-  ): Promise<{ seeds: number; violation: string | undefined; chosen: number }> {
+  ): Promise<{ seeds: number; seed: number | undefined; violation: string | undefined; chosen: number }> {
     const flags = ['--seeds', String(seeds), '--workers', '1', '--minimise', '0', '--json', ...more];
     return new Promise((resolve, reject) => {
       const child = spawn(process.execPath, [join(folder, 'test/sim/main.js'), ...flags], {
@@ -112,8 +127,9 @@ export class Planter {
         this.#running.delete(child);
         if (out === '')
           return reject(new Error(`the simulator said nothing (exit ${String(code)}): ${err.slice(-2_000)}`));
-        const result = JSON.parse(out) as { seeds: number; chosen: number; violations: { violation: string }[] };
-        resolve({ seeds: result.seeds, violation: result.violations[0]?.violation, chosen: result.chosen });
+        const result = JSON.parse(out) as { seeds: number; chosen: number; violations: { seed: number; violation: string }[] };
+        const [first] = result.violations;
+        resolve({ seeds: result.seeds, seed: first?.seed, violation: first?.violation, chosen: result.chosen });
       });
     });
   }

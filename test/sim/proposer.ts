@@ -77,7 +77,7 @@ export class SimProposer extends SimNode {
   #nodePorts(): ProposerNodePorts {
     const { world } = this;
     const start = this.startNumber;
-    const tracer = world.watch?.begin(this.name, () => this.now());
+    const tracer = world.watch?.begin(this.name, () => world.schedule.now);
     const acceptors = world.membersOf(undefined).map((a) => a.id);
     const { soon, onFatal } = this.ports();
     return {

@@ -26,6 +26,9 @@ interface Account {
 
 type Tamper = (name: string, events: AnyTraceEvent[]) => AnyTraceEvent[];
 
+/** What a run tells whoever follows its traces. */
+export type Watch = Omit<TraceWatch, 'count'>;
+
 export class TraceWatch {
   readonly #queueEvents: number;
   readonly #followed = new Map<string, Followed>();

@@ -26,7 +26,7 @@ import { QuorumSets, settingOf } from './quorums.ts';
 import { Schedule } from './schedule.ts';
 import { StoreClients } from './store/clients.ts';
 import { StoreOracle } from './store/oracle.ts';
-import type { TraceWatch } from './trace-watch.ts';
+import type { Watch } from './trace-watch.ts';
 
 export interface SimResult {
   readonly seed: number;
@@ -44,7 +44,7 @@ export interface SimOptions {
   /** Called for whatever happens, for a trace. */
   readonly trace?: (line: string) => void;
   /** Follows the traces of all nodes and judges them at the end. */
-  readonly watch?: TraceWatch;
+  readonly watch?: Watch;
   /** Numbers of the parts of the plan that are kept; default all. */
   readonly keep?: readonly number[];
 }
@@ -83,7 +83,7 @@ class Run implements World {
   readonly learners: SimLearner[] = [];
   readonly holders: number;
   readonly floors = new Map<string, number>();
-  readonly watch: TraceWatch | undefined;
+  readonly watch: Watch | undefined;
   readonly #plan: Plan;
   readonly #options: SimOptions;
   readonly #clients: SimClient[] = [];

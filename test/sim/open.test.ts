@@ -1,0 +1,66 @@
+/** Goal: `--open` shows the run that the seed makes without it, also with a planted fault. Method: the command, as a process. */
+import { spawn } from 'node:child_process';
+import { once } from 'node:events';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { readRecording } from '../../shared/view/trace/recording.ts';
+import type { Recording } from '../../shared/view/trace/recording.ts';
+import { ROOT, built, eventually, runToEnd, scratch } from '../e2e/cluster.ts';
+
+const MAIN = join(ROOT, 'dist/test/sim/main.js');
+const { path: folder, remove } = scratch();
+
+beforeAll(built);
+afterAll(remove);
+
+/** What the command prints, and the recording that its console serves. */
+async function opened(...args: string[]): Promise<{ out: string; recording: Recording }> {
+  const child = spawn(process.execPath, [MAIN, ...args, '--open'], { cwd: folder });
+  const ended = once(child, 'close');
+  let out = '';
+  for (const stream of [child.stdout, child.stderr])
+    stream.setEncoding('utf8').on('data', (text: string) => (out += text));
+  try {
+    await eventually('the console runs', () => out.includes('Ctrl-C') || child.exitCode !== null, 500_000);
+    expect(out).toContain('The console shows it');
+    const page = await fetch(/http:\S+/.exec(out)![0]);
+    expect(await page.text()).toContain('<title>Synod</title>');
+    return { out, recording: await readRecording(join(folder, /^\S+\.jsonl/m.exec(out)![0])) };
+  } finally {
+    child.kill('SIGTERM');
+    await ended;
+  }
+}
+
+const verdictOf = (out: string): string | undefined => /^seed \d+: .*/m.exec(out)?.[0];
+
+test('a seed runs as it does without --open, and its recording has all roles and the faults', async () => {
+  const { out, recording } = await opened('--seed', '3');
+  expect(verdictOf(out)).toContain('nothing was broken');
+  expect(verdictOf(out)).toBe(verdictOf((await runToEnd([MAIN, '--seed', '3'])).out));
+  const { events, remarks } = recording;
+  expect(out).toContain(`has all ${events.length} events`);
+  expect(events.map(({ kind }) => kind)).toEqual(expect.arrayContaining(['proposed', 'voted', 'chosen', 'applied']));
+  // The clocks of the nodes drift and jump; the recording has the time of the world.
+  expect(events.filter(({ wallMs }, i) => wallMs < (events[i - 1]?.wallMs ?? 0))).toEqual([]);
+  expect(remarks.map(({ remark }) => remark).join('\n')).toMatch(/of the plan: [^]* ends\n[^]* starts again\n/);
+  expect(remarks.at(-1)?.remark).toBe('seed 3: nothing was broken');
+});
+
+test('with a planted fault, the first seed that finds it is opened, and its recording ends in the violation', async () => {
+  const { out, recording } = await opened('--fault', 'a phase-2 quorum one too small');
+  const last = recording.remarks.at(-1)!;
+  expect(last.remark).toMatch(/^seed \d+: \w+: /);
+  expect(verdictOf(out)).toContain(last.remark);
+  expect(recording.events.at(-1)!.wallMs).toBeLessThanOrEqual(last.wallMs);
+  // The control: that seed passes without the fault.
+  const seed = /\d+/.exec(last.remark)![0];
+  expect((await runToEnd([MAIN, '--seed', seed])).out).toContain('nothing was broken');
+});
+
+test.each([
+  [['--open'], '--open needs --seed or --fault'],
+  [['--open', '--fault', 'a '], '--fault must name one fault'],
+])('%j is refused', async (args, why) => {
+  expect(await runToEnd([MAIN, ...args])).toMatchObject({ code: 2, err: expect.stringContaining(why) });
+});

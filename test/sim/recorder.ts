@@ -1,0 +1,64 @@
+/** Follows the traces of all nodes of a run, and makes a recording of them (`shared/view/trace/recording.ts`). Its time is virtual. */
+import { TraceMerger } from '../../shared/client/trace-merge.ts';
+import type { Traced } from '../../shared/client/trace-merge.ts';
+import { Tracer } from '../../shared/node/trace/tracer.ts';
+import type { TraceQueue } from '../../shared/node/trace/tracer.ts';
+import { RECORDING_LIMITS, droppedLine, jsonLine, remarkLine } from '../../shared/view/trace/recording.ts';
+import type { Remark } from '../../shared/view/trace/recording.ts';
+import type { TraceMember } from '../../shared/wire/codec/trace.ts';
+import type { Watch } from './trace-watch.ts';
+
+const FILTER = { log: undefined, proposal: undefined, queueEvents: Infinity, values: true, idle: false };
+
+export class Recorder implements Watch {
+  /** One for each start of a node. */
+  readonly #starts: { readonly member: TraceMember; readonly queue: TraceQueue }[] = [];
+  readonly #running = new Map<string, () => void>();
+  readonly #remarks: Remark[] = [];
+
+  begin(name: string, now: () => number): Tracer {
+    const [role, id] = name.split('-');
+    const member = { role, id: Number(id) } as TraceMember;
+    const tracer = new Tracer(now);
+    const queue = tracer.follow(FILTER);
+    if (this.#starts.some((each) => each.member.role === role && each.member.id === member.id))
+      this.remark(now(), `${member.role} ${member.id} starts again`);
+    this.#starts.push({ member, queue });
+    this.#running.set(name, () => {
+      tracer.unfollow(queue);
+      this.remark(now(), `${member.role} ${member.id} ends`);
+    });
+    return tracer;
+  }
+
+  crash(name: string): void {
+    this.#running.get(name)?.();
+    this.#running.delete(name);
+  }
+
+  /** Adds what no member reports. `at`: virtual milliseconds. */
+  remark(at: number, text: string): void {
+    this.#remarks.push({ wallMs: at, remark: text.slice(0, 4_096) });
+  }
+
+  /** The lines of the recording, with as many of the last events as the console shows. Call it once, after the run. */
+  finish(): { readonly lines: string[]; readonly events: number; readonly dropped: number } {
+    const merger = new TraceMerger(0);
+    for (const { member, queue } of this.#starts)
+      for (const event of queue.take(Infinity)) merger.push({ ...event, member, wallMs: event.atMs } as Traced, 0);
+    const dropped = Math.max(0, merger.length - RECORDING_LIMITS.events);
+    const events = [...merger.take(Infinity)].slice(dropped);
+    const remarks = this.#remarks.sort((a, b) => a.wallMs - b.wallMs);
+    const lines = [droppedLine(dropped), ...events.map(jsonLine), ...remarks.map(remarkLine)];
+    return { lines, events: events.length, dropped };
+  }
+
+  // The rest serves a watch that compares the trace with what was done. A recorder keeps all events and judges nothing.
+  drain(): void {}
+  toAcceptor(): void {}
+  left(): void {}
+  noted(): void {}
+  judge(): string[] {
+    return [];
+  }
+}
