@@ -1,4 +1,4 @@
-# Synod on one machine in containers, with Prometheus and Grafana. For Docker (`docker compose`) or podman (`podman compose`):
+# Synod on one machine in containers, with the console, Prometheus and Grafana. For Docker (`docker compose`) or podman (`podman compose`):
 #
 #   docker compose --file deploy/compose/compose.yaml up --build --detach
 #   docker compose --file deploy/compose/compose.yaml exec proposer-1 synod ctl propose hello
@@ -6,6 +6,7 @@
 #   docker compose --file deploy/compose/compose.yaml down                # with --volumes: and forget all that was chosen
 #
 # Ports are those of npm start, on this machine alone: synodctl outside of it finds the cluster, too. Grafana is at http://127.0.0.1:3000.
+# The console is at http://127.0.0.1:7701; its log has the token to sign in with.
 name: synod
 
 x-role: &role
@@ -141,6 +142,23 @@ services:
     healthcheck: *learner-health
     ports: ['127.0.0.1:7302:7301', '127.0.0.1:8302:8301', '127.0.0.1:22379:2379']
     volumes: ['learner-2:/data']
+
+  console:
+    <<: *role
+    command: [console]
+    environment: { <<: *settings, SYNOD_LISTEN: '0.0.0.0:7701', SYNOD_ALLOW: none, SYNOD_ENDPOINT: 'learner-1:2379' }
+    healthcheck:
+      test:
+        [
+          'CMD',
+          'node',
+          '-e',
+          "fetch('http://127.0.0.1:7701/readyz').then(({ ok }) => process.exit(ok ? 0 : 1), () => process.exit(1))",
+        ]
+      interval: 5s
+      timeout: 5s
+      start_period: 60s
+    ports: ['127.0.0.1:7701:7701']
 
   prometheus:
     image: prom/prometheus:v3.5.0

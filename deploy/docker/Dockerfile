@@ -57,7 +57,7 @@ ENV PATH=/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin \
     UV_THREADPOOL_SIZE=8
 WORKDIR /synod
 USER 10001:10001
-EXPOSE 7101 7201 7301 8101 8201 8301
+EXPOSE 7101 7201 7301 7701 8101 8201 8301
 STOPSIGNAL SIGTERM
 ENTRYPOINT ["node", "/synod/bin/synod.mjs"]
 CMD ["--help"]

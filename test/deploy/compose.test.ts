@@ -6,6 +6,7 @@ import { describe, expect, test } from '@jest/globals';
 import type { IDeployment } from 'kubernetes-models/apps/v1';
 import { parse } from 'yaml';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
+import { consoleSettings } from '../../services/console/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { parseEndpoints } from '../../shared/view/endpoints.ts';
@@ -48,10 +49,10 @@ const members = Object.entries(compose.services).flatMap(([name, service]) => {
 });
 
 describe('compose.yaml', () => {
-  test('has three acceptors, two proposers, two learners, Prometheus and Grafana', () => {
+  test('has three acceptors, two proposers, two learners, the console, Prometheus and Grafana', () => {
     const count = (role: Role): number => members.filter((each) => each.role === role).length;
     expect(ROLES.map(count)).toEqual([3, 2, 2]);
-    expect(Object.keys(compose.services)).toHaveLength(9);
+    expect(Object.keys(compose.services)).toHaveLength(10);
   });
 
   test('the image is built by one service alone, for builds of one tag side by side fail', () => {
@@ -86,6 +87,16 @@ describe('compose.yaml', () => {
       expect(service.healthcheck!.test.at(-1)).toContain(`http://127.0.0.1:${String(port + 1_000)}/readyz`);
     },
   );
+
+  test('the console takes its settings, is read-only, and is published where npm start would have it', () => {
+    const { command, environment, ports } = compose.services['console']!;
+    expect([command, ports]).toEqual([['console'], ['127.0.0.1:7701:7701']]);
+    const endpoints = members[0]!.service.environment!['SYNOD_ENDPOINTS'];
+    expect(loadConfig(consoleSettings, { name: 'console', summary: '', argv: [], env: environment! })).toMatchObject({
+      warnings: [],
+      config: { listen: { host: '0.0.0.0', port: 7701 }, allow: [], endpoints },
+    });
+  });
 
   test('synodctl in a container finds all', () => {
     const { places } = parseEndpoints(members[0]!.service.environment!['SYNOD_ENDPOINTS']!, 'SYNOD_ENDPOINTS');

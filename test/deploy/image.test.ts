@@ -123,7 +123,7 @@ describe('the image', () => {
     expect(last.instructions).toContainEqual({ word: 'ARG', rest: `VERSION=${version}` });
     const label = assignments(last.instructions.find(({ word }) => word === 'LABEL')!);
     expect(label['org.opencontainers.image.licenses']).toBe('Apache-2.0');
-    expect(last.instructions).toContainEqual({ word: 'EXPOSE', rest: '7101 7201 7301 8101 8201 8301' });
+    expect(last.instructions).toContainEqual({ word: 'EXPOSE', rest: '7101 7201 7301 7701 8101 8201 8301' });
   });
 
   test('.dockerignore lets through what is copied, and nothing else', () => {

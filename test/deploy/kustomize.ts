@@ -13,7 +13,7 @@ export const KUBERNETES = join(ROOT, 'deploy', 'kubernetes');
 /** Folders below deploy/kubernetes that are applied as they are, by the name of their rendering. */
 export const APPLIED = { base: 'base', kind: 'overlays/kind', production: 'overlays/production' } as const;
 export type Applied = keyof typeof APPLIED;
-/** The last one changes what others add. */
+/** Rendered in every combination. The last one changes what others add. */
 export const COMPONENTS = [
   'monitoring',
   'network-policies',
@@ -64,7 +64,7 @@ export function kustomizeThat(kustomization: (at: (path: string) => string) => o
  * The objects of a copy of overlays/production, made as docs/kubernetes.md says: something else stands in its kustomization, and components
  * that are comments there are turned on.
  */
-export function copyOfProduction(changes: object, turnedOn: readonly (typeof COMPONENTS)[number][] = []): KubeObject[] {
+export function copyOfProduction(changes: object, turnedOn: readonly string[] = []): KubeObject[] {
   const production = join(KUBERNETES, APPLIED.production);
   const folder = mkdtempSync(join(tmpdir(), 'synod-copy-'));
   try {

@@ -256,12 +256,12 @@ describe('Prometheus and Grafana of kind', () => {
   const deployments = ofKind<Workload>(objects, 'Deployment');
 
   test('mount what there is', () => {
-    expect(deployments.map(({ metadata }) => metadata.name).sort()).toEqual(['grafana', 'prometheus', 'synod-scaler']);
+    expect(deployments.map(({ metadata }) => metadata.name).sort()).toEqual(['grafana', 'prometheus', 'synod-console', 'synod-scaler']);
     for (const { spec } of deployments) {
       const { volumes = [], containers } = spec.template.spec!;
       for (const { configMap } of volumes)
         if (configMap !== undefined) expect(configMaps.map(({ metadata }) => metadata.name)).toContain(configMap.name);
-      for (const { name, subPath } of containers[0]!.volumeMounts!) {
+      for (const { name, subPath } of containers[0]!.volumeMounts ?? []) {
         const volume = volumes.find((each) => each.name === name)!;
         const { data = {} } = configMaps.find(({ metadata }) => metadata.name === volume.configMap?.name) ?? {};
         // Without kubectl, ConfigMaps of deploy/monitoring are empty here.

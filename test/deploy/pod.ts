@@ -139,8 +139,10 @@ export class Pod {
   /** The settings that the process gets. */
   get env(): Record<string, string> {
     const { objects, ordinal, ip, world, env = {} } = this.#options;
-    const resolve = ({ value, valueFrom }: IEnvVar): string => {
+    const resolve = ({ name, value, valueFrom }: IEnvVar): string => {
       if (valueFrom === undefined) return value ?? '';
+      // A test gives what is in a Secret.
+      if (valueFrom.secretKeyRef !== undefined && env[name] !== undefined) return env[name];
       if (valueFrom.fieldRef?.fieldPath === "metadata.labels['apps.kubernetes.io/pod-index']") return String(ordinal);
       throw new Error(`not known here: ${JSON.stringify(valueFrom)}`);
     };
@@ -148,7 +150,9 @@ export class Pod {
       ({ configMapRef }) => configMapRef?.name === objects.config.metadata?.name,
     );
     const hasSecret = this.container.envFrom?.some(({ secretRef }) => secretRef?.name === 'synod') === true;
-    const own = (this.container.env ?? []).map((each) => [each.name, resolve(each)] as const);
+    const own = (this.container.env ?? [])
+      .filter(({ valueFrom }) => valueFrom?.secretKeyRef?.optional !== true)
+      .map((each) => [each.name, resolve(each)] as const);
     const all: Record<string, string> = {
       ...world.image.env,
       ...(shared === true ? objects.config.data : {}),

@@ -7,12 +7,14 @@ import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
 import { built, eventually } from '../e2e/cluster.ts';
 import { ROOT } from '../tidy/source.ts';
 import { ROLES, dialled } from './edges.ts';
 import { faultsOf, parseLines } from './judge.ts';
-import { PodCluster, statefulSet } from './pod-cluster.ts';
+import { nameOf } from './kustomize.ts';
+import { PodCluster, settingsOf, statefulSet } from './pod-cluster.ts';
 import type { StartOptions } from './pod-cluster.ts';
 import { podsMissing } from './pod.ts';
 import type { Executed, Pod } from './pod.ts';
@@ -84,6 +86,32 @@ described('pods', () => {
     const always = dialled().filter((edge) => edge !== 'learner → proposer');
     await eventually('all edges are there', () => always.every((edge) => cluster.edges().has(edge)));
     expect([...cluster.edges()].filter((edge) => !dialled().includes(edge))).toEqual([]);
+  });
+
+  test('the console answers its probes, serves its page, and shows the cluster only for the token of its Secret', async () => {
+    const set = cluster.objects.find((each) => nameOf(each) === 'Deployment/synod-console') as IStatefulSet;
+    const token = 'the-token-of-the-secret';
+    const objects = { set, config: settingsOf(cluster.objects) };
+    const pod = cluster.run({ objects, ordinal: 1, ip: `${cluster.prefix}.4.1`, env: { SYNOD_TOKEN: token } });
+    const ask = (name: string, shown: string): Promise<Response> =>
+      fetch(`http://${pod.ip}:7701/api/${name}`, {
+        method: 'POST',
+        headers: { authorization: `Bearer ${shown}`, 'content-type': 'application/json' },
+        body: '{}',
+      });
+    try {
+      await cluster.ready(pod);
+      for (const probe of [pod.container.startupProbe, pod.container.livenessProbe])
+        expect(await pod.probe(probe)).toMatchObject({ status: 200 });
+      expect((await fetch(`http://${pod.ip}:7701/main.js`, { method: 'HEAD' })).status).toBe(200);
+      expect(await (await ask('session', token)).json()).toMatchObject({ source: 'cluster', rights: [] });
+      //OVERVIEW
+    } finally {
+      await pod.terminate();
+    }
+    expect(await pod.ended()).toBe(0);
+    expect(pod.log).not.toContain(token);
+    expect(pod.log).not.toMatch(/did you mean|"level":"(error|fatal)"/);
   });
 
   test('a learner that is scaled up is found by the others, and may go again', async () => {

@@ -116,8 +116,8 @@ rendering('the component etcd', () => {
     expect(parseObjects(text).flatMap(invalid)).toEqual([]);
     expect(text.match(/port: 2379|containerPort: 2379|value: 0\.0\.0\.0:2379/g)).toEqual([
       ...['port: 2379', 'value: 0.0.0.0:2379', 'containerPort: 2379'],
-      // Out of the pods of clients, proposers and synodctl, and from each of them into those of learners.
-      ...Array.from({ length: 6 }, () => 'port: 2379'),
+      // Out of the pods of clients, proposers, synodctl and the console, and from each of them into those of learners.
+      ...Array.from({ length: 8 }, () => 'port: 2379'),
     ]);
   });
 });

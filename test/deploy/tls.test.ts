@@ -169,10 +169,10 @@ rendering.each([
     expect(named(secretOf(spec!)).spec.uris).toEqual([`spiffe://${cluster}/operator/scaler`]);
   });
 
-  test('makes those of operators, a client and Prometheus, which are no servers', () => {
+  test('makes those of operators, a client, the console and Prometheus, which are no servers', () => {
     const others = certificates.filter(({ spec }) => spec.isCA !== true && spec.dnsNames === undefined);
     expect(others.map(({ spec }) => spec.uris).sort()).toEqual(
-      ['client/example', 'operator/ctl', 'operator/scaler', 'reader/prometheus'].map((id) => [
+      ['client/example', 'operator/ctl', 'operator/scaler', 'reader/console', 'reader/prometheus'].map((id) => [
         `spiffe://${cluster}/${id}`,
       ]),
     );

@@ -88,7 +88,7 @@ describe('the installed package', () => {
     const OF_DEVELOPMENT = /(^|\/)test(\/|$)|\.test\.|(?<!\.d)\.ts$|\.map$|tsconfig|tsbuildinfo|eslint|prepare\.mjs/;
     expect(files.filter((file) => !file.startsWith('node_modules') && OF_DEVELOPMENT.test(file))).toEqual([]);
     const packages = readdirSync(join(project, 'node_modules'));
-    expect(packages.filter((name) => /^(jest|typescript|eslint|prettier|ts-proto)$/.test(name))).toEqual([]);
+    expect(packages.filter((name) => /^(jest|typescript|eslint|prettier|ts-proto|esbuild|preact)$/.test(name))).toEqual([]);
   });
 
   test.each(['synod', 'synodctl'])('brings the command %s', (name) => {
@@ -154,6 +154,20 @@ describe('with the cluster of synod start', () => {
     const second = await eventually('another worker leads', () => leading().find((each) => each !== first));
     const tokenOf = ({ out }: typeof first): number => Number(/token (\d+)/.exec(out())?.[1]);
     expect(tokenOf(second)).toBeGreaterThan(tokenOf(first));
+  });
+
+  test('synod console serves its page, which is packed with the licences of what it contains', async () => {
+    const { child, out } = start('node_modules/.bin/synod', 'console', '--listen', '127.0.0.1:0');
+    await eventually('the console runs', () => /The console is at \S+\n/.test(out()) || child.exitCode !== null);
+    expect(out()).toContain('The console is at');
+    const url = /The console is at (\S+)/.exec(out())![1]!;
+    const page = join(installed, 'dist/services/console/static');
+    const html = await (await fetch(url)).text();
+    const linked = [...html.matchAll(/(?:src|href)="([^"]+)"/g)].map(([, name]) => name!);
+    expect(linked).toContain('main.js');
+    for (const name of linked)
+      expect(await (await fetch(new URL(name, url))).text()).toBe(readFileSync(join(page, name), 'utf8'));
+    expect(readFileSync(join(page, 'licences.txt'), 'utf8')).toMatch(/^preact \d[^]*Permission is hereby granted/m);
   });
 
   test('every example of the reference runs, and the program ends by itself', () => {

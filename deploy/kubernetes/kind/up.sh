@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# A Kubernetes of three nodes in containers, with Synod, Prometheus and Grafana on it.
+# A Kubernetes of three nodes in containers, with Synod, its console, Prometheus and Grafana on it.
 # shellcheck source-path=SCRIPTDIR source=common.sh
 . "$(dirname "$0")/common.sh"
 
@@ -64,12 +64,15 @@ else
 fi
 
 kubectl --context "$CONTEXT" apply -k "$here/../overlays/kind"
+if ! on_cluster get secret synod-console >/dev/null 2>&1; then
+  on_cluster create secret generic synod-console --from-literal="SYNOD_TOKEN=$(od -An -N32 -tx1 /dev/urandom | tr -d ' \n')"
+fi
 if [ "$existed" = true ] && [ "$build" = true ]; then
   # The image has the tag that it had: only pods that are made anew take the new one.
-  on_cluster rollout restart statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-scaler
+  on_cluster rollout restart statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-scaler deployment/synod-console
 fi
 echo "Waiting until all pods are ready …"
-for workload in statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-scaler deployment/prometheus deployment/grafana; do
+for workload in statefulset/synod-acceptor statefulset/synod-proposer statefulset/synod-learner deployment/synod-scaler deployment/synod-console deployment/prometheus deployment/grafana; do
   if ! on_cluster rollout status "$workload" --timeout=300s; then
     on_cluster get pods --output wide >&2
     fail 1 "$workload is not ready; see: kubectl --context $CONTEXT --namespace $NAMESPACE describe pods"
@@ -83,6 +86,10 @@ Synod runs in namespace $NAMESPACE of kind cluster $CLUSTER (context $CONTEXT).
   for clients in the cluster   synod-propose.$NAMESPACE.svc:7201 (proposals), synod-read.$NAMESPACE.svc:7301 (reads);
                                network policies let in pods with the label synod-client=true
   Prometheus, Grafana          prometheus.$NAMESPACE.svc:9090, grafana.$NAMESPACE.svc:3000
+
+The console, at http://127.0.0.1:7701. It asks for the token that the first command prints:
+  kubectl --context $CONTEXT -n $NAMESPACE get secret synod-console --output 'go-template={{.data.SYNOD_TOKEN | base64decode}}'
+  kubectl --context $CONTEXT -n $NAMESPACE port-forward deployment/synod-console 7701
 
 Try:
   kubectl --context $CONTEXT -n $NAMESPACE exec synod-proposer-1 -- synod ctl propose hello

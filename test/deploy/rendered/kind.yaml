@@ -22,6 +22,13 @@ apiVersion: v1
 automountServiceAccountToken: false
 kind: ServiceAccount
 metadata:
+  name: synod-console
+  namespace: synod
+---
+apiVersion: v1
+automountServiceAccountToken: false
+kind: ServiceAccount
+metadata:
   name: synod-scaler
   namespace: synod
 ---
@@ -542,6 +549,109 @@ spec:
         - emptyDir:
             sizeLimit: 2Gi
           name: data
+---
+apiVersion: apps/v1
+kind: Deployment
+metadata:
+  labels:
+    app.kubernetes.io/name: synod-console
+  name: synod-console
+  namespace: synod
+spec:
+  replicas: 1
+  selector:
+    matchLabels:
+      app.kubernetes.io/name: synod-console
+  template:
+    metadata:
+      labels:
+        app.kubernetes.io/name: synod-console
+    spec:
+      automountServiceAccountToken: false
+      containers:
+        - args:
+            - console
+          env:
+            - name: SYNOD_LISTEN
+              value: 0.0.0.0:7701
+            - name: SYNOD_ALLOW
+              value: none
+            - name: SYNOD_TOKEN
+              valueFrom:
+                secretKeyRef:
+                  key: SYNOD_TOKEN
+                  name: synod-console
+            - name: SYNOD_USER
+              valueFrom:
+                secretKeyRef:
+                  key: SYNOD_USER
+                  name: synod-console
+                  optional: true
+            - name: NODE_OPTIONS
+              value: --disable-proto=delete --max-old-space-size=320
+          envFrom:
+            - configMapRef:
+                name: synod-gbk2766tdb
+          image: synod:kind
+          imagePullPolicy: IfNotPresent
+          livenessProbe:
+            failureThreshold: 6
+            httpGet:
+              path: /healthz
+              port: http
+            periodSeconds: 10
+            timeoutSeconds: 5
+          name: console
+          ports:
+            - containerPort: 7701
+              name: http
+          readinessProbe:
+            failureThreshold: 3
+            httpGet:
+              path: /readyz
+              port: http
+            periodSeconds: 5
+            timeoutSeconds: 3
+          resources:
+            limits:
+              cpu: "1"
+              memory: 512Mi
+            requests:
+              cpu: 20m
+              memory: 128Mi
+          securityContext:
+            allowPrivilegeEscalation: false
+            capabilities:
+              drop:
+                - ALL
+            readOnlyRootFilesystem: true
+          startupProbe:
+            failureThreshold: 60
+            httpGet:
+              path: /healthz
+              port: http
+            periodSeconds: 2
+            timeoutSeconds: 5
+          terminationMessagePolicy: FallbackToLogsOnError
+      enableServiceLinks: false
+      securityContext:
+        fsGroup: 10001
+        runAsGroup: 10001
+        runAsNonRoot: true
+        runAsUser: 10001
+        seccompProfile:
+          type: RuntimeDefault
+      serviceAccountName: synod-console
+      terminationGracePeriodSeconds: 10
+      tolerations:
+        - effect: NoExecute
+          key: node.kubernetes.io/unreachable
+          operator: Exists
+          tolerationSeconds: 10
+        - effect: NoExecute
+          key: node.kubernetes.io/not-ready
+          operator: Exists
+          tolerationSeconds: 10
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -1322,6 +1432,54 @@ spec:
   podSelector:
     matchLabels:
       app.kubernetes.io/component: proposer
+      app.kubernetes.io/name: synod
+  policyTypes:
+    - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: console-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 7101
+          protocol: TCP
+        - port: 7201
+          protocol: TCP
+        - port: 7301
+          protocol: TCP
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod-console
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: console-ingress
+  namespace: synod
+spec:
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod-console
+      ports:
+        - port: 7101
+          protocol: TCP
+        - port: 7201
+          protocol: TCP
+        - port: 7301
+          protocol: TCP
+  podSelector:
+    matchLabels:
       app.kubernetes.io/name: synod
   policyTypes:
     - Ingress

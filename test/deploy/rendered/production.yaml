@@ -1050,6 +1050,54 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
+  name: console-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 7101
+          protocol: TCP
+        - port: 7201
+          protocol: TCP
+        - port: 7301
+          protocol: TCP
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod-console
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: console-ingress
+  namespace: synod
+spec:
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod-console
+      ports:
+        - port: 7101
+          protocol: TCP
+        - port: 7201
+          protocol: TCP
+        - port: 7301
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod
+  policyTypes:
+    - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
   name: ctl-egress
   namespace: synod
 spec:

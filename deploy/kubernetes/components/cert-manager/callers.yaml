@@ -1,5 +1,5 @@
-# Those who call members: people in the pod synod-ctl, the scaler, Prometheus, and a program as an example. Each program should have a
-# certificate of its own, with another name after `client/`.
+# Those who call members: people in the pod synod-ctl, the scaler, the console, Prometheus, and a program as an example. Each program
+# should have a certificate of its own, with another name after `client/`.
 apiVersion: cert-manager.io/v1
 kind: Certificate
 metadata:
@@ -29,6 +29,26 @@ metadata:
 spec:
   secretName: synod-scaler-tls
   uris: ['spiffe://synod/operator/scaler']
+  usages: [digital signature, client auth]
+  duration: 2160h # 90 days
+  renewBefore: 720h
+  privateKey:
+    algorithm: ECDSA
+    size: 256
+    rotationPolicy: Always
+  issuerRef:
+    kind: Issuer
+    name: synod
+---
+apiVersion: cert-manager.io/v1
+kind: Certificate
+metadata:
+  name: synod-console-tls
+  labels:
+    app.kubernetes.io/name: synod
+spec:
+  secretName: synod-console-tls
+  uris: ['spiffe://synod/reader/console']
   usages: [digital signature, client auth]
   duration: 2160h # 90 days
   renewBefore: 720h

@@ -1,8 +1,10 @@
-# Learners serve clients of etcd at port 2379 (docs/etcd.md). List this component after network-policies and tls, whose objects it changes.
+# Learners serve clients of etcd at port 2379 (docs/etcd.md). List this component after network-policies, console and tls, which it changes.
 #
 # Each further store (`synodctl store create`) is served 10 ports higher: add those ports in the same places.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
+configurations:
+  - references.yaml
 patches:
   - target:
       kind: StatefulSet
@@ -28,17 +30,31 @@ patches:
       - op: add
         path: /spec/ports/-
         value: { name: etcd, port: 2379, targetPort: etcd }
-  # Also for `synod ctl kv` and `snapshot`, which run in the pod of a proposer or, with TLS, in their own.
+  # With the namespace, as the certificates of learners have that name.
+  - target:
+      kind: Deployment
+      name: synod-console
+    patch: |-
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: STORE_SERVICE, value: synod-read }
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: SYNOD_ENDPOINT, value: '$(STORE_SERVICE).$(POD_NAMESPACE):2379' }
+  # Also for `synod ctl kv` and `snapshot`, which run in the pod of a proposer or, with TLS, in their own; and for the console.
   - target:
       kind: NetworkPolicy
-      name: client-to-learner-ingress|proposer-to-learner-ingress|ctl-ingress
+      name: client-to-learner-ingress|proposer-to-learner-ingress|ctl-ingress|console-ingress
     patch: |-
       - op: add
         path: /spec/ingress/0/ports/-
         value: { protocol: TCP, port: 2379 }
   - target:
       kind: NetworkPolicy
-      name: client-egress|proposer-to-learner-egress|ctl-egress
+      name: client-egress|proposer-to-learner-egress|ctl-egress|console-egress
     patch: |-
       - op: add
         path: /spec/egress/0/ports/-

@@ -13,6 +13,7 @@ resources:
   - client-egress.yaml
   - client-to-learner.yaml
   - client-to-proposer.yaml
+  - console.yaml
   - ctl.yaml
   - learner-to-acceptor.yaml
   - learner-to-learner.yaml

@@ -1,8 +1,8 @@
 # TLS for every connection: members, clients, people and Prometheus show certificates. They are in Secrets, which the component
 # cert-manager makes; docs/kubernetes.md says how to make them without it.
 #
-# List this component after network-policies, scaler and monitoring, which it changes. Members with TLS and members without it cannot talk
-# to one another: stop all of them before you add or remove it.
+# List this component after network-policies, scaler, console and monitoring, which it changes. Members with TLS and members without it
+# cannot talk to one another: stop all of them before you add or remove it.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 resources:
@@ -29,6 +29,20 @@ patches:
       - op: add
         path: /spec/template/spec/volumes/-
         value: { name: tls, secret: { secretName: synod-scaler-tls, defaultMode: 288 } }
+  - target:
+      kind: Deployment
+      name: synod-console
+    patch: |-
+      apiVersion: apps/v1
+      kind: Deployment
+      metadata: { name: synod-console }
+      spec:
+        template:
+          spec:
+            containers:
+              - name: console
+                volumeMounts: [{ name: tls, mountPath: /tls, readOnly: true }]
+            volumes: [{ name: tls, secret: { secretName: synod-console-tls, defaultMode: 288 } }]
   # The kubelet checks no certificate and shows none; /livez and /readyz ask for none.
   - target:
       kind: StatefulSet

@@ -1,4 +1,4 @@
-# Small, for one machine: kind/up.sh applies it. With Prometheus and Grafana.
+# Small, for one machine: kind/up.sh applies it. With the console, Prometheus and Grafana.
 apiVersion: kustomize.config.k8s.io/v1beta1
 kind: Kustomization
 namespace: synod
@@ -11,6 +11,7 @@ components:
   - ../../components/topology-spread
   - ../../components/network-policies
   - ../../components/scaler
+  - ../../components/console
 images:
   - name: synod
     newTag: kind

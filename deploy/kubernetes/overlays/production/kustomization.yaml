@@ -1,7 +1,7 @@
 # Five acceptors over three zones (two may be lost), three proposers, three learners, network policies. For a cluster with at least five nodes in
 # three zones whose network enforces policies.
 #
-# TRAFFIC IS NOT ENCRYPTED until you turn on TLS with the last two components below (docs/kubernetes.md). Until then, only the secret of
+# TRAFFIC IS NOT ENCRYPTED until you turn on TLS with the components cert-manager and tls (docs/kubernetes.md). Until then, only the secret of
 # the members and the network policies keep others out.
 #
 # Copy this folder, and set in the copy: images (where yours is, by digest), SYNOD_CLUSTER, storageClassName, sizes; namespace, namePrefix,
@@ -18,11 +18,15 @@ components:
   - ../../components/topology-spread
   - ../../components/network-policies
   - ../../components/scaler
+  # The console, read-only. It needs a Secret (docs/console/deploy.md):
+  # - ../../components/console
   # Where the Prometheus operator runs:
   # - ../../components/monitoring
   # For TLS, after the others: certificates by cert-manager (or by hand), and the roles that use them.
   # - ../../components/cert-manager
   # - ../../components/tls
+  # To let the users of the console change keys, leaders and acceptors:
+  # - ../../components/console-operator
   # To serve clients of etcd, after all others:
   # - ../../components/etcd
 images:
@@ -58,10 +62,10 @@ patches:
       - op: replace
         path: /spec/maxUnavailable
         value: 2
-  # Otherwise Synod's own pods could preempt the scaler.
+  # Otherwise Synod's own pods could preempt the scaler and the console.
   - target:
       kind: Deployment
-      name: synod-scaler
+      name: synod-scaler|synod-console
     patch: |-
       - op: add
         path: /spec/template/spec/priorityClassName

@@ -1,0 +1,13 @@
+# Lets everybody who has the token of the console change keys, leaders and acceptors (docs/console/deploy.md). List this component after
+# console and cert-manager, which it changes.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+patches:
+  - path: console.yaml
+  - target:
+      kind: Certificate
+      name: synod-console-tls
+    patch: |-
+      - op: replace
+        path: /spec/uris/0
+        value: spiffe://synod/operator/console

@@ -1,0 +1,10 @@
+# The console, read-only (docs/console/deploy.md). It needs a Secret with the token of its users:
+#
+#   kubectl -n synod create secret generic synod-console --from-literal=SYNOD_TOKEN=$(openssl rand -hex 32)
+#   kubectl -n synod port-forward deployment/synod-console 7701
+#
+# List this component before tls, which gives it a certificate.
+apiVersion: kustomize.config.k8s.io/v1alpha1
+kind: Component
+resources:
+  - console.yaml
