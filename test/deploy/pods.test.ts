@@ -42,6 +42,13 @@ described('pods', () => {
   const propose = (value: string): Promise<Executed> =>
     cluster.pod('proposer', 1).exec([...SYNODCTL, 'propose', value, '--json', '--timeout', '300']);
 
+  const token = 'the-token-of-the-secret';
+  function startConsole(env: Record<string, string> = {}): Pod {
+    const set = cluster.objects.find((each) => nameOf(each) === 'Deployment/synod-console') as IStatefulSet;
+    const objects = { set, config: settingsOf(cluster.objects) };
+    return cluster.run({ objects, ordinal: 1, ip: `${cluster.prefix}.4.1`, env: { SYNOD_TOKEN: token, ...env } });
+  }
+
   const sentence = (text: string): string => text.trim().split('\n').at(-1) ?? '';
 
   test('of every role start, answer the startup and the liveness probe, and become ready', async () => {
@@ -89,10 +96,7 @@ described('pods', () => {
   });
 
   test('the console answers its probes, serves its page, and shows the cluster only for the token of its Secret', async () => {
-    const set = cluster.objects.find((each) => nameOf(each) === 'Deployment/synod-console') as IStatefulSet;
-    const token = 'the-token-of-the-secret';
-    const objects = { set, config: settingsOf(cluster.objects) };
-    const pod = cluster.run({ objects, ordinal: 1, ip: `${cluster.prefix}.4.1`, env: { SYNOD_TOKEN: token } });
+    const pod = startConsole();
     const ask = (name: string, shown: string): Promise<Response> =>
       fetch(`http://${pod.ip}:7701/api/${name}`, {
         method: 'POST',
@@ -105,13 +109,23 @@ described('pods', () => {
         expect(await pod.probe(probe)).toMatchObject({ status: 200 });
       expect((await fetch(`http://${pod.ip}:7701/main.js`, { method: 'HEAD' })).status).toBe(200);
       expect(await (await ask('session', token)).json()).toMatchObject({ source: 'cluster', rights: [] });
-      //OVERVIEW
+      expect((await ask('session', 'not-the-token-of-the-secret')).status).toBe(401);
+      const feed = (await ask('overview', token)).body!.pipeThrough(new TextDecoderStream());
+      let told = '';
+      for await (const text of feed) if ((told += text).includes('"canDecide":true')) break;
+      expect(told).toContain('"canDecide":true');
     } finally {
       await pod.terminate();
     }
     expect(await pod.ended()).toBe(0);
     expect(pod.log).not.toContain(token);
     expect(pod.log).not.toMatch(/did you mean|"level":"(error|fatal)"/);
+  });
+
+  test('the console becomes ready even if DNS knows no member', async () => {
+    const pod = startConsole({ SYNOD_ENDPOINTS: 'acceptor=dns:nowhere:7101' });
+    await cluster.ready(pod);
+    await pod.terminate();
   });
 
   test('a learner that is scaled up is found by the others, and may go again', async () => {

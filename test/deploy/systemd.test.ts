@@ -9,6 +9,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
+import { consoleSettings } from '../../services/console/config.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { loadConfig } from '../../shared/platform/config/load.ts';
@@ -18,17 +19,22 @@ import { built, eventually } from '../e2e/cluster.ts';
 import { freePorts } from '../support/ports.ts';
 import { ROOT, textOf } from '../tidy/source.ts';
 import { ROLES } from './edges.ts';
-import type { Role } from './edges.ts';
 
 jest.setTimeout(180_000);
 
 const FOLDER = 'deploy/systemd';
 const SETTINGS = { acceptor: acceptorSettings, proposer: proposerSettings, learner: learnerSettings };
 
+const UNITS = [...ROLES, 'console'] as const;
+type Unit = (typeof UNITS)[number];
+
+/** The name of its file; with an id, that of a unit that runs. */
+const nameOf = (role: Unit, id = ''): string => `synod-${role}${role === 'console' ? '' : `@${id}`}.service`;
+
 /** The lines of a unit: `Name=value`, each name with all its values, `%i` as 1. */
-function unitOf(role: Role): Map<string, string[]> {
+function unitOf(role: Unit): Map<string, string[]> {
   const unit = new Map<string, string[]>();
-  for (const line of textOf(ROOT, `${FOLDER}/synod-${role}@.service`).split('\n')) {
+  for (const line of textOf(ROOT, `${FOLDER}/${nameOf(role)}`).split('\n')) {
     const [, name, value = ''] = /^(\w+)=(.*)$/.exec(line) ?? [];
     if (name !== undefined) unit.set(name, [...(unit.get(name) ?? []), value.replaceAll('%i', '1')]);
   }
@@ -36,7 +42,7 @@ function unitOf(role: Role): Map<string, string[]> {
 }
 
 /** The variables of member 1, by the unit and the example files that it names. */
-function environmentOf(role: Role): Record<string, string> {
+function environmentOf(role: Unit): Record<string, string> {
   const unit = unitOf(role);
   const files = unit.get('EnvironmentFile')!.map((path) => textOf(ROOT, path.replace(/^-?\/etc\/synod/, FOLDER)));
   const lines = [...files.flatMap((text) => text.split('\n')), ...unit.get('Environment')!];
@@ -86,6 +92,24 @@ describe.each(ROLES)('the unit of the %s', (role) => {
   });
 });
 
+describe('the unit of the console', () => {
+  test('has settings that it takes: read-only, on loopback, and without the secret of the members', () => {
+    const env = environmentOf('console');
+    expect(loadConfig(consoleSettings, { name: 'console', summary: '', argv: [], env })).toMatchObject({
+      warnings: [],
+      config: { listen: { host: '127.0.0.1', port: 7701 }, allow: [] },
+    });
+    expect(unitOf('console').get('EnvironmentFile')).toEqual(['/etc/synod/console.env']);
+  });
+
+  test('is as hardened as that of a proposer, and has a user of its own', () => {
+    const own = unitOf('console');
+    const differing = [...unitOf('proposer')].filter(([name, values]) => own.get(name)?.join() !== values.join());
+    expect(differing.map(([name]) => name).join(' ')).toBe('Description EnvironmentFile Environment ExecStart User Group');
+    expect(own.get('ExecStart')).toEqual(['/usr/bin/node /opt/synod/bin/synod.mjs console']);
+  });
+});
+
 const has = (command: string): boolean => spawnSync('which', [command], { stdio: 'ignore' }).status === 0;
 const systemd = has('systemd-analyze') ? describe : describe.skip;
 
@@ -103,9 +127,9 @@ systemd('systemd itself', () => {
     return { code: status, said: stdout + stderr };
   };
 
-  test.each(ROLES)('finds nothing wrong with the unit of the %s', (role) => {
-    const name = `synod-${role}@1.service`;
-    const text = textOf(ROOT, `${FOLDER}/synod-${role}@.service`).replace('/usr/bin/node', process.execPath);
+  test.each(UNITS)('finds nothing wrong with the unit of the %s', (role) => {
+    const name = nameOf(role, '1');
+    const text = textOf(ROOT, `${FOLDER}/${nameOf(role)}`).replace('/usr/bin/node', process.execPath);
     writeFileSync(join(folder, name), text);
     // Other units of the machine may have faults of their own.
     const ours = verify(join(folder, name))
@@ -150,7 +174,7 @@ traced('the system calls', () => {
     rmSync(folder, { recursive: true, force: true });
   });
 
-  test.each(ROLES)('of the %s are allowed by its unit', async (role) => {
+  test.each(UNITS)('of the %s are allowed by its unit', async (role) => {
     const [grpc = 0, http = 0, other = 0] = await freePorts(3);
     const at = `127.0.0.1:${String(grpc)}`;
     const elsewhere = [2, 3].map((id) => `${String(id)}=127.0.0.${String(id)}:${String(other)}`).join(',');
@@ -171,7 +195,7 @@ traced('the system calls', () => {
     const child = spawn('strace', command, { env: { PATH: process.env['PATH'], ...env }, stdio: 'ignore' });
     const ended = new Promise((resolve) => child.once('exit', resolve));
     try {
-      await eventually(`the ${role} is alive`, () => isAlive(http));
+      await eventually(`the ${role} is alive`, () => isAlive(role === 'console' ? grpc : http));
     } finally {
       child.kill('SIGTERM');
       await ended;

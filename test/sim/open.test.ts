@@ -23,9 +23,13 @@ async function opened(...args: string[]): Promise<{ out: string; recording: Reco
   try {
     await eventually('the console runs', () => out.includes('Ctrl-C') || child.exitCode !== null, 500_000);
     expect(out).toContain('The console shows it');
-    const page = await fetch(/http:\S+/.exec(out)![0]);
-    expect(await page.text()).toContain('<title>Synod</title>');
-    return { out, recording: await readRecording(join(folder, /^\S+\.jsonl/m.exec(out)![0])) };
+    const [, url = '', token = ''] = /(http:\S+)#token=(\S+)/.exec(out) ?? [];
+    expect(await (await fetch(url)).text()).toContain('<title>Synod</title>');
+    const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
+    const session = await fetch(`${url}api/session`, { method: 'POST', headers, body: '{}' });
+    const name = /^\S+\.jsonl/m.exec(out)![0];
+    expect(await session.json()).toMatchObject({ source: 'recording', name });
+    return { out, recording: await readRecording(join(folder, name)) };
   } finally {
     child.kill('SIGTERM');
     await ended;

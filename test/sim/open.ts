@@ -35,6 +35,6 @@ export async function open({ plan, keep, recorder, result }: Run, say: (line: st
   say(`${recording} has ${dropped === 0 ? 'all' : 'the last'} ${events} events`);
   const page = join(import.meta.dirname, '../../services/console/static');
   const log = pino({ level: 'warn' }, process.stderr);
-  const { url } = await startConsole({ port: 0, env: {}, rights: [], page, recording, log });
-  say(`The console shows it at ${url}#/proposals\nPress Ctrl-C to stop.`);
+  const { signInUrl } = await startConsole({ port: 0, env: {}, rights: [], page, recording, log });
+  say(`The console shows it at ${signInUrl}\nPress Ctrl-C to stop.`);
 }
