@@ -152,7 +152,9 @@ function localClaim(): object[] {
 
   beforeAll(async () => {
     await built();
-    const objects = objectsOf('kind').filter(({ metadata }) => !/prometheus|grafana|dashboards|synod-console/.test(metadata.name));
+    const objects = objectsOf('kind').filter(
+      ({ metadata }) => !/prometheus|grafana|dashboards|synod-console/.test(metadata.name),
+    );
     cluster = await PodCluster.empty(objects);
     ends.push(() => cluster.stop());
     const folder = join(cluster.world.folder, 'plane');

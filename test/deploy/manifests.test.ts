@@ -256,7 +256,12 @@ describe('Prometheus and Grafana of kind', () => {
   const deployments = ofKind<Workload>(objects, 'Deployment');
 
   test('mount what there is', () => {
-    expect(deployments.map(({ metadata }) => metadata.name).sort()).toEqual(['grafana', 'prometheus', 'synod-console', 'synod-scaler']);
+    expect(deployments.map(({ metadata }) => metadata.name).sort()).toEqual([
+      'grafana',
+      'prometheus',
+      'synod-console',
+      'synod-scaler',
+    ]);
     for (const { spec } of deployments) {
       const { volumes = [], containers } = spec.template.spec!;
       for (const { configMap } of volumes)

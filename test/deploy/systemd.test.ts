@@ -105,7 +105,9 @@ describe('the unit of the console', () => {
   test('is as hardened as that of a proposer, and has a user of its own', () => {
     const own = unitOf('console');
     const differing = [...unitOf('proposer')].filter(([name, values]) => own.get(name)?.join() !== values.join());
-    expect(differing.map(([name]) => name).join(' ')).toBe('Description EnvironmentFile Environment ExecStart User Group');
+    expect(differing.map(([name]) => name).join(' ')).toBe(
+      'Description EnvironmentFile Environment ExecStart User Group',
+    );
     expect(own.get('ExecStart')).toEqual(['/usr/bin/node /opt/synod/bin/synod.mjs console']);
   });
 });

@@ -88,7 +88,9 @@ describe('the installed package', () => {
     const OF_DEVELOPMENT = /(^|\/)test(\/|$)|\.test\.|(?<!\.d)\.ts$|\.map$|tsconfig|tsbuildinfo|eslint|prepare\.mjs/;
     expect(files.filter((file) => !file.startsWith('node_modules') && OF_DEVELOPMENT.test(file))).toEqual([]);
     const packages = readdirSync(join(project, 'node_modules'));
-    expect(packages.filter((name) => /^(jest|typescript|eslint|prettier|ts-proto|esbuild|preact)$/.test(name))).toEqual([]);
+    expect(packages.filter((name) => /^(jest|typescript|eslint|prettier|ts-proto|esbuild|preact)$/.test(name))).toEqual(
+      [],
+    );
   });
 
   test.each(['synod', 'synodctl'])('brings the command %s', (name) => {

@@ -24,7 +24,12 @@ export interface Run {
 export async function open({ plan, keep, recorder, result }: Run, say: (line: string) => void): Promise<void> {
   for (const [number, part] of plan.parts.entries())
     if ((keep?.includes(number) ?? true) && part.at <= result.virtualMs && !REQUEST.test(part.kind))
-      recorder.remark(part.at, `part ${number} of the plan: ${describe(part).replace(/^.*? ms +/, '').trim()}`);
+      recorder.remark(
+        part.at,
+        `part ${number} of the plan: ${describe(part)
+          .replace(/^.*? ms +/, '')
+          .trim()}`,
+      );
   // The result has whole milliseconds, and this remark comes last.
   recorder.remark(result.virtualMs + 0.5, `seed ${plan.seed}: ${result.violation ?? 'nothing was broken'}`);
   const { lines, events, dropped } = recorder.finish();

@@ -127,7 +127,11 @@ export class Planter {
         this.#running.delete(child);
         if (out === '')
           return reject(new Error(`the simulator said nothing (exit ${String(code)}): ${err.slice(-2_000)}`));
-        const result = JSON.parse(out) as { seeds: number; chosen: number; violations: { seed: number; violation: string }[] };
+        const result = JSON.parse(out) as {
+          seeds: number;
+          chosen: number;
+          violations: { seed: number; violation: string }[];
+        };
         const [first] = result.violations;
         resolve({ seeds: result.seeds, seed: first?.seed, violation: first?.violation, chosen: result.chosen });
       });
