@@ -15,7 +15,7 @@ import { duration, durationText, integer, optional, text, yesNo } from '../../sh
 import { standardError, standardOutput } from '../../shared/platform/telemetry/output.ts';
 import { IS_INSTALLED, LOOKED_AT, START_WITH } from '../../shared/client/local-ports.ts';
 import { acceptorsIn, checkPortBase, spareLine } from './acceptors.ts';
-import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
+import { NO_TLS, certify, exportLine, filesFor, tlsVariables } from './certificates.ts';
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
 import { table } from '../../shared/view/table.ts';
@@ -546,7 +546,10 @@ const startFlags = z
       describe: 'encrypt, and know members and people by certificates, see docs/security.md',
       default: 'false',
     }),
-    'no.console': yesNo({ describe: 'do not serve the console, whose port is 701 above the port base', default: 'false' }),
+    'no.console': yesNo({
+      describe: 'do not serve the console, whose port is 701 above the port base',
+      default: 'false',
+    }),
     'replace.after': optional(
       duration({ describe: 'an acceptor whose folder is lost is replaced after this time, such as 5s', min: 1_000 }),
     ),
@@ -580,7 +583,12 @@ export function readOptions(
   const flags = readFlags(START_WITH, startFlags, argv, env);
   if (typeof flags === 'string') return flags;
   const { 'port.base': base, 'replace.after': ms, 'no.console': noConsole, ...options } = flags;
-  return { ...options, portBase: base, ...(noConsole ? { noConsole } : {}), ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }) };
+  return {
+    ...options,
+    portBase: base,
+    ...(noConsole ? { noConsole } : {}),
+    ...(ms === undefined ? {} : { replaceAfter: durationText(ms) }),
+  };
 }
 
 function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {
@@ -624,17 +632,6 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
 function etcdFlag({ members }: Cluster): string {
   const addresses = members.flatMap(({ etcd }) => etcd ?? []);
   return addresses[0]?.endsWith(':2379') === true ? '' : `--endpoints ${addresses.join(',')} `;
-}
-
-/** What a shell needs for `synodctl` and `etcdctl`. */
-function exportLine(files: TlsFiles | undefined): string[] {
-  if (files === undefined) return [];
-  const { ca, cert, key } = files as Required<TlsFiles>;
-  const variables = Object.entries({
-    ...tlsVariables({ ca, cert, key }),
-    ...{ ETCDCTL_CACERT: ca, ETCDCTL_CERT: cert, ETCDCTL_KEY: key },
-  });
-  return [`  export ${variables.map(([name, file]) => `${name}='${file}'`).join(' ')}`, ''];
 }
 
 function plural(count: number, role: Role): string {

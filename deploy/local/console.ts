@@ -29,6 +29,8 @@ interface Options {
   readonly data: string;
   readonly faults: boolean;
   readonly say: (line: string) => void;
+  /** Another program, for tests. */
+  readonly main?: string;
 }
 
 /** Compiled, this file is dist/deploy/local/console.js. */
@@ -83,14 +85,19 @@ export class LocalConsole {
     this.#child = child;
     this.#ended = new Promise<string>((resolve) => {
       child.on('error', (error) => resolve(`could not be run (${error.message})`));
-      child.on('exit', (code, signal) => resolve(signal === null ? `ended with code ${String(code)}` : `was ended by ${signal}`));
+      child.on('exit', (code, signal) =>
+        resolve(signal === null ? `ended with code ${String(code)}` : `was ended by ${signal}`),
+      );
     }).then((how) => this.#onEnd(how, logBegin));
     return new Promise((resolve) => {
       void this.#ended.then(() => resolve(undefined));
       child.on('message', (message: FromConsole) => {
         if ('url' in message) resolve(message.url);
         // With a callback, an answer to a console that is gone is no error.
-        else void this.#obey(members, message.order).then((answer) => child.send({ ...answer, call: message.call }, () => undefined));
+        else
+          void this.#obey(members, message.order).then((answer) =>
+            child.send({ ...answer, call: message.call }, () => undefined),
+          );
       });
     });
   }
@@ -108,7 +115,11 @@ export class LocalConsole {
     try {
       const logBegin = log === undefined ? 0 : fstatSync(log).size;
       // As with the roles: the pipe ends it with this process, and Ctrl-C does not reach it.
-      const child = spawn(process.execPath, [MAIN, ...flags], { stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', 'ipc'], detached: true, env });
+      const child = spawn(process.execPath, [this.#options.main ?? MAIN, ...flags], {
+        stdio: ['pipe', log ?? 'ignore', log ?? 'ignore', 'ipc'],
+        detached: true,
+        env,
+      });
       return { child, logBegin };
     } finally {
       if (log !== undefined) closeSync(log);
@@ -120,12 +131,14 @@ export class LocalConsole {
       if (order !== undefined && !this.#options.faults)
         throw new SynodError('PERMISSION_DENIED', 'the cluster was started without --faults');
       // A cluster that stops starts nobody, and pauses nobody.
-      if (order !== undefined && this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
-      if (order !== undefined && (await members.obey(order)))
+      if (order === undefined || (this.#isStopping && order.what === 'revive')) return { hurt: members.all };
+      if (this.#isStopping) throw new SynodError('UNAVAILABLE', 'the cluster is stopping');
+      if (await members.obey(order))
         this.#options.say(`The console has ${DONE[order.what]} ${order.role} ${String(order.id)}.`);
       return { hurt: members.all };
     } catch (error) {
-      const { code, outcome } = error instanceof SynodError ? error : ({ code: 'INTERNAL', outcome: 'unknown' } as const);
+      const { code, outcome } =
+        error instanceof SynodError ? error : ({ code: 'INTERNAL', outcome: 'unknown' } as const);
       return { hurt: members.all, error: { code, message: messageOf(error), outcome } };
     }
   }
@@ -133,7 +146,9 @@ export class LocalConsole {
   async #onEnd(how: string, logBegin: number): Promise<void> {
     if (this.#isStopping) return;
     const said = lastWords(this.#logFile, logBegin).replaceAll('\n', ' ').slice(0, 500);
-    this.#options.say(`The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`);
+    this.#options.say(
+      `The console ${how}${said === '' ? '' : `: ${said}`} (log ${this.#logFile}). The cluster goes on without it.`,
+    );
     // Nobody else would bring them back.
     await this.#members?.reviveAll();
   }
@@ -177,7 +192,8 @@ class HurtMembers {
       else await cluster.restart(role, id);
       return true;
     }
-    if (pid === undefined || was === 'kill') throw new SynodError('FAILED_PRECONDITION', `${role} ${String(id)} does not run`);
+    if (pid === undefined || was === 'kill')
+      throw new SynodError('FAILED_PRECONDITION', `${role} ${String(id)} does not run`);
     this.#hurt = [...others, { role, id, what, pid }];
     if (what === 'pause') cluster.kill(role, id, 'SIGSTOP');
     else await cluster.keepDown(role, id);

@@ -35,7 +35,11 @@ export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
   const waiting = new Map<number, (answer: FromSupervisor) => void>();
   let calls = 0;
   const giveUp = (): void => {
-    const error = { code: 'UNAVAILABLE', message: 'the process that runs the cluster is gone', outcome: 'unknown' } as const;
+    const error = {
+      code: 'UNAVAILABLE',
+      message: 'the process that runs the cluster is gone',
+      outcome: 'unknown',
+    } as const;
     for (const [call, answer] of waiting) answer({ call, hurt: [], error });
   };
   const send = (message: FromConsole): void => {
@@ -55,8 +59,8 @@ export function supervisorOf(self: NodeJS.Process): Supervisor | undefined {
   return {
     announce: (url) => send({ url }),
     processes: {
-      signal: async (role, id, what) => void (await ask({ what, role, id })),
-      revive: async (role, id) => void (await ask({ what: 'revive', role, id })),
+      signal: (role, id, what) => ask({ what, role, id }).then(() => undefined),
+      revive: (role, id) => ask({ what: 'revive', role, id }).then(() => undefined),
       hurt: () => ask(),
     },
   };
