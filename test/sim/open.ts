@@ -33,7 +33,10 @@ export async function open({ plan, keep, recorder, result }: Run, say: (line: st
   // The result has whole milliseconds, and this remark comes last.
   recorder.remark(result.virtualMs + 0.5, `seed ${plan.seed}: ${result.violation ?? 'nothing was broken'}`);
   const { lines, events, dropped } = recorder.finish();
-  if (events === 0) return say('no member traced anything, so there is nothing to open');
+  if (events === 0) {
+    say('no member traced anything, so there is nothing to open');
+    return;
+  }
   const recording = join('results', `seed-${plan.seed}.jsonl`);
   mkdirSync('results', { recursive: true });
   writeFileSync(recording, `${lines.join('\n')}\n`);
