@@ -7,6 +7,7 @@ import { join } from 'node:path';
 
 /** Left to `npm run test:long`: each shows at length, or on real processes, what shorter tests of the same rules show as well. */
 export const LONG = {
+  'test/sim/open.test.ts': 20,
   'test/sim/pinned.test.ts': 60,
   'test/sim/planted.test.ts': 360,
   'test/sim/trace.test.ts': 18,
@@ -23,6 +24,7 @@ export const LONG = {
   'test/console/login.test.ts': 12,
   'test/console/overview.test.ts': 30,
   'test/deploy/compose.test.ts': 30,
+  'test/deploy/console.test.ts': 8,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
   'test/deploy/control-plane.test.ts': 1,
   'test/deploy/image.test.ts': 30,
@@ -62,6 +64,7 @@ export const LONG = {
   'test/examples/tls.test.ts': 45,
   'test/hostile/cluster.test.ts': 70,
   'test/hostile/flood.test.ts': 20,
+  'test/hostile/rights.test.ts': 15,
   'test/hostile/tls.test.ts': 15,
   'test/integration/client-deaths.test.ts': 20,
   'test/integration/client-pause.test.ts': 3,
@@ -70,6 +73,7 @@ export const LONG = {
   'test/integration/embedded-ended.test.ts': 1,
   'test/integration/embedded-testing.test.ts': 10,
   'test/integration/platform-cluster.test.ts': 45,
+  'test/integration/proposer.test.ts': 25,
   'test/interop/h2spec.test.ts': 8,
   'test/interop/interop.test.ts': 55,
   'test/interop/peers.test.ts': 30,
@@ -77,8 +81,10 @@ export const LONG = {
   'test/monitoring/live.test.ts': 60,
   'test/package/package.test.ts': 60,
   'test/tidy/gen.test.ts': 8,
+  'test/unit/cli/reader-gone.test.ts': 6,
   'test/unit/grpc-server/cost.test.ts': 20,
   'test/unit/journal/damage.test.ts': 18,
+  'test/unit/learner-store/store.test.ts': 25,
   'test/unit/runtime/held-back.test.ts': 16,
   'test/unit/store/work.test.ts': 16,
 };
@@ -115,7 +121,6 @@ export const USUAL = {
   'test/unit/cli/completion.test.ts': 1,
   'test/unit/cli/sheet.test.ts': 1,
   'test/unit/local/ready.test.ts': 1,
-  'test/unit/cli/reader-gone.test.ts': 6,
   'test/unit/client/client.test.ts': 3,
   'test/unit/client/held.test.ts': 1,
   'test/unit/console/proposals.test.ts': 1,
@@ -137,7 +142,6 @@ export const USUAL = {
   'test/unit/journal/scan.test.ts': 4,
   'test/unit/learner-store/faults.test.ts': 6,
   'test/unit/learner-store/machine.test.ts': 4,
-  'test/unit/learner-store/store.test.ts': 25,
   'test/unit/machine/counters.test.ts': 2,
   'test/unit/machine/sessions.test.ts': 5,
   'test/unit/paxos/histories-acceptor.test.ts': 12,

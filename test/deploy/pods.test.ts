@@ -7,12 +7,14 @@ import { spawn } from 'node:child_process';
 import { existsSync, readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import type { IStatefulSet } from 'kubernetes-models/apps/v1';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
 import { built, eventually } from '../e2e/cluster.ts';
 import { ROOT } from '../tidy/source.ts';
 import { ROLES, dialled } from './edges.ts';
 import { faultsOf, parseLines } from './judge.ts';
-import { PodCluster, statefulSet } from './pod-cluster.ts';
+import { nameOf } from './kustomize.ts';
+import { PodCluster, settingsOf, statefulSet } from './pod-cluster.ts';
 import type { StartOptions } from './pod-cluster.ts';
 import { podsMissing } from './pod.ts';
 import type { Executed, Pod } from './pod.ts';
@@ -39,6 +41,13 @@ described('pods', () => {
   /** A value that is chosen, asked for in a pod of a proposer. */
   const propose = (value: string): Promise<Executed> =>
     cluster.pod('proposer', 1).exec([...SYNODCTL, 'propose', value, '--json', '--timeout', '300']);
+
+  const token = 'the-token-of-the-secret';
+  function startConsole(env: Record<string, string> = {}): Pod {
+    const set = cluster.objects.find((each) => nameOf(each) === 'Deployment/synod-console') as IStatefulSet;
+    const objects = { set, config: settingsOf(cluster.objects) };
+    return cluster.run({ objects, ordinal: 1, ip: `${cluster.prefix}.4.1`, env: { SYNOD_TOKEN: token, ...env } });
+  }
 
   const sentence = (text: string): string => text.trim().split('\n').at(-1) ?? '';
 
@@ -84,6 +93,39 @@ described('pods', () => {
     const always = dialled().filter((edge) => edge !== 'learner → proposer');
     await eventually('all edges are there', () => always.every((edge) => cluster.edges().has(edge)));
     expect([...cluster.edges()].filter((edge) => !dialled().includes(edge))).toEqual([]);
+  });
+
+  test('the console answers its probes, serves its page, and shows the cluster only for the token of its Secret', async () => {
+    const pod = startConsole();
+    const ask = (name: string, shown: string): Promise<Response> =>
+      fetch(`http://${pod.ip}:7701/api/${name}`, {
+        method: 'POST',
+        headers: { authorization: `Bearer ${shown}`, 'content-type': 'application/json' },
+        body: '{}',
+      });
+    try {
+      await cluster.ready(pod);
+      for (const probe of [pod.container.startupProbe, pod.container.livenessProbe])
+        expect(await pod.probe(probe)).toMatchObject({ status: 200 });
+      expect((await fetch(`http://${pod.ip}:7701/main.js`, { method: 'HEAD' })).status).toBe(200);
+      expect(await (await ask('session', token)).json()).toMatchObject({ source: 'cluster', rights: [] });
+      expect((await ask('session', 'not-the-token-of-the-secret')).status).toBe(401);
+      const feed = (await ask('overview', token)).body!.pipeThrough(new TextDecoderStream());
+      let told = '';
+      for await (const text of feed) if ((told += text).includes('"canDecide":true')) break;
+      expect(told).toContain('"canDecide":true');
+    } finally {
+      await pod.terminate();
+    }
+    expect(await pod.ended()).toBe(0);
+    expect(pod.log).not.toContain(token);
+    expect(pod.log).not.toMatch(/did you mean|"level":"(error|fatal)"/);
+  });
+
+  test('the console becomes ready even if DNS knows no member', async () => {
+    const pod = startConsole({ SYNOD_ENDPOINTS: 'acceptor=dns:nowhere:7101' });
+    await cluster.ready(pod);
+    await pod.terminate();
   });
 
   test('a learner that is scaled up is found by the others, and may go again', async () => {
