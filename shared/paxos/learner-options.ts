@@ -1,3 +1,5 @@
+import { LIMITS } from '../base/limits.ts';
+
 /** Limits for the votes that a learner keeps, and its timeouts. */
 export interface LearnerOptions {
   /** Votes are kept for this many slots above the applied ones. Later slots are fetched when their turn comes. */
@@ -14,6 +16,8 @@ export interface LearnerOptions {
   readonly fetchSlots: number;
   /** Number of logs that catch up at once. */
   readonly catchUpLogs: number;
+  /** Number of logs that a cluster can have. */
+  readonly logsMax: number;
 }
 
 export const LEARNER_DEFAULTS: LearnerOptions = {
@@ -24,4 +28,5 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   retryMs: 300,
   fetchSlots: 10_000,
   catchUpLogs: 64,
+  logsMax: LIMITS.logsMax + LIMITS.ownLogsMax,
 };

@@ -80,6 +80,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   readonly #behind = new Set<LearnerLog>();
   /** Every log that is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
   readonly #touched = new Set<LearnerLog>();
+  /** The logs that each acceptor was the first to name while there were `logsMax` already, by its position. */
+  readonly #surplus = new Map<number, Set<string>>();
   #fetches = new Fetches();
   /** Bytes of the values that the tallies of all logs hold. */
   #heldBytes = 0;
@@ -127,6 +129,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#behind.delete(log);
     this.#touched.delete(log);
     this.#logs.delete(name);
+    for (const names of this.#surplus.values()) names.delete(name);
   }
 
   /** The tallies of a log hold so many more bytes, or fewer. */
@@ -164,6 +167,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       case 'dropped':
         return this.#onReplaced(event.log, event.next);
       case 'wanted': {
+        // The slot may be the word of one acceptor. If the log exists, acceptors name it.
+        if (!this.#hasPlace(event.log)) return;
         const log = this.#log(event.log);
         this.#raiseHead(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
@@ -193,6 +198,20 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     [this.#quorum, this.#source, this.#fetches] = [quorum, source, new Fetches()];
     this.#heard = this.#heldBytes = 0;
     this.#behind.clear();
+    this.#surplus.clear();
+  }
+
+  #hasPlace(name: string): boolean {
+    return this.#logs.size < this.#options.logsMax || this.#logs.has(name);
+  }
+
+  /** R14: beyond `logsMax`, each acceptor has as many places of its own. So one that makes up logs keeps out none that another one names. */
+  #takesPlace(acceptor: number, name: string): boolean {
+    if (this.#hasPlace(name)) return true;
+    const names = this.#surplus.get(acceptor) ?? new Set<string>();
+    if (names.size >= this.#options.logsMax) return false;
+    this.#surplus.set(acceptor, names.add(name));
+    return true;
   }
 
   #log(name: string): LearnerLog {
@@ -209,6 +228,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #onAcceptor(from: number, message: ToLearner, hasFloor: boolean): void {
     this.#heard |= 1 << from;
+    if (!this.#takesPlace(from, message.log)) return;
     switch (message.kind) {
       case 'votes':
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);

@@ -4,7 +4,7 @@ import { describe, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { FastVotes } from '../../../shared/paxos/fast/votes.ts';
-import { Learner } from '../../../shared/paxos/learner.ts';
+import { Learner, type LearnerEffect, type LearnerEvent } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
@@ -103,6 +103,33 @@ describe('state that does not grow with the number of messages', () => {
       for (let round = 2; round < 1_000; round++) chosenBy(0, votes(classic(round), 0, 'x'));
       for (const from of [1, 2]) chosenBy(from, votes(classic(1), 1, 'y'));
       expect(chosenBy(2, votes(classic(1), 0, 'x'))).toEqual([0, 1]);
+    });
+
+    test('an acceptor that names ever new logs gets a bounded number of records, and keeps no other log out', () => {
+      const MOST = 10;
+      const learner = new Learner(majority(3), 0, { logsMax: MOST });
+      const step = (event: LearnerEvent): LearnerEffect[] => learner.step(event, { now: 0, random: 0 });
+      const name = (from: number, log: string): LearnerEffect[] =>
+        step({ kind: 'acceptor', from, message: { ...votes(classic(1), 0, 'x'), log } });
+      const names = (): string[] => [...learner.names()];
+      for (let i = 0; i < 10 * MOST; i++) {
+        name(0, `made up ${String(i)}`);
+        // What it says of the end of a log makes a reader wait.
+        step({ kind: 'wanted', log: `read ${String(i)}`, slot: 7 });
+      }
+      expect(names()).toHaveLength(2 * MOST);
+
+      // Its votes still count in logs that others have named.
+      name(1, 'real');
+      expect(name(0, 'real')).toContainEqual(expect.objectContaining({ kind: 'chosen', log: 'real' }));
+
+      step({ kind: 'ended', log: `made up ${String(MOST)}` });
+      for (const log of ['in its place', 'one too many']) name(0, log);
+      expect(names().slice(-2)).toEqual(['real', 'in its place']);
+
+      step({ kind: 'configured', quorum: majority(3), source: 0 });
+      name(0, 'of its successor');
+      expect(names().at(-1)).toBe('of its successor');
     });
 
     test('a value that is chosen above a gap stays chosen', () => {
