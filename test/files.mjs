@@ -106,6 +106,7 @@ export const USUAL = {
   'test/unit/client/client.test.ts': 3,
   'test/unit/client/held.test.ts': 1,
   'test/unit/client/places.test.ts': 1,
+  'test/unit/client/silence.test.ts': 1,
   'test/unit/acceptor/gap.test.ts': 1,
   'test/unit/configurations/accidents.test.ts': 2,
   'test/unit/configurations/changes.test.ts': 2,

@@ -1,17 +1,18 @@
 /** Entries of learners, as programs see them. */
 import { readBallot } from '../wire/codec/fields.ts';
 import type { LearnedEntry } from '../wire/gen/synod/v1/learner.ts';
+import { textOf } from './store/requests.ts';
 import type { Entry, EntryEffect, EntryKind } from './types.ts';
 
 const KINDS: readonly (EntryKind | undefined)[] = [undefined, 'no-op', 'session', 'proposal', 'decree'];
 const EFFECTS: readonly (EntryEffect | undefined)[] = [undefined, 'applied', 'duplicate', 'refused', 'none'];
 
-/** A getter of a class costs nothing for each entry that is not asked for its text. */
+/** A value is decoded only if somebody asks for its text. */
 class WithText {
   declare readonly value: Uint8Array;
 
   get text(): string {
-    return Buffer.from(this.value.buffer, this.value.byteOffset, this.value.length).toString();
+    return textOf(this.value);
   }
 }
 

@@ -3,6 +3,9 @@
  * process. The controls are clients that know only the learner that dies, and effects that are not part of a commit.
  */
 import { execFile } from 'node:child_process';
+import { once } from 'node:events';
+import { connect as connectTo, createServer } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import { startTestCluster } from '../../services/embedded/testing.ts';
@@ -15,7 +18,8 @@ import { spanFor } from '../../shared/client/store/requests.ts';
 import { nextChange } from '../../shared/client/store/watching.ts';
 import { realRandom } from '../../shared/platform/clock.ts';
 import { Connection } from '../../shared/platform/grpc/connection.ts';
-import { KVService, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
+import { ClusterService, KVService, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { until } from '../support/until.ts';
 
 const LONG_MS = 240_000;
@@ -165,6 +169,68 @@ test(
       expect((await change)?.kv?.version).toBe(1n);
     } finally {
       bidi.mockRestore();
+      await store.end();
+    }
+  },
+  LONG_MS,
+);
+
+/** Passes bytes on to an address. While it is silent, it keeps the answers back. */
+async function relayTo(address: string): Promise<{ address: string; silence: (is: boolean) => void } & Disposable> {
+  const [host = '', port = ''] = address.split(':');
+  const callers: Socket[] = [];
+  const server = createServer((caller) => {
+    const learner = connectTo(Number(port), host);
+    callers.push(caller);
+    caller.pipe(learner).pipe(caller);
+    for (const end of [caller, learner])
+      end.on('error', () => undefined).on('close', () => [caller, learner].map((each) => each.destroy()));
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  return {
+    address: `127.0.0.1:${String((server.address() as AddressInfo).port)}`,
+    silence(is) {
+      for (const caller of callers) caller[is ? 'cork' : 'uncork']();
+    },
+    [Symbol.dispose]() {
+      for (const caller of callers) caller.destroy();
+      server.close();
+    },
+  };
+}
+
+test(
+  'a client that only watches leaves a silent learner without the help of pings',
+  async () => {
+    const relays = await Promise.all(cluster.stores.map(relayTo));
+    const pings = jest.replaceProperty(FOR_VALUES, 'silenceMsMax', LONG_MS);
+    try {
+      const synod = client(connect({ ...PATIENT, stores: relays.map(({ address }) => address) }));
+      const values = told(synod.latest('quiet'), (now) => String(now?.text));
+      await until(() => values.length === 1);
+      await writeVersion('quiet', 1);
+      await until(() => values.length === 2);
+      relays[0]!.silence(true);
+      await writeVersion('quiet', 2);
+      await until(() => values.length === 3, LONG_MS / 8);
+      expect(values).toEqual(['undefined', '1', '2']);
+    } finally {
+      pings.restore();
+      for (const relay of relays) relay[Symbol.dispose]();
+    }
+  },
+  LONG_MS,
+);
+
+test(
+  'calls that fail together at one address all go on to the next',
+  async () => {
+    await cluster.kill('learner-1');
+    const store = new StoreClient({ ...PATIENT, addresses: cluster.stores, tls: undefined, user: undefined });
+    try {
+      const calls = [1, 2, 3, 4].map(() => store.call(ClusterService.memberList, { linearizable: false }));
+      expect((await Promise.allSettled(calls)).filter(({ status }) => status === 'rejected')).toEqual([]);
+    } finally {
       await store.end();
     }
   },

@@ -26,6 +26,7 @@ import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
+import { Silence } from './silence.ts';
 
 export interface StorePlace {
   /** Any of them will do. */
@@ -84,6 +85,7 @@ export class StoreClient {
   /** Which address is asked. */
   #at = 0;
   readonly #closed = new AbortController();
+  readonly #silence = new Silence(this.#closed.signal);
   /** Aborted after `closed`, once the calls of `lastWord` have ended. */
   readonly #ended = new AbortController();
   readonly #lastWords = new Set<Promise<boolean>>();
@@ -116,6 +118,11 @@ export class StoreClient {
     return this.#answered.size > 0;
   }
 
+  /** For a watch that hears nothing: whether it should go on at another address. */
+  async shouldLeave(connection: Connection): Promise<boolean> {
+    return this.#addresses.length > 1 && (await this.#silence.check(connection));
+  }
+
   /** Whether calls go to another address by now. */
   hasLeft(address: string): boolean {
     return (this.#addresses[this.#at] ?? address) !== address;
@@ -128,10 +135,13 @@ export class StoreClient {
     return this.using((connection) => connection.unary(method, request, tuning), options.repeatable);
   }
 
-  /** Does something with a connection. Where nobody answers, and the work may be repeated, the next address has its turn. */
+  /**
+   * Does something with a connection. Where nobody answers, and the work may be repeated, the next address has its turn, each one once.
+   * Unlike `persist`, it sets no time limit and rejects with the last error as it is: for downloads, and for callers that retry by themselves.
+   */
   async using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
     let hasLoggedInAgain = false;
-    for (let others = this.#addresses.length - 1; ;) {
+    for (let tries = 1; ;) {
       try {
         return await run(await this.connection());
       } catch (error) {
@@ -143,8 +153,7 @@ export class StoreClient {
         }
         const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
         const isElsewhere = isUnsent || (repeatable && (error.silent || error.code === 'UNAVAILABLE'));
-        if (!isElsewhere || others-- <= 0) throw error;
-        this.skip();
+        if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address)) throw error;
       }
     }
   }

@@ -23,6 +23,8 @@ export interface WatchOptions {
 const ASK_MS = 200;
 /** The same for a watch without an end. One that goes on from its last change, long ago, would find that revision compacted. */
 const ASK_IDLE_MS = 2_000;
+/** If no answer has come so long after such a question, the connection is checked. Milliseconds. */
+const DOUBT_MS = 500;
 /** Until a watch that broke begins again. Milliseconds. */
 const AGAIN_MS = 100;
 /** With this, a learner that is cut off from the cluster ends the watch, which would otherwise hear nothing. */
@@ -112,7 +114,12 @@ export async function* watch(
   // Without fragments, an answer may be larger than a message of gRPC.
   const create = WatchCreateRequest.fromPartial({ ...span, startRevision: from, fragment: true });
   stream.write({ requestUnion: { $case: 'createRequest', value: create } });
+  let doubt: NodeJS.Timeout | undefined;
+  const leaveIfSilent = async (): Promise<void> => {
+    if (await client.shouldLeave(connection)) stream.cancel();
+  };
   const ask = (): void => {
+    if (until === undefined) doubt = setTimeout(() => void leaveIfSilent(), DOUBT_MS);
     // Other calls notice a silent learner long before a ping does. A waiter that stayed there would hold up all who are behind it.
     if (until === undefined && client.hasLeft(connection.address)) stream.cancel();
     else stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
@@ -122,6 +129,7 @@ export async function* watch(
   // At once, because a loop that is busy elsewhere may never come back, and the timer would keep the process alive.
   const cancel = (): void => {
     clearInterval(timer);
+    clearTimeout(doubt);
     stream.cancel();
   };
   if (signal.aborted) cancel();
@@ -129,6 +137,7 @@ export async function* watch(
   let events: Event[] = [];
   try {
     for await (const response of messagesOf<WatchResponse>(stream, connection)) {
+      clearTimeout(doubt);
       client.heard(connection.address, response);
       if (response.compactRevision > 0n) throw new CompactedError(Number(response.compactRevision));
       if (response.canceled)
