@@ -11,7 +11,13 @@ import type { ClusterOptions } from './types.ts';
 const FILE = 'embedded.json';
 const COUNTED = ['acceptors', 'learners'] as const;
 
-const identity = z.object({ cluster: z.string(), acceptors: z.int().positive(), learners: z.int().positive() });
+const identity = z.object({
+  cluster: z.string(),
+  acceptors: z.int().positive(),
+  learners: z.int().positive(),
+  /** The cluster was ready once, so it may have acknowledged values. */
+  hasRun: z.boolean().optional(),
+});
 
 /** What the disks of a cluster depend on. */
 export type Identity = z.output<typeof identity>;
@@ -32,7 +38,7 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
         `the folder ${folder} has ${foreign} but no ${FILE}, so it is not that of an embedded cluster: choose another folder (data)`,
       );
     const made = newIdentity(options);
-    writeWhole(file, `${JSON.stringify(made)}\n`);
+    write(folder, made);
     return made;
   }
   const found = read(file);
@@ -42,7 +48,31 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
         'FAILED_PRECONDITION',
         `the cluster in ${folder} has ${String(found[name])} ${name}, and the option ${name} is ${String(options[name])}: leave the option out, or choose another folder (data)`,
       );
+  if (found.hasRun === true) requireData(folder, found);
   return found;
+}
+
+/** Call it when all members are ready, before any client has the cluster. */
+export function noteRun(folder: string, found: Identity): void {
+  if (found.hasRun !== true) write(folder, { ...found, hasRun: true });
+}
+
+/** A quorum of acceptors replaces the others, and one learner has what acceptors have dropped. With less, values are lost. */
+function requireData(folder: string, { acceptors, learners }: Identity): void {
+  const lostOf = (role: string, count: number): string[] =>
+    Array.from({ length: count }, (_, at) => `${role}-${String(at + 1)}`).filter(
+      (name) => !existsSync(join(folder, name)) || readdirSync(join(folder, name)).length === 0,
+    );
+  const [lostAcceptors, lostLearners] = [lostOf('acceptor', acceptors), lostOf('learner', learners)];
+  if (lostAcceptors.length * 2 < acceptors && lostLearners.length < learners) return;
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back, or delete the whole folder to begin with an empty cluster`,
+  );
+}
+
+function write(folder: string, what: Identity): void {
+  writeWhole(join(folder, FILE), `${JSON.stringify(what)}\n`);
 }
 
 function read(file: string): Identity {

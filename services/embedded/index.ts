@@ -44,5 +44,5 @@ export type { Cluster, ClusterClientOptions, ClusterOptions } from './types.ts';
  */
 export async function startCluster(options: ClusterOptions = {}): Promise<Cluster> {
   checkOptions('startCluster', options, CLUSTER_OPTIONS);
-  return new EmbeddedCluster(await Members.start(options, { hasFaults: false, hasVirtualTime: false }));
+  return new EmbeddedCluster(await Members.start(options, { hasFaults: false }));
 }

@@ -7,6 +7,7 @@ import { openData, startAcceptor } from '../acceptor/acceptor.ts';
 import type { Data } from '../acceptor/acceptor.ts';
 import { acceptorSettings } from '../acceptor/config.ts';
 import { learnerSettings } from '../learner/config.ts';
+import type { VirtualTime } from '../learner/etcd/server.ts';
 import { startLearner } from '../learner/learner.ts';
 import type { RunningLearner } from '../learner/learner.ts';
 import { proposerSettings } from '../proposer/config.ts';
@@ -25,7 +26,7 @@ export interface Common {
   /** As text, by the names of docs/operations.md. Each role takes those that it knows. */
   readonly settings: Readonly<Record<string, string | undefined>>;
   readonly isInMemory: boolean;
-  readonly hasVirtualTime: boolean;
+  readonly virtualTime: VirtualTime | undefined;
   readonly onLog: ((line: string) => void) | undefined;
   /** The member has failed, and is being stopped. */
   readonly onError: (error: SynodError) => void;
@@ -116,7 +117,7 @@ export class Member {
 
   async #begin(ports: RolePorts): Promise<Run> {
     const { role, id, grpc, http, etcd, data } = this.place;
-    const { isInMemory, hasVirtualTime } = this.#common;
+    const { isInMemory, virtualTime } = this.#common;
     const settings = { ...this.#common.settings, id: String(id), listen: grpc, http, data, 'etcd.listen': etcd };
     if (role === 'acceptor') return this.#beginAcceptor(acceptorSettings.parse(settings), ports);
     if (role === 'proposer') {
@@ -127,7 +128,7 @@ export class Member {
         end: (isKill) => (isKill ? proposer.abandon() : proposer.stop(GRACE_MS)),
       };
     }
-    const own = { ...ports, hasVirtualTime, ...(isInMemory && { rows: this.#rows.rows() }) };
+    const own = { ...ports, virtualTime, ...(isInMemory && { rows: this.#rows.rows() }) };
     const learner = await startLearner(learnerSettings.parse(settings), own);
     return { host: learner.host, stores: learner.stores, end: (isKill) => learner.stop(isKill ? 0 : GRACE_MS) };
   }

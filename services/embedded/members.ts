@@ -7,7 +7,7 @@ import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
-import { identityIn, newIdentity } from './folder.ts';
+import { identityIn, newIdentity, noteRun } from './folder.ts';
 import type { Identity } from './folder.ts';
 import { claimPortBase, layout } from './layout.ts';
 import type { Member as Place, Role } from './layout.ts';
@@ -24,7 +24,7 @@ const KEEP_REVISIONS = 10_000;
 /** What only a cluster for tests has. */
 export interface Abilities {
   readonly hasFaults: boolean;
-  readonly hasVirtualTime: boolean;
+  readonly virtualTime?: Common['virtualTime'];
 }
 
 export class Members {
@@ -51,7 +51,7 @@ export class Members {
     }
   }
 
-  async #start(options: ClusterOptions, { hasFaults, hasVirtualTime }: Abilities): Promise<void> {
+  async #start(options: ClusterOptions, { hasFaults, virtualTime }: Abilities): Promise<void> {
     const { proposers = USUAL.proposer, keepRevisions = KEEP_REVISIONS, machines, onLog, onError = warn } = options;
     const fail = (error: SynodError): void => {
       if (!this.#isStarted) this.#failure ??= error;
@@ -73,7 +73,7 @@ export class Members {
     const common: Common = {
       settings,
       isInMemory: data === undefined,
-      hasVirtualTime,
+      virtualTime,
       onLog: guarded(onLog, onError),
       onError: fail,
     };
@@ -82,6 +82,7 @@ export class Members {
     // A member that finds nobody at an address waits before its next try, so the members that others call start first.
     for (const role of ['acceptor', 'learner', 'proposer'] as const) await this.#each(role, (member) => member.start());
     await this.ready();
+    if (data !== undefined) noteRun(data, identity);
     this.#isStarted = true;
   }
 

@@ -157,7 +157,10 @@ export class MemoryDisk implements Disk {
 
   /** Frees the memory of all files, also of those that somebody still holds. */
   wipe(): void {
-    for (const inode of this.#names.values()) inode.current = inode.durable = new Uint8Array(0);
+    // A removed file is kept until the folder is synced.
+    const linked = this.#pending.flatMap((op) => (op.kind === 'unlink' ? [] : [op.inode]));
+    for (const inode of [...this.#names.values(), ...this.#durableNames.values(), ...linked])
+      inode.current = inode.durable = new Uint8Array(0);
   }
 
   list(): Promise<string[]> {

@@ -10,6 +10,7 @@ import type { Fault, FaultAction, FaultDirection } from '../../shared/wire/codec
 import { EmbeddedCluster } from './cluster.ts';
 import type { Member } from './member.ts';
 import type { Members } from './members.ts';
+import type { Renewals } from './renewals.ts';
 import type { MemberName, TestCluster, VirtualClock, WaitOptions } from './test-types.ts';
 
 const WAIT_MS = 30_000;
@@ -22,16 +23,17 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   readonly members: readonly MemberName[];
   readonly clock: VirtualClock = { advance: (ms) => this.#advance(ms) };
   readonly #members: Members;
-  readonly #hasVirtualTime: boolean;
+  /** Undefined in real time. */
+  readonly #renewals: Renewals | undefined;
   /** A role forgets its faults when it ends, so they are kept here for its next start. */
   #faults: { readonly at: Member; readonly fault: Fault }[] = [];
   /** Two advances at once would count the same time. */
   #advancing: Promise<unknown> = Promise.resolve();
 
-  constructor(members: Members, hasVirtualTime: boolean) {
+  constructor(members: Members, renewals: Renewals | undefined) {
     super(members);
     this.#members = members;
-    this.#hasVirtualTime = hasVirtualTime;
+    this.#renewals = renewals;
     this.members = members.all.map(nameOf);
   }
 
@@ -110,18 +112,19 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
   async #advance(ms: number): Promise<void> {
     this.#members.requireOpen();
     checkMs('clock.advance', ms, 0, ADVANCE_MS_MAX);
-    if (!this.#hasVirtualTime)
+    const renewals = this.#renewals;
+    if (renewals === undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
         "this cluster runs in real time, which cannot be advanced: start it with startTestCluster({ clock: 'virtual' })",
       );
-    const done = this.#advancing.then(() => this.#advanceNow(ms));
+    const done = this.#advancing.then(() => this.#advanceNow(ms, renewals));
     this.#advancing = done.catch(() => undefined);
     await done;
   }
 
   /** Some learners may be cut off. The first that reaches a quorum moves the clock. */
-  async #advanceNow(ms: number): Promise<void> {
+  async #advanceNow(ms: number, renewals: Renewals): Promise<void> {
     const learners = this.#members.all.flatMap(({ run }) => run?.stores ?? []);
     const stores = await Promise.any(learners.map((each) => each.catchUp().then(() => each))).catch(
       (error: unknown) => {
@@ -131,7 +134,7 @@ export class FaultyCluster extends EmbeddedCluster implements TestCluster {
       },
     );
     try {
-      await stores.advance(ms);
+      await renewals.without(() => stores.advance(ms));
     } catch (error) {
       const text = `${messageOf(error)}; some of the ${String(ms)} ms may have passed`;
       throw new SynodError(error instanceof SynodError ? error.code : 'INTERNAL', text, 'unknown', error);

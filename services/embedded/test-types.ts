@@ -29,7 +29,7 @@ export interface VirtualClock {
    * holders had been frozen for so long. A holder hears of its loss at its next renewal, in real time, so its `signal` may not be aborted yet;
    * its `held` fails at once.
    *
-   * Clients renew after each third of `ttlMs` in real time. An advance takes several steps, and a renewal between two of them counts. So that
+   * Clients renew after each third of `ttlMs` in real time. Renewals wait while an advance runs, and one between two advances counts. So that
    * none decides your test, choose a `ttlMs` much longer than the test takes, such as an hour.
    *
    * As in real time, a lease never ends early, and may end late: by one second, or by a quarter of its time to live if that is more.

@@ -2,6 +2,7 @@
 import { checkOptions, oneOf } from '../../shared/client/arguments.ts';
 import { CLUSTER_OPTIONS } from './cluster.ts';
 import { Members } from './members.ts';
+import { Renewals } from './renewals.ts';
 import { FaultyCluster } from './test-cluster.ts';
 import type { TestCluster, TestClusterOptions } from './test-types.ts';
 
@@ -27,6 +28,6 @@ export type { MemberName, TestCluster, TestClusterOptions, VirtualClock, WaitOpt
  */
 export async function startTestCluster(options: TestClusterOptions = {}): Promise<TestCluster> {
   checkOptions('startTestCluster', options, { ...CLUSTER_OPTIONS, clock: oneOf('real', 'virtual') });
-  const hasVirtualTime = options.clock === 'virtual';
-  return new FaultyCluster(await Members.start(options, { hasFaults: true, hasVirtualTime }), hasVirtualTime);
+  const virtualTime = options.clock === 'virtual' ? new Renewals() : undefined;
+  return new FaultyCluster(await Members.start(options, { hasFaults: true, virtualTime }), virtualTime);
 }

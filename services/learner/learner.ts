@@ -35,6 +35,7 @@ import type { LearnerConfig } from './config.ts';
 import { openCopy } from './copies.ts';
 import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
+import type { VirtualTime } from './etcd/server.ts';
 import { Stores } from './etcd/stores.ts';
 import { Finishing } from './finishing.ts';
 import { Forgetting } from './forgetting.ts';
@@ -66,8 +67,8 @@ const WRITE_MS_MAX = 5_000;
 const STORE_MS = 500;
 
 export interface LearnerPorts extends RolePorts, DataPorts {
-  /** Leases do not age by themselves, only by `Stores.advance`. All learners need the same. Default false. */
-  readonly hasVirtualTime?: boolean;
+  /** Leases do not age by themselves, only by `Stores.advance`. All learners need the same. Default: real time. */
+  readonly virtualTime?: VirtualTime | undefined;
 }
 
 export interface RunningLearner extends RunningRole {
@@ -192,7 +193,7 @@ class LearnerProcess implements RunningLearner {
       storeBytes: () => data.bytes,
       others: () => this.#peers.links.flatMap(({ id: other, stream }) => (stream.up ? [other] : [])),
       versionOf: (machine) => this.#peers.versionOf(machine),
-      hasVirtualTime: ports.hasVirtualTime === true,
+      virtualTime: ports.virtualTime,
     });
     this.#counts = this.#makeCounts();
   }

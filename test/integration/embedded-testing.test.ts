@@ -4,6 +4,7 @@ import { startTestCluster } from '../../services/embedded/testing.ts';
 import type { MemberName, TestCluster } from '../../services/embedded/testing.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
+import { renewOn } from '../../shared/client/store/client.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import { LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { until } from '../support/until.ts';
@@ -120,6 +121,33 @@ describe('the virtual clock', () => {
     await cluster.clock.advance(2 * HOUR);
     expect((await next).token).toBeGreaterThan(first.token);
     expect(await print()).toBe(false);
+  });
+
+  test('no renewal falls between the steps of an advance, at either learner', async () => {
+    const lease = await unrenewed(cluster, HOUR / 1_000);
+    await synod.store.put('renewed', 'here', { lease });
+    const connections = cluster.stores.map((address) => connect(address));
+    const renew = (at: number): Promise<number[]> => renewOn(connections[at % 2]!, [BigInt(`0x${lease}`)], PATIENT);
+    let [count, isOver] = [0, false];
+    const renewAlways = async (at: number): Promise<void> => {
+      for (; !isOver; count++) await renew(at);
+    };
+    const holders = [0, 1, 2, 3].map(renewAlways);
+    try {
+      await until(() => count > 8);
+      // The control: renewals between two advances count.
+      for (let times = 0; times < 3; times++) {
+        await cluster.clock.advance(HOUR / 2);
+        await renew(0);
+      }
+      expect(await valueOf('renewed')).toBe('here');
+      await cluster.clock.advance(1.3 * HOUR);
+      expect(await valueOf('renewed')).toBeUndefined();
+    } finally {
+      isOver = true;
+      await Promise.allSettled(holders);
+      for (const connection of connections) connection.close();
+    }
   });
 
   test('real time ages no lease: one that nobody renews outlives the same in a cluster with the real clock', async () => {

@@ -1,12 +1,22 @@
 /** `synod/embedded`: clusters in memory and on disk, and what they leave to the process around them. */
 import { execFile } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readdirSync, readlinkSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readdirSync,
+  readlinkSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { promisify } from 'node:util';
 import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals';
 import { startCluster } from '../../services/embedded/index.ts';
 import type { Cluster, ClusterOptions } from '../../services/embedded/index.ts';
+import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { connect } from '../../shared/client/index.ts';
 import { defaultPlaces } from '../../shared/client/places.ts';
 import { ROOT } from '../tidy/source.ts';
@@ -110,6 +120,18 @@ describe('in memory', () => {
   });
 });
 
+test('the end of a disk in memory also frees files that were removed just before', async () => {
+  const disk = new MemoryDisk({ mayCrash: false });
+  const [synced, fresh] = [
+    await disk.open('synced', 'create'),
+    await disk.syncFolder().then(() => disk.open('fresh', 'create')),
+  ];
+  for (const file of [synced, fresh]) await file.write(0, new Uint8Array(100));
+  for (const name of await disk.list()) await disk.remove(name);
+  disk.wipe();
+  expect([await synced.size(), await fresh.size()]).toEqual([0, 0]);
+});
+
 describe('on disk', () => {
   test('a start in the same folder has everything, and a member whose file is removed stops alone', async () => {
     const data = join(newFolder(), 'not', 'there');
@@ -161,6 +183,30 @@ describe('on disk', () => {
       await later.close();
     }
     expect(openFiles().filter((path) => path.startsWith(data))).toEqual([]);
+  });
+
+  test('a cluster that has lost most acceptors or all learners is refused, and starts once their folders are back', async () => {
+    const [data, aside] = [newFolder(), newFolder()];
+    // A first start that fails leaves no member's folder, and has lost nothing.
+    await expect(startCluster({ data, ...SMALL, machines: 'missing.mjs' })).rejects.toThrow('cannot be loaded');
+    for (const name of readdirSync(data).filter((each) => /-\d$/.test(each)))
+      rmSync(join(data, name), { recursive: true });
+    const first = await start({ data, ...SMALL });
+    await first.connect(PATIENT).store.put('colour', 'blue');
+    await first.close();
+    for (const lost of [
+      ['acceptor-1', 'acceptor-2', 'acceptor-3', 'learner-1'],
+      ['acceptor-1', 'acceptor-3'],
+      ['learner-1'],
+    ]) {
+      for (const name of lost) renameSync(join(data, name), join(aside, name));
+      // An empty folder is as lost as a missing one.
+      mkdirSync(join(data, lost[0]!));
+      await expect(start({ data, ...SMALL })).rejects.toThrow(`has lost the data of ${lost.join(', ')}:`);
+      for (const name of lost) renameSync(join(aside, name), join(data, name));
+    }
+    const later = await start({ data, ...SMALL });
+    expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
 
   test('a folder of something else is refused', async () => {

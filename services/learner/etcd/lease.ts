@@ -75,7 +75,7 @@ function keepAlive(
     await store.node.ready();
     // As of before the renewal: a lease that ended at revision 3 was not alive at 4.
     const header = store.header();
-    const { response } = await store.change(call, { $case: 'leaseKeepAlive', value: { ID } });
+    const { response } = await store.renewing(() => store.change(call, { $case: 'leaseKeepAlive', value: { ID } }));
     return { header, ID, TTL: response?.$case === 'leaseKeepAlive' ? response.value.TTL : 0n };
   };
   const stop = (): void => {

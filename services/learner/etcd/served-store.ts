@@ -53,6 +53,9 @@ const SNAPSHOTS_MAX = 8;
 const RENEWALS_MAX = 10_000;
 const NOBODY: Asker = { user: '', revision: 0 };
 
+/** Runs one renewal of a lease, at once or later. */
+export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
+
 export type Change = NonNullable<Request['request']>;
 
 /**
@@ -74,6 +77,7 @@ export class ServedStore {
   identity: Identity;
   settings: StoreSettings;
   readonly led: LedStreams;
+  readonly renewing: Renewing;
   /** Each change is compared with each watch. */
   readonly watches = new Shares(WATCHES_MAX);
   /** Each holds all leases, users and roles in memory until its caller has taken them. */
@@ -92,8 +96,9 @@ export class ServedStore {
   readonly #caughtUp = new WeakSet<CallContext>();
   #alarm: Promise<unknown> | undefined;
 
-  constructor(node: StoreNode, identity: Identity, settings: StoreSettings) {
+  constructor(node: StoreNode, identity: Identity, settings: StoreSettings, renewing: Renewing = (renew) => renew()) {
     this.node = node;
+    this.renewing = renewing;
     this.identity = identity;
     this.settings = settings;
     this.led = new LedStreams(node);

@@ -21,7 +21,7 @@ import { gateway } from './gateway.ts';
 import { OwnMember } from './own-member.ts';
 import { pagesOf } from './pages.ts';
 import { numberOf, ServedStore } from './served-store.ts';
-import type { StoreSettings } from './served-store.ts';
+import type { Renewing, StoreSettings } from './served-store.ts';
 import { storeServing } from './services.ts';
 
 export interface StorePorts {
@@ -37,8 +37,13 @@ export interface StorePorts {
   readonly versionOf: (machine: string) => number;
   /** Other learners that answer. */
   readonly others: () => readonly number[];
-  /** Leases age only by `StoreNode.advance`. Default false. */
-  readonly hasVirtualTime?: boolean;
+  /** Leases age only by `StoreNode.advance`. Default: they age in real time. */
+  readonly virtualTime?: VirtualTime | undefined;
+}
+
+export interface VirtualTime {
+  /** Whoever advances the clock holds renewals back meanwhile. */
+  readonly renewing: Renewing;
 }
 
 /** The values of one answer may take this part of the memory that Node may use: it is copied several times before it is sent. */
@@ -72,7 +77,7 @@ export class StoreServer {
       },
       propose,
       others,
-      hasVirtualTime: ports.hasVirtualTime === true,
+      hasVirtualTime: ports.virtualTime !== undefined,
       version: () => ports.versionOf(STORE_MACHINE),
     });
     const usualId = (learner: number): bigint => numberOf(`${config.cluster} learner ${learner}`);
@@ -80,6 +85,7 @@ export class StoreServer {
       storeNode,
       { member: usualId(config.id), cluster: numberOf(`${config.cluster} ${storeNode.log}`) },
       this.#settings(),
+      ports.virtualTime?.renewing,
     );
     this.#own = new OwnMember(this.#store, config.id, usualId, host.log);
   }
