@@ -5,6 +5,7 @@ import { lanesOf, Rows } from '../../../services/cli/trace/rows.ts';
 import { sceneOf, svgOf } from '../../../services/cli/trace/svg.ts';
 import { memberShort, TraceMerger } from '../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../shared/client/trace.ts';
+import { columnsOf } from '../../../shared/view/text.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 
 const p1: TraceMember = { role: 'proposer', id: 1 };
@@ -141,6 +142,9 @@ describe('a chart', () => {
     const lines = chart.lines({ ...row, to: ['p1'] });
     expect(lines.length).toBeGreaterThan(2);
     for (const line of lines) expect(line.length).toBeLessThan(80);
+    const wide = chart.lines({ ...row, to: ['p1'], text: `${'日'.repeat(75)} ${'😀 '.repeat(30)}` });
+    for (const line of wide) expect(columnsOf(line)).toBeLessThan(80);
+    expect(wide.join('').match(/日|😀/gu)).toHaveLength(105);
   });
 
   test('as SVG: names and values are escaped, every row is there, nothing is loaded from elsewhere', () => {
