@@ -1,4 +1,4 @@
-/** The state of one log at a learner. */
+/** The state of each log at a learner, and whether one more has a place (R14). */
 import { RangeMap } from '../base/range-map.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import { Named, standingOf, type Tally } from './tally.ts';
@@ -34,7 +34,42 @@ export interface LearnerLogStatus {
   readonly floor: number;
 }
 
-export function newLog(name: string, now: number): LearnerLog {
+export class LearnerLogs extends Map<string, LearnerLog> {
+  /** The logs that each acceptor was the first to name while there was no place, by its position. */
+  readonly #surplus = new Map<number, Set<string>>();
+
+  /** The log, which begins now if it is new. */
+  open(name: string, now: number): LearnerLog {
+    let log = this.get(name);
+    if (log === undefined) this.set(name, (log = newLog(name, now)));
+    return log;
+  }
+
+  override delete(name: string): boolean {
+    for (const names of this.#surplus.values()) names.delete(name);
+    return super.delete(name);
+  }
+
+  hasPlace(name: string, logsMax: number): boolean {
+    return this.size < logsMax || this.has(name);
+  }
+
+  /** Beyond `logsMax`, each acceptor has as many places of its own. So one that makes up logs keeps out none that another one names. */
+  takesPlace(acceptor: number, name: string, logsMax: number): boolean {
+    if (this.hasPlace(name, logsMax)) return true;
+    const names = this.#surplus.get(acceptor) ?? new Set<string>();
+    if (names.size >= logsMax) return false;
+    this.#surplus.set(acceptor, names.add(name));
+    return true;
+  }
+
+  /** R17: the positions are those of other acceptors from now on. */
+  onConfigured(): void {
+    this.#surplus.clear();
+  }
+}
+
+function newLog(name: string, now: number): LearnerLog {
   return {
     name,
     next: 0,

@@ -8,7 +8,7 @@ import type { Batch } from '../base/batch.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
 import { Fetches } from './fetches.ts';
 import { identityOfOne } from './identity.ts';
-import { newLog, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
+import { LearnerLogs, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
 import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { Fetch, Fetched, Head, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
@@ -75,13 +75,11 @@ const IN_VAIN_STEPS = 8;
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
   readonly #options: LearnerOptions;
-  readonly #logs = new Map<string, LearnerLog>();
+  readonly #logs = new LearnerLogs();
   /** Logs with missing slots below their head. */
   readonly #behind = new Set<LearnerLog>();
   /** Every log that is not applied to its end, and those that were touched since `unsettled` last looked. Most logs are idle. */
   readonly #touched = new Set<LearnerLog>();
-  /** The logs that each acceptor was the first to name while there were `logsMax` already, by its position. */
-  readonly #surplus = new Map<number, Set<string>>();
   #fetches = new Fetches();
   /** Bytes of the values that the tallies of all logs hold. */
   #heldBytes = 0;
@@ -129,7 +127,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#behind.delete(log);
     this.#touched.delete(log);
     this.#logs.delete(name);
-    for (const names of this.#surplus.values()) names.delete(name);
   }
 
   /** The tallies of a log hold so many more bytes, or fewer. */
@@ -168,7 +165,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         return this.#onReplaced(event.log, event.next);
       case 'wanted': {
         // The slot may be the word of one acceptor. If the log exists, acceptors name it.
-        if (!this.#hasPlace(event.log)) return;
+        if (!this.#logs.hasPlace(event.log, this.#options.logsMax)) return;
         const log = this.#log(event.log);
         this.#raiseHead(log, event.slot);
         if (log.next > event.slot || this.#now - log.progressAt < this.#options.gapMs) return;
@@ -198,28 +195,11 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     [this.#quorum, this.#source, this.#fetches] = [quorum, source, new Fetches()];
     this.#heard = this.#heldBytes = 0;
     this.#behind.clear();
-    this.#surplus.clear();
-  }
-
-  #hasPlace(name: string): boolean {
-    return this.#logs.size < this.#options.logsMax || this.#logs.has(name);
-  }
-
-  /** R14: beyond `logsMax`, each acceptor has as many places of its own. So one that makes up logs keeps out none that another one names. */
-  #takesPlace(acceptor: number, name: string): boolean {
-    if (this.#hasPlace(name)) return true;
-    const names = this.#surplus.get(acceptor) ?? new Set<string>();
-    if (names.size >= this.#options.logsMax) return false;
-    this.#surplus.set(acceptor, names.add(name));
-    return true;
+    this.#logs.onConfigured();
   }
 
   #log(name: string): LearnerLog {
-    let log = this.#logs.get(name);
-    if (log === undefined) {
-      log = newLog(name, this.#now);
-      this.#logs.set(name, log);
-    }
+    const log = this.#logs.open(name, this.#now);
     this.#touched.add(log);
     return log;
   }
@@ -228,7 +208,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #onAcceptor(from: number, message: ToLearner, hasFloor: boolean): void {
     this.#heard |= 1 << from;
-    if (!this.#takesPlace(from, message.log)) return;
+    if (!this.#logs.takesPlace(from, message.log, this.#options.logsMax)) return;
     switch (message.kind) {
       case 'votes':
         if (message.batch !== undefined) this.#fetches.onValues(message.batch, this.#now);

@@ -1,6 +1,7 @@
 /** The changes of keys, as they come or as they are still stored. */
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { realClock } from '../../platform/clock.ts';
+import type { Connection } from '../../platform/grpc/connection.ts';
 import { ClientError, CompactedError, messagesOf } from '../errors.ts';
 import { sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
@@ -114,22 +115,10 @@ export async function* watch(
   // Without fragments, an answer may be larger than a message of gRPC.
   const create = WatchCreateRequest.fromPartial({ ...span, startRevision: from, fragment: true });
   stream.write({ requestUnion: { $case: 'createRequest', value: create } });
-  let doubt: NodeJS.Timeout | undefined;
-  const leaveIfSilent = async (): Promise<void> => {
-    if (await client.shouldLeave(connection)) stream.cancel();
-  };
-  const ask = (): void => {
-    if (until === undefined) doubt = setTimeout(() => void leaveIfSilent(), DOUBT_MS);
-    // Other calls notice a silent learner long before a ping does. A waiter that stayed there would hold up all who are behind it.
-    if (until === undefined && client.hasLeft(connection.address)) stream.cancel();
-    else stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
-  };
-  if (until !== undefined) ask();
-  const timer = setInterval(ask, until === undefined ? ASK_IDLE_MS : ASK_MS);
+  const asking = askForProgress(client, connection, stream, until !== undefined);
   // At once, because a loop that is busy elsewhere may never come back, and the timer would keep the process alive.
   const cancel = (): void => {
-    clearInterval(timer);
-    clearTimeout(doubt);
+    asking.stop();
     stream.cancel();
   };
   if (signal.aborted) cancel();
@@ -137,7 +126,7 @@ export async function* watch(
   let events: Event[] = [];
   try {
     for await (const response of messagesOf<WatchResponse>(stream, connection)) {
-      clearTimeout(doubt);
+      asking.onAnswer();
       client.heard(connection.address, response);
       if (response.compactRevision > 0n) throw new CompactedError(Number(response.compactRevision));
       if (response.canceled)
@@ -160,4 +149,34 @@ export async function* watch(
     signal.removeEventListener('abort', cancel);
     cancel();
   }
+}
+
+/** Asks until `stop` is called. A watch without an end is cancelled if it should go on at another address. */
+function askForProgress(
+  client: StoreClient,
+  connection: Connection,
+  stream: ClientDuplexStream<WatchRequest, WatchResponse>,
+  hasEnd: boolean,
+): { readonly onAnswer: () => void; readonly stop: () => void } {
+  let doubt: NodeJS.Timeout | undefined;
+  const leaveIfSilent = async (): Promise<void> => {
+    if (await client.shouldLeave(connection)) stream.cancel();
+  };
+  const ask = (): void => {
+    // Other calls notice a silent learner long before a ping does. A waiter that stayed there would hold up all who are behind it.
+    if (!hasEnd && client.hasLeft(connection.address)) stream.cancel();
+    else stream.write({ requestUnion: { $case: 'progressRequest', value: {} } });
+    if (!hasEnd) doubt = setTimeout(() => void leaveIfSilent(), DOUBT_MS);
+  };
+  if (hasEnd) ask();
+  const timer = setInterval(ask, hasEnd ? ASK_MS : ASK_IDLE_MS);
+  return {
+    onAnswer() {
+      clearTimeout(doubt);
+    },
+    stop() {
+      clearInterval(timer);
+      clearTimeout(doubt);
+    },
+  };
 }
