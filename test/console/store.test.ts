@@ -179,7 +179,7 @@ test('a lease counts down, and is shown with its key', async () => {
   await synod.store.put('visitor', 'here', { lease: '1' });
   const page = await open('tab=leases');
   await page.getByRole('timer').filter({ hasText: /^5\d:/ }).waitFor();
-  await cluster.clock.advance(20 * 60_000);
+  await cluster.clock.advance(25 * 60_000);
   await page.getByRole('timer').filter({ hasText: /^3\d:/ }).waitFor();
   await expectReproduced(page, 'visitor');
 });
