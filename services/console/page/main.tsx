@@ -26,7 +26,7 @@ interface View {
 function viewsOf({ source, rights }: Session): View[] {
   const recorded = [
     { name: 'overview', title: t('Overview', '概览'), Body: OverviewView },
-    { name: 'proposals', title: t('Proposals', '提议'), Body: ProposalsView },
+    { name: 'proposals', title: t('Proposals', '提案'), Body: ProposalsView },
   ];
   if (source === 'recording') return recorded;
   return [
