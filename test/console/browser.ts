@@ -13,7 +13,7 @@ import { ROOT } from '../e2e/cluster.ts';
 const require = createRequire(import.meta.url);
 
 /** Only ends what hangs. */
-const HANGS_MS = 90_000;
+const HANGS_MS = 240_000;
 
 /** A console with all rights on a free port, and without a login. */
 export function testConsole(
@@ -27,6 +27,7 @@ export function testConsole(
     rights: RIGHTS,
     page,
     trustsEverybody: true,
+    patienceMs: HANGS_MS / 2,
     log: pino({ level: 'silent' }),
     ...options,
   });

@@ -90,7 +90,7 @@ export function LoginButton(): VNode | null {
   if (heldToken() !== undefined)
     return (
       <button type="button" class="quiet" onClick={() => holdToken(undefined)}>
-        {t('Sign out', '退出')}
+        {t('Sign out', '退出登录')}
       </button>
     );
   if (afterLogin.length === 0) return null;

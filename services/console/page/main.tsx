@@ -9,6 +9,7 @@ import { LoginButton, LoginPage } from './login.tsx';
 import { MembersView } from './members/view.tsx';
 import { OverviewView } from './overview/view.tsx';
 import { Await, Failed } from './parts/card.tsx';
+import { Notice } from './parts/notice.tsx';
 import { PlayView } from './play/view.tsx';
 import { prefer, preferred } from './preferences.ts';
 import { ProposalsView } from './proposals/view.tsx';
@@ -77,6 +78,14 @@ function Frame({ session }: { readonly session: Session }): VNode {
   useEffect(() => {
     document.title = view === undefined ? 'Synod' : `${view.title} · Synod`;
   }, [view?.title]);
+  const first = useRef<string | undefined>(wanted);
+  useEffect(() => {
+    // A screen reader learns of another view only if the focus moves there.
+    if (first.current === wanted) return;
+    first.current = undefined;
+    main.current?.focus({ preventScroll: true });
+    scrollTo(0, 0);
+  }, [wanted]);
   return (
     <SessionContext.Provider value={session}>
       <header class="top">
@@ -100,12 +109,13 @@ function Frame({ session }: { readonly session: Session }): VNode {
         </span>
         <Preferences onChange={() => setChanges((changes) => changes + 1)} />
       </header>
-      <main ref={main} tabIndex={-1} class="stack">
+      <main ref={main} tabIndex={-1} class="stack" aria-label={view?.title}>
         {view === undefined ? (
           <h1>{t('This console has no such view.', '此控制台没有这个视图。')}</h1>
         ) : (
           <Guarded key={view.name} Body={view.Body} />
         )}
+        <Notice />
       </main>
     </SessionContext.Provider>
   );

@@ -5,8 +5,13 @@ import type { Failure, FeedLine } from '../api/protocol.ts';
 import { t } from './language.ts';
 import { heldToken, holdToken } from './token.ts';
 
-/** Milliseconds until a feed that broke is opened again. */
+/** Milliseconds until a request that failed is made again: at first, and at most. */
 const AGAIN_MS = 1_000;
+const AGAIN_MS_MAX = 5_000;
+/** Failures that another try does not mend. */
+const FINAL = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
+/** Failures of a query that pass. */
+const PASSING = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED'];
 /** The server writes a line at least every 5 s. */
 const SILENT_MS_MAX = 15_000;
 
@@ -23,6 +28,10 @@ export function failureOf(error: unknown): Failure {
   if (error instanceof RequestError) return error.failure;
   const message = t('The console’s server does not answer.', '控制台的服务器没有应答。');
   return { code: 'UNAVAILABLE', message, outcome: 'unknown' };
+}
+
+export function isFinal({ code }: Failure): boolean {
+  return FINAL.includes(code);
 }
 
 async function post(name: string, input: unknown, signal: AbortSignal | null, token = heldToken()): Promise<Response> {
@@ -87,7 +96,10 @@ export interface Loaded<T> {
   readonly failure?: Failure | undefined;
 }
 
-/** Asks again whenever the input or `version` changes; `null` asks nothing. An answer to another input is never returned. */
+/**
+ * Asks again whenever the input or `version` changes, and after a failure that passes; `null` asks nothing. An answer to another input is
+ * never returned.
+ */
 export function useQuery<Name extends NameOf<'query'>>(
   name: Name,
   input: InputOf<Name> | null,
@@ -98,17 +110,26 @@ export function useQuery<Name extends NameOf<'query'>>(
   useEffect(() => {
     if (input === null) return undefined;
     const stop = new AbortController();
-    request(name, input, stop.signal).then(
-      (value) => stop.signal.aborted || setLoaded({ key, value }),
-      (error: unknown) => stop.signal.aborted || setLoaded({ key, failure: failureOf(error) }),
-    );
+    const ask = (): void => {
+      if (stop.signal.aborted) return;
+      request(name, input, stop.signal).then(
+        (value) => stop.signal.aborted || setLoaded({ key, value }),
+        (error: unknown) => {
+          if (stop.signal.aborted) return;
+          const failure = failureOf(error);
+          setLoaded({ key, failure });
+          if (PASSING.includes(failure.code)) setTimeout(ask, AGAIN_MS_MAX);
+        },
+      );
+    };
+    ask();
     return () => stop.abort();
   }, [key, version]);
   return loaded.key === key ? loaded : {};
 }
 
 /**
- * Gives every value of a feed to `take`, and opens the feed again if it breaks; `null` follows nothing. `isFirst` marks the first value of
+ * Gives every value of a feed to `take`, and opens the feed again if it breaks for a cause that may pass; `null` follows nothing. `isFirst` marks the first value of
  * each opening. Returns why the feed is broken, if it is.
  */
 export function useEach<Name extends NameOf<'feed'>>(
@@ -122,6 +143,7 @@ export function useEach<Name extends NameOf<'feed'>>(
   const isSeen = useIsSeen();
   const latest = useRef({ key, take });
   latest.current = { key, take };
+  const againMs = useRef(AGAIN_MS);
   useEffect(() => {
     if (input === null || !isSeen) return undefined;
     const stop = new AbortController();
@@ -130,12 +152,16 @@ export function useEach<Name extends NameOf<'feed'>>(
     follow(name, input, stop.signal, (value) => {
       if (stop.signal.aborted || latest.current.key !== key) return;
       setBroken(undefined);
+      againMs.current = AGAIN_MS;
       latest.current.take(value as OutputOf<Name>, isFirst);
       isFirst = false;
     }).catch((error: unknown) => {
       if (stop.signal.aborted) return;
-      setBroken({ key, failure: failureOf(error) });
-      timer = setTimeout(() => setAttempt(attempt + 1), AGAIN_MS);
+      const failure = failureOf(error);
+      setBroken({ key, failure });
+      if (isFinal(failure)) return;
+      timer = setTimeout(() => setAttempt(attempt + 1), againMs.current);
+      againMs.current = Math.min(2 * againMs.current, AGAIN_MS_MAX);
     });
     return () => {
       stop.abort();
@@ -151,6 +177,13 @@ export function useFeed<Name extends NameOf<'feed'>>(name: Name, input: InputOf<
   const [last, setLast] = useState<{ key: string; value: OutputOf<Name> }>();
   const failure = useEach(name, input, (value) => setLast({ key, value }));
   return { value: last?.key === key ? last.value : undefined, failure };
+}
+
+/** The last value that was not undefined: it stays on the screen while the answer to another input is on its way. */
+export function useKept<T>(value: T | undefined): T | undefined {
+  const kept = useRef(value);
+  kept.current = value ?? kept.current;
+  return kept.current;
 }
 
 /** A browser allows six connections to one server for all its tabs, so a tab that nobody sees gives its feeds up. */

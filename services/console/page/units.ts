@@ -1,4 +1,5 @@
 /** Numbers for people. */
+import { t } from './language.ts';
 
 /** `85 µs`, `1.2 ms`, `3.4 s`, `12 min`, `5 h`, `3 d` */
 export function duration(ms: number): string {
@@ -28,4 +29,13 @@ export function clock(atMs: number): string {
 
 function short(n: number): string {
   return n < 9.95 ? n.toFixed(1) : String(Math.round(n));
+}
+
+/** `4:05`, for a countdown. */
+export function minutes(seconds: number): string {
+  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
+}
+
+export function andMore(n: number): string {
+  return t(`and ${count(n)} more`, `另有 ${count(n)} 个`);
 }

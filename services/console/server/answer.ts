@@ -165,7 +165,7 @@ async function inputOf(request: IncomingMessage, route: AnyRoute): Promise<unkno
   throw new SynodError('INVALID_ARGUMENT', shortened(faults.join('; ')));
 }
 
-/** Who reads the log need not be allowed to read the store. */
+/** Whoever reads the log need not be allowed to read the store. */
 function forLog(input: unknown): string {
   const hidden = (name: string, value: unknown): unknown =>
     /value|text|password|secret/i.test(name) ? '(hidden)' : value;

@@ -21,6 +21,7 @@ import { serverFor, usersOf } from './listener.ts';
 import type { Https } from './listener.ts';
 import { isLoopback, loginOf } from './login.ts';
 import type { Login, LoginOptions, User } from './login.ts';
+import { liveOverview } from './overview.ts';
 import { shared } from './polled.ts';
 import type { AnyRoute, Processes, Setting } from './route.ts';
 import { allRoutes, recordingRoutes } from './routes.ts';
@@ -45,6 +46,8 @@ export interface ConsoleOptions {
   readonly log: Log;
   /** For tests: everybody has all `rights` without a login. No setting leads here. */
   readonly trustsEverybody?: boolean;
+  /** For tests, which no time limit may decide. */
+  readonly patienceMs?: number;
   /** For tests. */
   readonly limits?: Partial<Limits>;
   /** For tests: other routes than those of the views. */
@@ -69,16 +72,27 @@ const FILES = [
 const PROBES = ['/healthz', '/livez', '/readyz'];
 /** How long a stop waits for acts under way, whose faults must be there before they can be undone. Milliseconds. */
 const ACTS_MS = 2_500;
+const PATIENCE_MS = 10_000;
 
 /** Throws a SynodError if a setting is wrong, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {
-  const { host = HOST, https, env, recording, processes, log } = options;
+  const { host = HOST, patienceMs = PATIENCE_MS, https, env, recording, processes, log } = options;
   const rights = recording === undefined ? options.rights : [];
   const stop = new AbortController();
   const undos: (() => Promise<unknown>)[] = [];
   const { reach, source, name } = await sourceOf(options);
   const onStop: Setting['onStop'] = (undo) => void undos.push(undo);
-  const setting: Setting = { reach, env, recording, processes, log, stopping: stop.signal, onStop };
+  const setting: Setting = {
+    reach,
+    overview: liveOverview(reach),
+    patienceMs,
+    env,
+    recording,
+    processes,
+    log,
+    stopping: stop.signal,
+    onStop,
+  };
   const session: Session = { version: VERSION, source, name, rights };
   const routes = (options.routes ?? (source === 'cluster' ? allRoutes : recordingRoutes))(setting, session);
   const login = loginOf({ rights, visitors: visitorsOf(options), token: options.token, users: usersOf(https, env) });

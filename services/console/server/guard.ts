@@ -42,7 +42,7 @@ export function requireHost({ host = '' }: IncomingHttpHeaders, hosts: readonly 
 export function requireOwnPage(headers: IncomingHttpHeaders): void {
   if (!isOwnOrigin(headers))
     throw new SynodError('PERMISSION_DENIED', 'the request comes from another web site, and only the console may ask');
-  // No form can send this type, and a script of another site only with a leave that the console never gives.
+  // No form can send this type, and a script of another site only with permission, which the console never gives.
   if (!/^application\/json\s*(;|$)/i.test(headers['content-type'] ?? ''))
     throw new Refusal(415, 'INVALID_ARGUMENT', 'the content-type must be application/json');
 }

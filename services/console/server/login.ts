@@ -54,7 +54,7 @@ export function loginOf({ rights, visitors, token: given, users }: LoginOptions)
       const { name, isOperator } = certified(socket, users);
       return { name: `${name} ${from}`, rights: isOperator ? rights : [], afterLogin: [] };
     }
-    // Who comes through a proxy may be anywhere.
+    // Whoever comes through a proxy may be anywhere.
     const isForwarded = headers.forwarded !== undefined || headers['x-forwarded-for'] !== undefined;
     if (visitors === 'nothing' || isForwarded)
       throw refusal(

@@ -10,13 +10,16 @@ import type { Routes, Setting } from './route.ts';
 /** Between two looks at the cluster. Milliseconds. */
 const LOOK_MS = 500;
 
-export function overviewRoutes(setting: Setting): Routes<OverviewApi> {
-  const { recording: path } = setting;
+/** One look at the cluster for all views and pages. */
+export function liveOverview(reached: Setting['reach']): Setting['overview'] {
   const [asker, live] = [new Asker(), new Live()];
-  const look = shared(LOOK_MS, async () => {
-    const reach = await setting.reach();
+  return shared(LOOK_MS, async () => {
+    const reach = await reached();
     return live.overview(await asker.gather(reach), reach.endpoints.notFound, Date.now());
   });
+}
+
+export function overviewRoutes({ recording: path, overview: look }: Setting): Routes<OverviewApi> {
   const recording = shared(Infinity, () => readRecording(path ?? ''));
   async function* recorded(at: number | undefined): AsyncGenerator<Overview> {
     yield recordedOverview(await recording(), at);

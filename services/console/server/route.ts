@@ -2,6 +2,7 @@
 import type { ZodType } from 'zod';
 import type { Log } from '../../../shared/ports/telemetry.ts';
 import type { Reach } from '../../../shared/view/reach.ts';
+import type { Overview } from '../api/overview.ts';
 import type { Act, Feed, Query, Right, Role, Text } from '../api/protocol.ts';
 
 /** The processes of a local cluster, which only their parent can hurt and bring back. */
@@ -17,6 +18,10 @@ export interface Processes {
 export interface Setting {
   /** The members as they are now. Cheap: the answer is kept for a moment. Rejects where a recording is shown. */
   readonly reach: () => Promise<Reach>;
+  /** What the overview shows of the cluster now, for views that must agree with it. As cheap as `reach`. */
+  readonly overview: () => Promise<Overview>;
+  /** The time limit of a request to a member for an act, a preview or a read of the store. `reach` has a shorter one, for looks. Milliseconds. */
+  readonly patienceMs: number;
   /** The console's environment, with its flags as variables: SYNOD_ENDPOINTS, _PORT_BASE, _ENDPOINT, _TLS_…, _SECRET, _USER, _PASSWORD. */
   readonly env: Readonly<Record<string, string | undefined>>;
   /** A file that `synodctl trace --json` or the simulator wrote. It is shown instead of a cluster. */

@@ -5,6 +5,7 @@ import { t } from '../language.ts';
 import { failureOf } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { Failed } from './card.tsx';
+import { notify } from './notice.tsx';
 
 interface ConfirmProps {
   readonly title: string;
@@ -17,7 +18,7 @@ interface ConfirmProps {
   readonly children: ComponentChildren;
 }
 
-/** Asks once before an act. It closes when the act is done, and stays with the cause when it fails. */
+/** Asks once before an act. It closes when the act is done, and stays with the cause when it fails. If it was closed before, the frame shows the cause. */
 export function Confirm({ title, label, run, onClose, children }: ConfirmProps): VNode {
   const dialog = useRef<HTMLDialogElement>(null);
   const id = useId();
@@ -30,6 +31,7 @@ export function Confirm({ title, label, run, onClose, children }: ConfirmProps):
     setIsBusy(true);
     setFailure(undefined);
     run().then(close, (error: unknown) => {
+      if (dialog.current?.open !== true) return notify(failureOf(error));
       setFailure(failureOf(error));
       setIsBusy(false);
     });
@@ -43,7 +45,7 @@ export function Confirm({ title, label, run, onClose, children }: ConfirmProps):
       </div>
       <footer class="row">
         <button type="button" onClick={close}>
-          {isBusy ? t('Close; it goes on', '关闭（操作继续）') : t('Cancel', '取消')}
+          {isBusy ? t('Close; it continues', '关闭（操作继续）') : t('Cancel', '取消')}
         </button>
         <button type="button" class="danger" aria-disabled={run === undefined || isBusy} onClick={act}>
           {isBusy ? `${label} …` : label}
@@ -64,8 +66,13 @@ interface ActButtonProps {
 
 /** A button that is off, and says why, where the user lacks the right. The server checks again. */
 export function ActButton({ right, onClick, class: name, label, children }: ActButtonProps): VNode {
-  const may = useSession().rights.includes(right);
-  const why = t(`Needs the right "${right}": see --allow of the console.`, `需要权限“${right}”：见控制台的 --allow。`);
+  const { rights, afterLogin = [] } = useSession();
+  const may = rights.includes(right);
+  const why = afterLogin.includes(right)
+    ? t('Sign in to do this.', '请先登录再执行此操作。')
+    : t(`This needs the right "${right}": see --allow of the console.`, `这需要权限“${right}”：见控制台的 --allow。`);
+  // A title alone reaches neither a keyboard nor a finger.
+  const refuse = (): void => notify({ code: 'PERMISSION_DENIED', message: why, outcome: 'none' });
   return (
     <button
       type="button"
@@ -73,7 +80,7 @@ export function ActButton({ right, onClick, class: name, label, children }: ActB
       aria-label={label}
       aria-disabled={!may}
       title={may ? undefined : why}
-      onClick={may ? onClick : undefined}
+      onClick={may ? onClick : refuse}
     >
       {children}
     </button>

@@ -2,6 +2,7 @@ import type { ComponentChildren, VNode } from 'preact';
 import { useId } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
 import { t } from '../language.ts';
+import { isFinal } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
 import { State } from './state.tsx';
 
@@ -38,6 +39,15 @@ export function Scroll({ label, children }: { readonly label: string; readonly c
   );
 }
 
+/** What members and the server say of a failure is English. */
+function Cause({ failure: { message } }: { readonly failure: Failure }): VNode {
+  return (
+    <State health="bad">
+      <span lang={/\p{Script=Han}/u.test(message) ? undefined : 'en'}>{message}</span>
+    </State>
+  );
+}
+
 /** `isAct`: the request was to change something, so its outcome matters. */
 export function Failed({ failure, isAct = false }: { readonly failure: Failure; readonly isAct?: boolean }): VNode {
   const outcome =
@@ -49,7 +59,7 @@ export function Failed({ failure, isAct = false }: { readonly failure: Failure; 
         );
   return (
     <p class="failed" role="alert">
-      <State health="bad">{failure.message}</State>
+      <Cause failure={failure} />
       {isAct && <span>{outcome}</span>}
     </p>
   );
@@ -70,8 +80,11 @@ export function Await<T>({
     <>
       {failure !== undefined && (
         <p class="failed floating" role="alert">
-          <State health="bad">{failure.message}</State>
-          <span>{t('What you see is out of date. Trying again …', '当前显示的内容已过时。正在重试……')}</span>
+          <Cause failure={failure} />
+          <span>
+            {t('What you see is out of date.', '当前显示的内容已过时。')}
+            {!isFinal(failure) && t(' Trying again …', '正在重试……')}
+          </span>
         </p>
       )}
       <div class={failure === undefined ? 'stack' : 'stack stale'}>{children(value)}</div>
