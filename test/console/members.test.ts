@@ -1,6 +1,7 @@
 /**
  * Goal: the view "members" tells the truth, and its acts do what was previewed and nothing else. Method: a real browser before real
- * processes with TLS; the members themselves are asked what happened.
+ * processes with TLS; the members themselves are asked what happened. Under load, members may
+ * take one another for silent and leaders may move, so previews and acts are repeated until the cluster takes them.
  */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
@@ -11,13 +12,15 @@ import type { RunningConsole } from '../../services/console/server/console.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
+import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
 import { ask } from '../../shared/view/reach.ts';
 import { ProposerServiceService as Proposer } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { Harness, eventually } from '../e2e/cluster.ts';
 import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
 
-const TEST_MS = 400_000;
+/** Only ends what hangs. */
+const HANGS_MS = 240_000;
 let browser: Browser;
 let harness: Harness;
 let served: RunningConsole;
@@ -32,24 +35,23 @@ beforeAll(async () => {
   const endpoints = cluster.members.map(({ role, grpc }) => `${role}=${grpc}`).join(',');
   env = { SYNOD_ENDPOINTS: endpoints, ...tlsVariables(tls) };
   served = await testConsole(env);
-  acceptors = new Acceptors({ addresses: cluster.addresses('acceptor'), tls, timeoutMs: 60_000 });
-  client = connect({ proposers: cluster.addresses('proposer'), tls, timeoutMs: 120_000 });
-  await client.propose('orders', 'first');
-}, TEST_MS);
+  acceptors = new Acceptors({ addresses: cluster.addresses('acceptor'), tls, timeoutMs: HANGS_MS });
+  client = connect({ proposers: cluster.addresses('proposer'), tls, timeoutMs: HANGS_MS });
+});
 
 afterAll(async () => {
   client.close();
   await browser.close();
   await served.close();
   await harness.stop();
-}, TEST_MS);
+});
 
 function button(within: Page | Locator, name: string): Locator {
   return within.getByRole('button', { name, exact: true });
 }
 
-async function quorumsSoFar(): Promise<string[]> {
-  return (await acceptors.look()).history.map(({ quorum }) => quorum);
+async function current(): Promise<Configuration> {
+  return (await acceptors.look()).present;
 }
 
 /** As the proposers themselves say. */
@@ -57,152 +59,200 @@ function leaderOfOrders(): Promise<number> {
   const { cluster } = harness;
   const request = { header: clientHeader(), log: 'orders', after: '', limit: 1, all: false, led: true };
   return eventually('one proposer leads orders', async () => {
+    await client.propose('orders', 'one more');
     const asked = cluster
       .addresses('proposer')
-      .map((at) => ask(cluster, 'proposer', at, Proposer.logs, request, 60_000));
+      .map((at) => ask(cluster, 'proposer', at, Proposer.logs, request, HANGS_MS));
     const ids = (await Promise.all(asked)).flatMap(({ logs }, at) => (logs.length === 0 ? [] : [at + 1]));
     return ids.length === 1 && ids[0];
   });
 }
 
+interface Answer {
+  readonly error?: { readonly code: string; readonly outcome: string };
+  readonly previewed?: object;
+}
+
 /** A request as the page makes it, past its buttons. */
-function post(page: Page, name: string, input: unknown): Promise<unknown> {
+function post(page: Page, name: string, input: unknown): Promise<Answer> {
   const init = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(input) };
   return page.evaluate(`fetch('api/${name}', ${JSON.stringify(init)}).then((answer) => answer.json())`);
 }
 
-test(
-  'a what-if is answered without touching the cluster, and its link reproduces it',
-  async () => {
-    const { page, troubles } = await openTab(browser, `${served.url}#/members`);
-    await page.getByRole('checkbox', { name: 'acceptor 1' }).click();
-    await page.getByText('What if: The acceptors can decide, but cannot spare acceptor 2 or 3.').waitFor();
-    await page.getByRole('checkbox', { name: 'acceptor 3' }).click();
-    await page.getByText('What if: No quorum').waitFor();
-    await page.getByText('The acceptors can decide, and survive the loss of any one of them.').waitFor();
-    expect(await barriersOf(page)).toEqual([]);
-    const small = await openTab(browser, page.url(), { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
-    await small.page.getByText('What if: No quorum').waitFor();
-    expect(await barriersOf(small.page)).toEqual([]);
-    expect([...troubles, ...small.troubles]).toEqual([]);
-    await Promise.all([page.close(), small.page.close()]);
-  },
-  TEST_MS,
-);
+/** Presses a button of the dialog. Resolves with whether the server did what it asks for. */
+async function press(page: Page, name: string): Promise<boolean> {
+  const [response] = await Promise.all([
+    page.waitForResponse(/api\/members\.(preview|previewMove|change|move)$/),
+    button(page.locator('dialog'), name).click(),
+  ]);
+  return response.ok();
+}
 
-test(
-  'the page of a member shows its own disk and its own certificate',
-  async () => {
-    const address = `${served.url}#/members?member=acceptor-2`;
-    const { page, troubles } = await openTab(browser, address, {
-      viewport: { width: 360, height: 700 },
-      colorScheme: 'dark',
-    });
-    const own = new X509Certificate(readFileSync(filesFor(harness.folder, { role: 'acceptor', id: 2 }).cert));
-    await page.getByText(/^spiffe:.*\/acceptor\/2$/).waitFor();
-    await page.getByText(new Date(own.validTo).toLocaleString('sv').slice(0, 16)).waitFor();
-    await page.getByText((await acceptors.look()).present.members[1]!.disk).waitFor();
-    expect(await barriersOf(page)).toEqual([]);
-    expect(troubles).toEqual([]);
+/** Whether a new preview has these words. */
+async function previews(page: Page, words: RegExp): Promise<boolean> {
+  await press(page, 'Preview');
+  await page.locator('.members-preview :is(pre, [role=alert])').waitFor();
+  return words.test(await page.locator('.members-preview').innerText());
+}
+
+/** Previews and confirms, until the acceptors have the configuration after `before`. */
+function change(page: Page, name: string, words: RegExp, before: Configuration): Promise<Configuration> {
+  return eventually('the change is agreed', async () => {
+    const now = await current();
+    if (now.number > before.number) return now;
+    if ((await previews(page, words)) && (await press(page, name))) {
+      await page.locator('dialog').waitFor({ state: 'detached' });
+      return eventually('the acceptors report it', () => current().then((next) => next.number > before.number && next));
+    }
+    return false;
+  });
+}
+
+test('a what-if shows only its own answer, and its link reproduces it', async () => {
+  const { page, troubles } = await openTab(browser, `${served.url}#/members`, {
+    viewport: { width: 2560, height: 900 },
+  });
+  await page.getByRole('checkbox', { name: 'acceptor 1' }).click();
+  await page.getByText('What if: The acceptors can decide, but cannot spare acceptor 2 or 3.').waitFor();
+  await page.route('**/api/members.whatIf', (route) => route.abort());
+  await page.getByRole('checkbox', { name: 'acceptor 3' }).click();
+  await page.getByText('No answer yet …').waitFor();
+  expect(await page.getByText('What if:').count()).toBe(0);
+  await page.unrouteAll({ behavior: 'ignoreErrors' });
+  await page.reload();
+  await page.getByText('What if: No quorum').waitFor();
+  await page.getByText('The acceptors can decide, and survive the loss of any one of them.').waitFor();
+  expect(await barriersOf(page)).toEqual([]);
+  await page.setViewportSize({ width: 360, height: 700 });
+  await page.emulateMedia({ colorScheme: 'dark' });
+  await page.reload();
+  await page.getByText('What if: No quorum').waitFor();
+  expect(await barriersOf(page)).toEqual([]);
+  expect(troubles).toEqual([]);
+  await page.close();
+});
+
+test('the page of a member shows its own disk and its own certificate', async () => {
+  const { page, troubles } = await openTab(browser, `${served.url}#/members?member=acceptor-2`, {
+    viewport: { width: 360, height: 700 },
+    colorScheme: 'dark',
+  });
+  const own = new X509Certificate(readFileSync(filesFor(harness.folder, { role: 'acceptor', id: 2 }).cert));
+  await page.getByText(/^spiffe:.*\/acceptor\/2$/).waitFor();
+  await page.getByText(new Date(own.validTo).toLocaleString('sv').slice(0, 16)).waitFor();
+  await page.getByText((await current()).members[1]!.disk).waitFor();
+  expect(await barriersOf(page)).toEqual([]);
+  await page.setViewportSize({ width: 1280, height: 900 });
+  expect(await barriersOf(page)).toEqual([]);
+  expect(troubles).toEqual([]);
+  await page.close();
+});
+
+test('a link starts no preview and names no address, and a console without the right refuses every act', async () => {
+  const { page } = await openTab(browser, `${served.url}#/members?member=none`);
+  const sent: unknown[] = [];
+  page.on('request', (request) => {
+    if (request.url().endsWith('members.preview')) sent.push(request.postDataJSON());
+  });
+  await page.goto(`${served.url}#/members?act=replace&id=1&address=127.0.0.1:9`);
+  await page.getByText('A preview changes nothing.').waitFor();
+  await press(page, 'Preview');
+  expect(sent).toEqual([{ verb: 'replace', id: 1 }]);
+  expect(await post(page, 'members.preview', { verb: 'remove', id: 1, address: '127.0.0.1:9' })).toMatchObject({
+    error: { code: 'INVALID_ARGUMENT' },
+  });
+
+  const wish = { verb: 'quorum', quorum: 'sizes:1,3' };
+  const previewed = await eventually('a preview', async () => (await post(page, 'members.preview', wish)).previewed);
+  const before = await current();
+  const limited = await testConsole(env, { rights: ['write', 'faults'] });
+  try {
+    await page.goto(`${limited.url}#/members`);
+    expect(await page.getByText('Add an acceptor').getAttribute('aria-disabled')).toBe('true');
+    const refused = { error: { code: 'PERMISSION_DENIED', outcome: 'none' } };
+    expect(await post(page, 'members.preview', wish)).toMatchObject(refused);
+    expect(await post(page, 'members.change', { wish, previewed })).toMatchObject(refused);
+    const move = { log: 'orders', to: 1, previewed: { from: 2, number: 1 } };
+    expect(await post(page, 'members.move', move)).toMatchObject(refused);
+    expect((await current()).id).toBe(before.id);
+  } finally {
     await page.close();
-  },
-  TEST_MS,
-);
+    await limited.close();
+  }
+});
 
-test(
-  'a leader is moved as previewed, and not if another one leads than the preview said',
-  async () => {
+test('a leader is moved as previewed, and not if another one leads than the preview said', async () => {
+  const { page, troubles } = await openTab(browser, `${served.url}#/members`);
+  await eventually('a move with an old preview is refused', async () => {
+    const move = { log: 'orders', to: 3 - (await leaderOfOrders()), previewed: { from: 9, number: 1 } };
+    const { error } = await post(page, 'members.move', move);
+    expect(error?.outcome).toBe('none');
+    return error?.code === 'ABORTED';
+  });
+  const dialog = page.locator('dialog');
+  await eventually('the leader has moved', async () => {
     const from = await leaderOfOrders();
     const to = 3 - from;
-    const { page, troubles } = await openTab(browser, `${served.url}#/members`);
-    await button(page, 'Move the leader of orders').click();
-    expect(await post(page, 'membersMove', { log: 'orders', to, previewed: { from: 9, number: 1 } })).toMatchObject({
-      error: { code: 'ABORTED', outcome: 'none' },
-    });
-    const dialog = page.getByRole('dialog');
+    await page.goto(`${served.url}#/members?act=move&log=orders`);
     await dialog.getByRole('combobox').selectOption(String(to));
-    await dialog.getByText(`Proposer ${to} takes the log over from proposer ${from}.`).waitFor();
-    await button(dialog, 'Move').click();
+    if (!(await previews(page, new RegExp(`Proposer ${to} takes the log over from proposer ${from}`)))) return false;
+    if (!(await press(page, 'Move'))) return false;
     await dialog.waitFor({ state: 'detached' });
-    await page.getByRole('row', { name: `orders proposer ${to}` }).waitFor();
-    expect(await leaderOfOrders()).toBe(to);
-    expect(troubles).toEqual([]);
-    await page.close();
-  },
-  TEST_MS,
-);
-
-test(
-  'an acceptor that has lost its disk is shown, and replaced until the change is done',
-  async () => {
-    const { page, troubles } = await openTab(browser, `${served.url}#/members`);
-    const old = (await acceptors.look()).present.members[2]!.disk;
-    await harness.end('acceptor', 3);
-    await page.getByRole('row', { name: 'acceptor 3 down' }).waitFor();
-    await page.getByText('The acceptors can decide, but cannot spare acceptor 1 or 2.').waitFor();
-    rmSync(harness.member('acceptor', 3).data!, { recursive: true });
-    await harness.cluster.restart('acceptor', 3);
-    await page.getByRole('row', { name: 'acceptor 3 lost its disk' }).waitFor();
-    await button(page, 'Replace acceptor 3').click();
-    const dialog = page.getByRole('dialog');
-    await dialog.getByText(`disk ${old} never counts again`).waitFor();
-    await dialog.getByRole('row', { name: 'With those that answer not every loss any 1 loss' }).waitFor();
-    expect(await barriersOf(page)).toEqual([]);
-    expect(await quorumsSoFar()).toHaveLength(1);
-    await button(dialog, 'Replace').click();
-    await page.getByText('The change is done: 3 of 3 acceptors are complete').waitFor();
-    await page.getByText('survive the loss of any one of them').waitFor();
-    const { present } = await acceptors.look();
-    expect([present.number, present.change, present.members[2]!.disk === old]).toEqual([2, 'replace 3', false]);
-    await client.propose('orders', 'second');
-    expect(troubles).toEqual([]);
-    await page.close();
-  },
-  TEST_MS,
-);
-
-test(
-  'an unsafe system gets no preview, and a change is refused if another came after its preview',
-  async () => {
-    const { page } = await openTab(browser, `${served.url}#/members?act=quorum&quorum=sizes:1,1`);
-    const dialog = page.getByRole('dialog');
-    await dialog.getByText('have no acceptor in common').waitFor();
-    expect(await button(dialog, 'Set').getAttribute('aria-disabled')).toBe('true');
-    await button(dialog, 'sizes:3,1,2').click();
-    await dialog.getByText('Afterwards, the loss of one more acceptor can stop the cluster.').waitFor();
-    await acceptors.apply({ quorum: 'sizes:2,3' });
-    await button(dialog, 'Set').click();
-    await dialog.getByText(/changed since the preview.*Nothing was changed/).waitFor();
-    expect((await quorumsSoFar()).at(-1)).toBe('sizes:2,3,3');
-    await button(dialog, 'Preview again').click();
-    await dialog.getByText('The quorum system sizes:2,3,3 becomes sizes:3,1,2.').waitFor();
-    await button(dialog, 'Set').click();
-    await dialog.waitFor({ state: 'detached' });
-    await eventually('the system is set', async () => (await quorumsSoFar()).at(-1) === 'sizes:3,1,2');
-    await page.close();
-  },
-  TEST_MS,
-);
-
-test(
-  'the server of a console without the right refuses every act, also with a valid preview',
-  async () => {
-    const wish = { verb: 'quorum', quorum: 'sizes:1,3' };
-    const { page } = await openTab(browser, `${served.url}#/members`);
-    const { previewed } = (await post(page, 'membersPreview', wish)) as { previewed: object };
-    const before = await quorumsSoFar();
-    const limited = await testConsole(env, { rights: ['write', 'faults'] });
-    harness.onStop(() => void limited.close());
-    await page.goto(`${limited.url}#/members`);
-    expect(await button(page, 'Add an acceptor').getAttribute('aria-disabled')).toBe('true');
-    const refused = { error: { code: 'PERMISSION_DENIED', outcome: 'none' } };
-    expect(await post(page, 'membersPreview', wish)).toMatchObject(refused);
-    expect(await post(page, 'membersChange', { wish, previewed })).toMatchObject(refused);
-    expect(await post(page, 'membersMove', { log: 'orders', to: 1, previewed: { from: 2, number: 1 } })).toMatchObject(
-      refused,
+    return (await leaderOfOrders()) === to;
+  });
+  const row = page.locator('.members-leader', { hasText: 'orders' });
+  await eventually('the page shows the leader', async () => {
+    const shown = row.getByText(`proposer ${await leaderOfOrders()}`);
+    return shown.waitFor({ timeout: 3_000 }).then(
+      () => true,
+      () => false,
     );
-    expect(await quorumsSoFar()).toEqual(before);
-    await page.close();
-  },
-  TEST_MS,
-);
+  });
+  expect(troubles).toEqual([]);
+  await page.close();
+});
+
+test('an acceptor that has lost its disk is shown, and replaced until the change is done', async () => {
+  const { page, troubles } = await openTab(browser, `${served.url}#/members`);
+  const before = await current();
+  const old = before.members[2]!.disk;
+  await harness.end('acceptor', 3);
+  await page.locator('.members-problems').getByText('acceptor 3 does not answer').waitFor();
+  await page.getByText('The acceptors can decide, but cannot spare acceptor 1 or 2.').waitFor();
+  rmSync(harness.member('acceptor', 3).data!, { recursive: true });
+  await harness.cluster.restart('acceptor', 3);
+  await page.locator('tr', { hasText: /^acceptor 3\s*lost its disk/ }).waitFor();
+  await page.getByLabel('Replace acceptor 3').first().click();
+  const words = new RegExp(
+    `disk ${old} never counts again.*With those that answer\\s+not every loss\\s+any 1 loss`,
+    's',
+  );
+  await eventually('the preview', () => previews(page, words));
+  expect(await barriersOf(page)).toEqual([]);
+  expect((await current()).id).toBe(before.id);
+  const after = await change(page, 'Replace', words, before);
+  expect([after.change, after.members[2]!.disk === old]).toEqual(['replace 3', false]);
+  await page.getByText(`Configuration ${after.number}`, { exact: true }).waitFor();
+  await page.getByText('The change is done: 3 of 3 acceptors are complete').waitFor();
+  await page.getByText('survive the loss of any one of them').waitFor();
+  await client.propose('orders', 'afterwards');
+  expect(troubles).toEqual([]);
+  await page.close();
+});
+
+test('an unsafe system gets no preview, and a change is refused if another came after its preview', async () => {
+  const { page } = await openTab(browser, `${served.url}#/members?act=quorum&quorum=sizes:1,1`);
+  const dialog = page.locator('dialog');
+  await eventually('the refusal', () => previews(page, /have no acceptor in common/));
+  expect(await button(dialog, 'Set').getAttribute('aria-disabled')).toBe('true');
+  await button(dialog, 'sizes:3,1,2').click();
+  await eventually('the preview', () => previews(page, /the loss of one more acceptor can stop the cluster/));
+  const between = await eventually('another change', () =>
+    acceptors.apply({ quorum: 'sizes:2,3' }).catch(() => undefined),
+  );
+  expect(await press(page, 'Set')).toBe(false);
+  await dialog.getByText(/Preview (the change|it) again.*Nothing was changed/).waitFor();
+  const after = await change(page, 'Set', /The quorum system sizes:2,3,3 becomes sizes:3,1,2/, between);
+  expect([after.number, after.quorum]).toEqual([between.number + 1, 'sizes:3,1,2']);
+  await page.close();
+});

@@ -1,10 +1,13 @@
 /** The view "members". Acceptors are named by their ids, sizes are bytes, times are milliseconds. */
+import type { Some, Trouble } from './overview.ts';
 import type { Act, Feed, Health, Nothing, Query, Role, Text } from './protocol.ts';
 
 export interface Verdict {
   readonly health: Health;
   readonly text: Text;
 }
+
+export type Problem = Pick<Trouble, 'key' | 'health' | 'member' | 'title'>;
 
 export interface Seat {
   readonly id: number;
@@ -57,15 +60,19 @@ export interface QueueRow {
   readonly refused: number;
 }
 
-/** What is undefined does not apply to its role, or was not told. */
+/** What is undefined does not apply to its role, or was not reported. */
 export interface MemberRow {
   /** As in the address of the page: `acceptor-2`. */
   readonly name: string;
   readonly role: Role;
   readonly id: number;
   readonly address: string;
+  /** As in the overview, except for spares. */
   readonly state: Verdict;
-  readonly notes: readonly Text[];
+  /** In English, as the member says them. */
+  readonly notes: readonly string[];
+  /** Those that were injected; in English. */
+  readonly faults: readonly string[];
   /** `lost`: it runs under a member's id on another disk. `unlisted`: it is new, or was removed. */
   readonly spare?: 'lost' | 'unlisted' | undefined;
   readonly version?: string | undefined;
@@ -75,6 +82,8 @@ export interface MemberRow {
   readonly journal?:
     | { readonly bytes: number; readonly bytesMax: number; readonly health: Health; readonly keptBecause: string }
     | undefined;
+  /** How long a sync of its journal takes. */
+  readonly syncMs?: number | undefined;
   readonly storeBytes?: number | undefined;
   /** In the log where it is furthest behind. */
   readonly lag?: { readonly slots: number; readonly log: string; readonly waitsFor: string } | undefined;
@@ -85,6 +94,7 @@ export interface MemberRow {
 }
 
 export interface MemberDetail extends MemberRow {
+  readonly problems: readonly Problem[];
   readonly queues: readonly QueueRow[];
   readonly links: readonly {
     readonly role: Role;
@@ -119,21 +129,23 @@ export interface ChangeProgress {
 
 export interface Members {
   readonly verdict: Verdict;
+  /** Those of the overview. */
+  readonly problems: Some<Problem>;
   /** What else an operator should know first. */
   readonly remarks: readonly Verdict[];
-  /** Undefined: the members that answer do not tell the quorum system. */
+  /** Undefined: the members that answer do not report the quorum system. */
   readonly quorums: Quorums | undefined;
   readonly losses: readonly Losses[];
   /** Settings that are safe for these acceptors. */
   readonly systems: readonly string[];
-  /** The newest first; empty where no acceptor tells. */
+  /** The newest first; empty where no acceptor reports one. */
   readonly history: readonly PastConfiguration[];
   readonly progress: ChangeProgress | undefined;
   readonly members: readonly MemberRow[];
   readonly hasTls: boolean;
-  /** The first few by name, of `led` in all. */
+  /** The first few by name, and how many other logs have a leader. */
   readonly leaders: readonly { readonly log: string; readonly leader: number; readonly canMove: boolean }[];
-  readonly led: number;
+  readonly leadersMore: number;
   /** Lag is measured in at most so many logs, the first by name. */
   readonly logsMax: number;
 }
@@ -145,6 +157,7 @@ export interface ChangeWish {
   readonly verb: Verb;
   /** Needed unless the verb is `quorum`. */
   readonly id?: number | undefined;
+  /** Only to add or to replace. */
   readonly address?: string | undefined;
   /** Default: the quorum system stays. */
   readonly quorum?: string | undefined;
@@ -189,18 +202,18 @@ export interface MovePreview extends Preview {
 }
 
 export interface MembersApi {
-  readonly members: Feed<Nothing, Members>;
-  /** Null: there is no such member. */
-  readonly membersOne: Feed<{ readonly name: string }, MemberDetail | null>;
-  readonly membersWhatIf: Query<{ readonly lost: readonly number[] }, Quorums>;
-  /** Changes nothing. It needs the right all the same: it uses the operator's credentials, and has an acceptor call the given address. */
-  readonly membersPreview: Act<ChangeWish, ChangePreview>;
+  readonly 'members.all': Feed<Nothing, Members>;
+  /** Null: there is no such member. `at`: the address of a spare, which may run under the id of a member. */
+  readonly 'members.one': Feed<{ readonly name: string; readonly at?: string | undefined }, MemberDetail | null>;
+  readonly 'members.whatIf': Query<{ readonly lost: readonly number[] }, Quorums>;
+  /** Changes nothing. It is an act all the same: it uses the operator's credentials, and an acceptor calls the new one's address with its own. */
+  readonly 'members.preview': Act<ChangeWish, ChangePreview>;
   /** Answered once the change is agreed. ABORTED, outcome none, if it is no longer what was previewed. */
-  readonly membersChange: Act<
+  readonly 'members.change': Act<
     { readonly wish: ChangeWish; readonly previewed: Previewed },
     { readonly number: number }
   >;
-  readonly membersMovePreview: Query<MoveWish, MovePreview>;
+  readonly 'members.previewMove': Query<MoveWish, MovePreview>;
   /** ABORTED, outcome none, if the leader or the configuration is no longer what was previewed. */
-  readonly membersMove: Act<MoveWish & Pick<MovePreview, 'previewed'>, { readonly leader: number }>;
+  readonly 'members.move': Act<MoveWish & Pick<MovePreview, 'previewed'>, { readonly leader: number }>;
 }

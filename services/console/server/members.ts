@@ -7,18 +7,20 @@ import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
 import { VERBS } from '../api/members.ts';
-import type { MemberDetail, MembersApi } from '../api/members.ts';
+import type { MembersApi } from '../api/members.ts';
 import { certificateReader } from './members/certificates.ts';
 import { makeChange, previewChange } from './members/change.ts';
 import { makeMove, previewMove } from './members/move.ts';
-import { pictureOf, standingOf } from './members/picture.ts';
+import { memberIn, pictureOf, standingOf } from './members/picture.ts';
 import type { Look } from './members/picture.ts';
 import { quorumsOf } from './members/quorums.ts';
-import { LOGS_MAX, detailOf, rowOf } from './members/rows.ts';
+import { LOGS_MAX } from './members/rows.ts';
 import { changes, shared } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
 
-const LOOK_MS = 1_000;
+/** Between two values of a feed, and between two questions for what the overview does not have. Milliseconds. */
+const FEED_MS = 1_000;
+const FACTS_MS = 2_000;
 
 const ID = z.int().min(1).max(65_535);
 const CONFIGURATION = z.string().max(64);
@@ -36,39 +38,44 @@ const WISH = z
   .refine(
     ({ verb, id, quorum }) => (verb === 'quorum' ? quorum : id) !== undefined,
     'name the acceptor, or the quorum system',
+  )
+  .refine(
+    ({ verb, address }) => address === undefined || verb === 'add' || verb === 'replace',
+    'an address is only for an acceptor that is added or replaced',
   );
 const MOVE = z.strictObject({ log: z.string().min(1).max(1_024), to: ID });
 
 export function membersRoutes(setting: Setting): Routes<MembersApi> {
-  const look = shared(LOOK_MS, looker(setting));
+  const facts = shared(FACTS_MS, looker(setting));
+  const look = async (): Promise<Look> => ({ ...(await facts()), overview: await setting.overview() });
   return {
-    members: {
+    'members.all': {
       kind: 'feed',
       input: z.strictObject({}),
-      run: (_, { signal }) => changes(LOOK_MS, async () => pictureOf(await look()), signal),
+      run: (_, { signal }) => changes(FEED_MS, async () => pictureOf(await look()), signal),
     },
-    membersOne: {
+    'members.one': {
       kind: 'feed',
-      input: z.strictObject({ name: z.string().max(100) }),
-      run: ({ name }, { signal }) => changes(LOOK_MS, async () => memberIn(await look(), name), signal),
+      input: z.strictObject({ name: z.string().max(100), at: z.string().max(300).optional() }),
+      run: ({ name, at }, { signal }) => changes(FEED_MS, async () => memberIn(await look(), name, at), signal),
     },
-    membersWhatIf: {
+    'members.whatIf': {
       kind: 'query',
       input: z.strictObject({ lost: z.array(ID).max(ACCEPTORS_MAX) }),
       run: async ({ lost }) => {
-        const standing = standingOf((await look()).members);
+        const standing = standingOf(await look());
         if (standing === undefined)
-          throw new SynodError('UNAVAILABLE', 'the members that answer do not tell the quorums');
+          throw new SynodError('UNAVAILABLE', 'the members that answer do not report the quorums');
         return quorumsOf(standing, lost);
       },
     },
-    membersPreview: {
+    'members.preview': {
       kind: 'act',
       right: 'operate',
       input: WISH,
       run: (wish, { signal }) => previewChange(setting, wish, signal),
     },
-    membersChange: {
+    'members.change': {
       kind: 'act',
       right: 'operate',
       input: z.strictObject({
@@ -77,17 +84,17 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
       }),
       run: async ({ wish, previewed }) => ({ number: await makeChange(setting, wish, previewed) }),
     },
-    membersMovePreview: { kind: 'query', input: MOVE, run: async (wish) => previewMove(await setting.reach(), wish) },
-    membersMove: {
+    'members.previewMove': { kind: 'query', input: MOVE, run: (wish) => previewMove(setting, wish) },
+    'members.move': {
       kind: 'act',
       right: 'operate',
       input: MOVE.extend({ previewed: z.strictObject({ from: z.int().min(0), number: z.int().min(1) }) }),
-      run: async ({ previewed, ...wish }) => ({ leader: await makeMove(await setting.reach(), wish, previewed) }),
+      run: async ({ previewed, ...wish }) => ({ leader: await makeMove(setting, wish, previewed) }),
     },
   };
 }
 
-function looker(setting: Setting): () => Promise<Look> {
+function looker(setting: Setting): () => Promise<Omit<Look, 'overview'>> {
   const certificatesAt = certificateReader();
   return async () => {
     const reach = await setting.reach();
@@ -108,13 +115,4 @@ function looker(setting: Setting): () => Promise<Look> {
     ]);
     return { members, view, certificates: reach.tls === undefined ? undefined : certificates };
   };
-}
-
-function memberIn({ members, certificates }: Look, name: string): MemberDetail | null {
-  const named = members.filter(({ place, id }) => `${place.role}-${id}` === name);
-  // A spare may run under the id of a member.
-  const member = named.find(({ spare }) => spare === undefined) ?? named[0];
-  return member === undefined
-    ? null
-    : detailOf(rowOf(member, members, certificates?.get(member.place.address)), member);
 }

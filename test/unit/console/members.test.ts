@@ -2,10 +2,12 @@
 import { expect, test } from '@jest/globals';
 import { expiryOf } from '../../../services/console/server/members/certificates.ts';
 import { quoted } from '../../../services/console/server/members/change.ts';
-import { standingOf } from '../../../services/console/server/members/picture.ts';
+import { moveOf } from '../../../services/console/server/members/move.ts';
+import { memberIn, pictureOf, standingOf } from '../../../services/console/server/members/picture.ts';
+import type { Look } from '../../../services/console/server/members/picture.ts';
 import { lossesNow, quorumsOf } from '../../../services/console/server/members/quorums.ts';
 import type { Standing } from '../../../services/console/server/members/quorums.ts';
-import { rowOf } from '../../../services/console/server/members/rows.ts';
+import { Live } from '../../../services/console/server/overview/live.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import type { Member } from '../../../shared/view/member.ts';
 import { JournalStatus } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
@@ -13,6 +15,8 @@ import { AcceptorServiceStatusResponse } from '../../../shared/wire/gen/synod/v1
 import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
+import { Leading, ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 
 function standing(setting: string, size: number, out: number[] = [], full: number[] = []): Standing {
   const ids = Array.from({ length: size }, (_, at) => at + 1);
@@ -70,6 +74,13 @@ test('a long list is cut and counted, and keeps the one quorum that is available
   expect(phase2?.quorums.at(-1)).toEqual({ ids: [4, 5, 6, 7], lacks: [] });
 });
 
+/** After the members have said the same for some seconds. */
+function lookAt(...members: Member[]): Look {
+  const live = new Live();
+  for (let ms = 0; ms < 6_000; ms += 1_000) live.overview(members, new Map(), ms);
+  return { members, overview: live.overview(members, new Map(), 6_000), view: undefined, certificates: undefined };
+}
+
 function learner(id: number, applied: Record<string, number>): Member {
   const logs = Object.entries(applied).map(([log, slots]) => ({ ...LearnerLog.decode(NOTHING), log, applied: slots }));
   const place = { role: 'learner', id, address: '', listening: true } as const;
@@ -78,20 +89,19 @@ function learner(id: number, applied: Record<string, number>): Member {
 
 test('a learner lags by its worst log, also by one that it has never heard of', () => {
   const all = [learner(1, { a: 50, b: 2_000 }), learner(2, { a: 10, b: 1_999 }), learner(3, { a: 50 })];
-  const rows = all.map((each) => rowOf(each, all)).map(({ lag, state }) => [lag?.slots, lag?.log, state.text.en]);
-  expect(rows).toEqual([
-    [0, '', 'ready'],
-    [40, 'a', 'ready'],
-    [2_000, 'b', 'lags'],
+  expect(pictureOf(lookAt(...all)).members.map(({ lag }) => [lag?.slots, lag?.log])).toEqual([
+    [0, ''],
+    [40, 'a'],
+    [2_000, 'b'],
   ]);
 });
 
-function acceptor(id: number, hasRoom: boolean, quorumSetting = 'majority'): Member {
+function acceptor(id: number, hasRoom: boolean, quorumSetting = 'majority', syncUs = 500): Member {
   const status = {
     ...AcceptorServiceStatusResponse.decode(NOTHING),
     speaks: true,
     process: { ...Process.decode(NOTHING), quorumSetting },
-    journal: { ...JournalStatus.decode(NOTHING), bytes: 9, bytesMax: 10, hasRoom },
+    journal: { ...JournalStatus.decode(NOTHING), bytes: 9, bytesMax: 10, hasRoom, syncUs },
   };
   return {
     place: { role: 'acceptor', id, address: '', listening: true },
@@ -101,10 +111,66 @@ function acceptor(id: number, hasRoom: boolean, quorumSetting = 'majority'): Mem
 }
 
 test('a full journal shows in its row and in the quorums, and members that differ in their quorums give none', () => {
-  const all = [acceptor(1, true), acceptor(2, false), { ...acceptor(3, true), said: 'down' }];
-  expect(all.map((each) => rowOf(each, all).state.text.en)).toEqual(['nearly full', 'journal full', 'down']);
-  expect(standingOf(all)).toMatchObject({ out: [3], full: [2] });
-  expect(standingOf([acceptor(1, true), acceptor(2, true), acceptor(3, true, 'sizes:3,1')])).toBeUndefined();
+  const look = lookAt(acceptor(1, true), acceptor(2, false), { ...acceptor(3, true), said: 'down' });
+  const { members, remarks, verdict } = pictureOf(look);
+  expect(members.map(({ journal }) => journal?.health)).toEqual(['warn', 'bad', undefined]);
+  expect(remarks.map(({ text }) => text.en)).toEqual(['Journals are nearly full: acceptor-1.']);
+  expect(verdict).toEqual({ health: 'bad', text: look.overview.verdict.title });
+  expect(standingOf(look)).toMatchObject({ out: [3], full: [2] });
+  expect(standingOf(lookAt(acceptor(1, true), acceptor(2, true), acceptor(3, true, 'sizes:3,1')))).toBeUndefined();
+});
+
+test('states and problems are those of the overview, and a slow disk shows its sync time', () => {
+  const look = lookAt(acceptor(1, true), acceptor(2, true, 'majority', 300_000), {
+    ...acceptor(3, true),
+    said: 'down',
+  });
+  const { members, problems } = pictureOf(look);
+  expect(members.map(({ state }) => state.health)).toEqual(['good', 'warn', 'bad']);
+  expect(members.map(({ state }) => state.text)).toEqual(look.overview.members.map(({ word }) => word));
+  expect(problems.shown.map(({ member }) => member?.id)).toEqual([3, 2]);
+  expect(memberIn(look, 'acceptor-2')).toMatchObject({ syncMs: 300, problems: [{ health: 'warn' }] });
+});
+
+function proposer(id: number, ...led: string[]): Member {
+  const logs = led.map((log) => ({ ...ProposerLog.decode(NOTHING), log, leading: Leading.LEADING_LEADS }));
+  const status = { ...ProposerServiceStatusResponse.decode(NOTHING), led: led.length };
+  return {
+    place: { role: 'proposer', id, address: '', listening: true },
+    id,
+    said: { role: 'proposer', status, logs },
+  };
+}
+
+test('acceptors that answer the console, and that no proposer reaches, are out', () => {
+  const acceptors = [1, 2, 3].map((id) => acceptor(id, true));
+  expect(standingOf(lookAt(...acceptors))?.out).toEqual([]);
+  expect(standingOf(lookAt(...acceptors, proposer(1)))?.out).toEqual([1, 2, 3]);
+});
+
+test('a spare under the id of a member has a page of its own', () => {
+  const own = acceptor(1, true);
+  const look = lookAt({ ...own, place: { ...own.place, address: 'new:1' }, spare: 'lost' }, own);
+  expect([memberIn(look, 'acceptor-1')?.spare, memberIn(look, 'acceptor-1', 'new:1')?.spare]).toEqual([
+    undefined,
+    'lost',
+  ]);
+});
+
+test('a log that two proposers claim is counted once', () => {
+  const logs = Array.from({ length: 9 }, (_, at) => `log-${at}`);
+  expect(pictureOf(lookAt(proposer(1, ...logs), proposer(2, 'log-0'))).leadersMore).toBe(1);
+});
+
+test('the preview of a move says that a log has no leader only if all proposers answer', () => {
+  const wordsWith = (other: Member): string => {
+    const { changes, risks } = moveOf(lookAt(proposer(1), other, learner(1, { a: 1 })), { log: 'a', to: 1 });
+    return [...changes, ...risks.map(({ text }) => text)].map(({ en }) => en).join(' ');
+  };
+  expect(wordsWith(proposer(2))).toContain('The log has no leader.');
+  const silent = wordsWith({ ...proposer(2), said: 'timed out' });
+  expect(silent).not.toContain('The log has no leader.');
+  expect(silent).toContain('Proposer 2 does not answer, and may be the leader.');
 });
 
 test('a certificate warns in its last 14 days', () => {

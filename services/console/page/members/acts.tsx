@@ -1,6 +1,9 @@
-/** The dialogs of the acts. What is wished for is in the address; the button does only what the preview below the form shows. */
+/**
+ * The dialogs of the acts. Any web site can open a link, so a link only fills in the form: nothing is sent before a click, and the address of
+ * a new acceptor, which the cluster calls with its credentials, is never taken from a link.
+ */
 import type { ComponentChildren, VNode } from 'preact';
-import { useEffect, useState } from 'preact/hooks';
+import { useState } from 'preact/hooks';
 import { VERBS } from '../../api/members.ts';
 import type { ChangePreview, ChangeWish, Members, MoveWish, Preview, Side, Verb } from '../../api/members.ts';
 import { useAddress } from '../address.ts';
@@ -11,9 +14,7 @@ import { failureOf, request } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
 import { Says, Table, verbName } from './parts.tsx';
 
-const CLOSED = { act: undefined, id: undefined, address: undefined, quorum: undefined, log: undefined, to: undefined };
-/** A preview is asked for once nothing was typed for so long. Milliseconds. */
-const TYPING_MS = 400;
+const CLOSED = { act: undefined, id: undefined, quorum: undefined, log: undefined, to: undefined };
 
 export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
   const { act } = useAddress().params;
@@ -22,85 +23,122 @@ export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
   return verb === undefined ? null : <ChangeDialog key={verb} verb={verb} cluster={cluster} />;
 }
 
-/** The preview of exactly this wish, and a way to ask again. It is never renewed unasked: one confirms what one has read. */
-function usePreview<Wish, Value>(
-  wish: Wish | undefined,
-  ask: (wish: Wish, signal: AbortSignal) => Promise<Value>,
-): Previewing<Value> {
-  const [attempt, setAttempt] = useState(0);
-  const key = JSON.stringify([wish, attempt]);
-  const [loaded, setLoaded] = useState<Loaded<Value> & { key?: string }>({});
-  useEffect(() => {
-    if (wish === undefined) return undefined;
-    const stop = new AbortController();
-    const timer = setTimeout(() => {
-      ask(wish, stop.signal).then(
-        (value) => stop.signal.aborted || setLoaded({ key, value }),
-        (error: unknown) => stop.signal.aborted || setLoaded({ key, failure: failureOf(error) }),
-      );
-    }, TYPING_MS);
-    return () => {
-      clearTimeout(timer);
-      stop.abort();
-    };
-  }, [key]);
-  return { ...(loaded.key === key ? loaded : {}), isWished: wish !== undefined, again: () => setAttempt(attempt + 1) };
+/** The preview of exactly this wish, once it was asked for. It is never renewed unasked: one confirms what one has read. */
+function usePreview<Wish, Value>(wish: Wish | undefined, fetch: (wish: Wish) => Promise<Value>): Previewing<Value> {
+  const key = JSON.stringify([wish]);
+  const [last, setLast] = useState<Loaded<Value> & { key: string }>();
+  const loaded = last?.key === key ? last : undefined;
+  const isAsking = loaded !== undefined && loaded.value === undefined && loaded.failure === undefined;
+  const ask = (): void => {
+    if (wish === undefined || isAsking) return;
+    const asking = { key };
+    const end = (answer: Loaded<Value>): void => setLast((now) => (now === asking ? { key, ...answer } : now));
+    setLast(asking);
+    fetch(wish).then(
+      (value) => end({ value }),
+      (error: unknown) => end({ failure: failureOf(error) }),
+    );
+  };
+  return { value: loaded?.value, failure: loaded?.failure, isWished: wish !== undefined, isAsking, ask };
 }
 
 interface Previewing<Value> extends Loaded<Value> {
   readonly isWished: boolean;
-  readonly again: () => void;
+  readonly isAsking: boolean;
+  readonly ask: () => void;
 }
 
 function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster: Members }): VNode {
   const { params, set } = useAddress();
-  const { id, address, quorum } = params;
+  const { id, quorum } = params;
+  const [typed, setTyped] = useState('');
+  const hasAddress = verb === 'add' || verb === 'replace';
+  const address = typed === '' ? undefined : typed;
   const given: ChangeWish = verb === 'quorum' ? { verb, quorum } : { verb, id: Number(id), address, quorum };
   const wish = (verb === 'quorum' ? quorum : id) === undefined ? undefined : given;
-  const preview = usePreview(wish, (wished, signal) => request('membersPreview', wished, signal));
+  const preview = usePreview(wish, (wished) => request('members.preview', wished));
   const { value } = preview;
+  const spares = cluster.members.filter((row) => row.spare !== undefined && String(row.id) === id);
   const [title, hint] = wordsOf(verb, id ?? '');
   const stays = t('as it is', '保持不变');
   return (
     <Confirm
       title={title}
       label={verbName(verb)}
-      run={value && (() => request('membersChange', { wish: given, previewed: value.previewed }))}
+      run={value && (() => request('members.change', { wish: given, previewed: value.previewed }))}
       onClose={() => set(CLOSED)}
     >
       <p class="muted">{hint}</p>
-      <div class="members-form">
-        {verb === 'add' && <Field name="id" label={t('Id', '编号')} />}
-        {(verb === 'add' || verb === 'replace') && (
+      <Previewed preview={preview} more={value !== undefined && <Sides preview={value} />}>
+        <div class="members-form">
+          {verb === 'add' && <Field name="id" label="Id" />}
+          {hasAddress && (
+            <label>
+              {t('Address, if it is a new one', '地址（如果是新的）')}
+              <input
+                value={typed}
+                placeholder="host:7101"
+                spellcheck={false}
+                onInput={({ currentTarget }) => setTyped(currentTarget.value)}
+              />
+            </label>
+          )}
           <Field
-            name="address"
-            label={t('Address, if it is a new one', '地址（如果是新的）')}
-            placeholder="host:7101"
+            name="quorum"
+            label={t('Quorum system', '法定人数系统')}
+            placeholder={verb === 'quorum' ? cluster.history[0]?.quorum : stays}
+          />
+        </div>
+        {verb === 'quorum' && (
+          <Choices
+            of={cluster.systems}
+            chosen={quorum}
+            onChoose={(system) => set({ quorum: system }, { replace: true })}
           />
         )}
-        <Field
-          name="quorum"
-          label={t('Quorum system', '法定人数系统')}
-          placeholder={verb === 'quorum' ? cluster.history[0]?.quorum : stays}
-        />
-      </div>
-      {verb === 'quorum' && (
-        <div class="row">
-          {cluster.systems.map((system) => (
-            <button
-              key={system}
-              type="button"
-              class="members-small"
-              aria-pressed={system === quorum}
-              onClick={() => set({ quorum: system }, { replace: true })}
-            >
-              {system}
-            </button>
-          ))}
-        </div>
-      )}
-      <Previewed preview={preview}>{value !== undefined && <Sides preview={value} />}</Previewed>
+        {hasAddress && spares.length > 0 && (
+          <Choices of={spares.map((row) => row.address)} chosen={address} onChoose={setTyped}>
+            <span class="hint">{t('The console reaches it at', '控制台连接它所用的地址')}</span>
+          </Choices>
+        )}
+        {hasAddress && <p class="hint">{callText(cluster.hasTls)}</p>}
+      </Previewed>
     </Confirm>
+  );
+}
+
+function callText(hasTls: boolean): string {
+  return hasTls
+    ? t('For the preview, an acceptor calls the new one.', '预览时，一个接受者会连接新的接受者。')
+    : t(
+        'For the preview, an acceptor calls the new one and sends it the cluster’s secret. Give only an address that you trust.',
+        '预览时，一个接受者会连接新的接受者，并把集群的密钥发给它。请只填写你信任的地址。',
+      );
+}
+
+interface ChoicesProps {
+  readonly of: readonly string[];
+  readonly chosen: string | undefined;
+  readonly onChoose: (choice: string) => void;
+  readonly children?: ComponentChildren;
+}
+
+function Choices({ of, chosen, onChoose, children }: ChoicesProps): VNode {
+  return (
+    <div class="row">
+      {children}
+      {of.map((choice) => (
+        <button
+          key={choice}
+          type="button"
+          class="members-small"
+          aria-pressed={choice === chosen}
+          onClick={() => onChoose(choice)}
+        >
+          {choice}
+        </button>
+      ))}
+    </div>
   );
 }
 
@@ -172,35 +210,39 @@ function MoveDialog({ cluster }: { readonly cluster: Members }): VNode {
   const { params, set } = useAddress();
   const { log = '', to } = params;
   const given: MoveWish = { log, to: Number(to) };
-  const preview = usePreview(log === '' || to === undefined ? undefined : given, (wish, signal) =>
-    request('membersMovePreview', wish, signal),
+  const preview = usePreview(log === '' || to === undefined ? undefined : given, (wish) =>
+    request('members.previewMove', wish),
   );
   const { value } = preview;
   return (
     <Confirm
       title={t('Move a leader', '迁移领导者')}
       label={t('Move', '迁移')}
-      run={value && (() => request('membersMove', { ...given, previewed: value.previewed }))}
+      run={value && (() => request('members.move', { ...given, previewed: value.previewed }))}
       onClose={() => set(CLOSED)}
     >
-      <div class="members-form">
-        <Field name="log" label={t('Log', '日志')} />
-        <label>
-          {t('New leader', '新的领导者')}
-          <select
-            value={to ?? ''}
-            onChange={({ currentTarget }) => set({ to: currentTarget.value }, { replace: true })}
-          >
-            <option value="">{t('Choose …', '请选择……')}</option>
-            {cluster.members
-              .filter(({ role }) => role === 'proposer')
-              .map(({ id, state }) => (
-                <option key={id} value={String(id)}>{`${t('proposer', '提议者')} ${id} · ${said(state.text)}`}</option>
-              ))}
-          </select>
-        </label>
-      </div>
-      <Previewed preview={preview} />
+      <Previewed preview={preview}>
+        <div class="members-form">
+          <Field name="log" label={t('Log', '日志')} />
+          <label>
+            {t('New leader', '新的领导者')}
+            <select
+              value={to ?? ''}
+              onChange={({ currentTarget }) => set({ to: currentTarget.value }, { replace: true })}
+            >
+              <option value="">{t('Choose …', '请选择……')}</option>
+              {cluster.members
+                .filter(({ role }) => role === 'proposer')
+                .map(({ id, state }) => (
+                  <option
+                    key={id}
+                    value={String(id)}
+                  >{`${t('proposer', '提议者')} ${id} · ${said(state.text)}`}</option>
+                ))}
+            </select>
+          </label>
+        </div>
+      </Previewed>
     </Confirm>
   );
 }
@@ -227,44 +269,62 @@ function Field({ name, label, placeholder }: FieldProps): VNode {
   );
 }
 
-function Previewed({
-  preview,
-  children,
-}: {
+interface PreviewedProps {
   readonly preview: Previewing<Preview>;
-  readonly children?: ComponentChildren;
-}): VNode {
-  const { value, failure, isWished, again } = preview;
+  /** Below the changes and the risks. */
+  readonly more?: ComponentChildren;
+  /** The fields. */
+  readonly children: ComponentChildren;
+}
+
+function Previewed({ preview, more, children }: PreviewedProps): VNode {
+  const { value, failure, isWished, isAsking, ask } = preview;
+  const submit = (event: Event): void => {
+    event.preventDefault();
+    ask();
+  };
   return (
-    <div class="members-preview stack" aria-live="polite">
-      <div class="row">
-        <h3>{t('What it means', '这意味着什么')}</h3>
-        <button type="button" class="quiet members-small" disabled={!isWished} onClick={again}>
-          {t('Preview again', '重新预览')}
-        </button>
+    <form class="stack" onSubmit={submit}>
+      {children}
+      <div class="members-preview stack">
+        <div class="row">
+          <h3>{t('What it means', '这意味着什么')}</h3>
+          <button
+            type="submit"
+            class={value === undefined ? 'primary' : undefined}
+            aria-disabled={!isWished || isAsking}
+          >
+            {t('Preview', '预览')}
+          </button>
+        </div>
+        <div class="stack" aria-live="polite">
+          {failure !== undefined && <Failed failure={failure} />}
+          {failure === undefined && value === undefined && (
+            <p class="empty">
+              {isAsking
+                ? t('Asking the cluster …', '正在询问集群……')
+                : t(
+                    'Fill in the form and press “Preview”. A preview changes nothing.',
+                    '填写后请按“预览”。预览不会改动任何东西。',
+                  )}
+            </p>
+          )}
+          {value !== undefined && (
+            <>
+              <ul>
+                {value.changes.map((change) => (
+                  <li key={change.en}>{said(change)}</li>
+                ))}
+              </ul>
+              {value.risks.map((risk) => (
+                <Says key={risk.text.en} verdict={risk} />
+              ))}
+              {more}
+              <pre>{value.command}</pre>
+            </>
+          )}
+        </div>
       </div>
-      {failure !== undefined && <Failed failure={failure} />}
-      {failure === undefined && value === undefined && (
-        <p class="empty">
-          {isWished
-            ? t('Asking the cluster …', '正在询问集群……')
-            : t('Fill in the form to see a preview.', '填写后即可看到预览。')}
-        </p>
-      )}
-      {value !== undefined && (
-        <>
-          <ul>
-            {value.changes.map((change) => (
-              <li key={change.en}>{said(change)}</li>
-            ))}
-          </ul>
-          {value.risks.map((risk) => (
-            <Says key={risk.text.en} verdict={risk} />
-          ))}
-          {children}
-          <pre>{value.command}</pre>
-        </>
-      )}
-    </div>
+    </form>
   );
 }

@@ -6,18 +6,18 @@ import { t } from '../language.ts';
 import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { Shape } from '../parts/state.tsx';
-import { count } from '../units.ts';
-import { Bar, MemberLink, NONE, Says, Table, dateText } from './parts.tsx';
+import { andMore } from '../units.ts';
+import { Bar, English, MemberLink, NONE, Says, Table, dateText } from './parts.tsx';
 
 export function ConfigurationCard({ cluster: { history, progress } }: { readonly cluster: Members }): VNode {
   const { params, set } = useAddress();
-  const [present] = history;
-  if (present === undefined)
+  const [current] = history;
+  if (current === undefined)
     return (
       <Card title={t('Configuration', '配置')}>
         <p class="empty">
           {t(
-            'No acceptor tells its configuration. The table below says which ones answer.',
+            'No acceptor reports its configuration. The table below says which ones answer.',
             '没有接受者给出它的配置。下表列出了哪些接受者有应答。',
           )}
         </p>
@@ -37,10 +37,10 @@ export function ConfigurationCard({ cluster: { history, progress } }: { readonly
     </>
   );
   return (
-    <Card title={t(`Configuration ${present.number}`, `配置 ${present.number}`)} tools={tools}>
+    <Card title={t(`Configuration ${current.number}`, `配置 ${current.number}`)} tools={tools}>
       <div class="stack">
         <ol class="members-history">
-          {(isOpen ? history : [present]).map((each) => (
+          {(isOpen ? history : [current]).map((each) => (
             <Past key={each.number} past={each} />
           ))}
         </ol>
@@ -55,9 +55,11 @@ function Past({ past: { number, acceptors, quorum, change, by, atMs } }: { reado
     <li value={number}>
       {t('acceptors', '接受者')} <b>{acceptors.join(', ')}</b> · <code>{quorum}</code>
       <p class="hint">
-        {number === 1
-          ? t('the first, from the settings', '第一个配置，来自设置')
-          : `${change} · ${by || NONE} · ${dateText(atMs)}`}
+        {number === 1 ? (
+          t('the first, from the settings', '第一个配置，来自设置')
+        ) : (
+          <English>{`${change} · ${by || NONE} · ${dateText(atMs)}`}</English>
+        )}
       </p>
     </li>
   );
@@ -88,17 +90,18 @@ function Progress({ progress: { stage, verdict, members } }: { readonly progress
           <MemberLink role="acceptor" id={id} />
           {logs > 0 && <Bar part={copied} of={logs} />}
           <Says verdict={doing} />
-          <span class="hint">{trouble}</span>
+          <span class="hint">
+            <English>{trouble}</English>
+          </span>
         </p>
       ))}
     </>
   );
 }
 
-export function LeadersCard({ cluster: { leaders, led } }: { readonly cluster: Members }): VNode {
+export function LeadersCard({ cluster: { leaders, leadersMore: more } }: { readonly cluster: Members }): VNode {
   const { set } = useAddress();
   const title = t('Leaders', '领导者');
-  const more = led - leaders.length;
   const tools = (
     <ActButton right="operate" onClick={() => set({ act: 'move' })}>
       {t('Move a leader', '迁移领导者')}
@@ -110,7 +113,7 @@ export function LeadersCard({ cluster: { leaders, led } }: { readonly cluster: M
         <p class="empty">
           {t(
             'No log has a leader. A log gets one with its next proposal.',
-            '没有日志有领导者。日志会随下一个提议得到领导者。',
+            '没有日志有领导者。日志会随下一个提案得到领导者。',
           )}
         </p>
       ) : (
@@ -142,12 +145,7 @@ export function LeadersCard({ cluster: { leaders, led } }: { readonly cluster: M
         </Table>
       )}
       {more > 0 && (
-        <p class="hint">
-          {t(
-            `And ${count(more)} more. “Move a leader” takes any name.`,
-            `另有 ${count(more)} 个。“迁移领导者”可以输入任意名称。`,
-          )}
-        </p>
+        <p class="hint">{andMore(more) + t('. “Move a leader” takes any name.', '。“迁移领导者”可以输入任意名称。')}</p>
       )}
     </Card>
   );

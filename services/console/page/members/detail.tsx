@@ -8,10 +8,10 @@ import { Await, Card } from '../parts/card.tsx';
 import { State, roleName } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
 import { count, duration, size } from '../units.ts';
-import { Bar, Journal, MemberLink, Says, Table, dateText, lagText } from './parts.tsx';
+import { Bar, English, Journal, MemberLink, Says, Table, dateText, lagText, notesOf } from './parts.tsx';
 
-export function Detail({ name }: { readonly name: string }): VNode {
-  const loaded = useFeed('membersOne', { name });
+export function Detail({ name, at }: { readonly name: string; readonly at: string | undefined }): VNode {
+  const loaded = useFeed('members.one', { name, at });
   const { value } = loaded;
   return (
     <>
@@ -33,13 +33,18 @@ export function Detail({ name }: { readonly name: string }): VNode {
 }
 
 function Member({ member }: { readonly member: MemberDetail }): VNode {
-  const { state, notes, queues, links } = member;
+  const { state, problems, queues, links } = member;
   return (
     <>
-      <div class={`members-verdict ${state.health}`} role="status">
-        <Says verdict={state} />
-        {notes.map((note, at) => (
-          <p key={at}>{said(note)}</p>
+      <div class={`members-verdict ${state.health}`}>
+        <p role="status">
+          <Says verdict={state} />
+        </p>
+        {problems.map(({ key, title }) => (
+          <p key={key}>{said(title)}</p>
+        ))}
+        {notesOf(member).map((note, at) => (
+          <p key={at}>{note}</p>
         ))}
       </div>
       <div class="columns">
@@ -63,7 +68,8 @@ function Member({ member }: { readonly member: MemberDetail }): VNode {
 }
 
 function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[] {
-  const { address, version, uptimeMs, disk, logs, journal, storeBytes, lag, leads, certificate } = member;
+  const { address, version, uptimeMs, disk, logs, journal, syncMs, storeBytes, lag, leads, certificate } = member;
+  const english = (words = ''): ComponentChildren => words && <English>{words}</English>;
   const facts: (readonly [string, ComponentChildren])[] = [
     [t('Address', '地址'), <code>{address}</code>],
     [t('Version', '版本'), version],
@@ -72,10 +78,11 @@ function factsOf(member: MemberDetail): (readonly [string, ComponentChildren])[]
     [t('Logs led', '领导的日志'), leads === undefined ? undefined : count(leads)],
     [t('Disk', '磁盘'), disk && <code>{disk}</code>],
     [t('Journal', 'journal'), journal && <Journal row={member} />],
-    [t('Oldest segment kept by', '最旧的段被保留的原因'), journal?.keptBecause],
+    [t('Sync time', 'fsync 耗时'), syncMs === undefined ? undefined : duration(syncMs)],
+    [t('Oldest segment kept by', '最旧的段被保留的原因'), english(journal?.keptBecause)],
     [t('On disk', '磁盘占用'), storeBytes === undefined ? undefined : size(storeBytes)],
     [t('Lag', '落后'), lag && lagText(member)],
-    [t('Waits for', '正在等待'), lag?.waitsFor],
+    [t('Waiting for', '正在等待'), english(lag?.waitsFor)],
     [t('Certificate of', '证书属于'), certificate && <code>{certificate.of}</code>],
     [t('Signed by', '签发者'), certificate?.issuer],
     [

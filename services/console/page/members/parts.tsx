@@ -1,6 +1,7 @@
 /** Small parts that several cards of this view share. */
 import type { ComponentChildren, VNode } from 'preact';
 import type { MemberRow, Verb, Verdict } from '../../api/members.ts';
+import { keyOf } from '../../api/overview.ts';
 import type { Health } from '../../api/protocol.ts';
 import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
@@ -14,15 +15,38 @@ export function Says({ verdict }: { readonly verdict: Verdict }): VNode {
   return <State health={verdict.health}>{said(verdict.text)}</State>;
 }
 
-export function MemberLink({ role, id }: Pick<MemberRow, 'role' | 'id'>): VNode {
+/** What a member said itself. */
+export function English({ children }: { readonly children: string }): VNode {
+  return <span lang="en">{children}</span>;
+}
+
+/** Its notes, and then its injected faults. */
+export function notesOf({ notes, faults }: Pick<MemberRow, 'notes' | 'faults'>): VNode[] {
+  return [
+    ...notes.map((note) => <English key={note}>{note}</English>),
+    ...faults.map((fault) => (
+      <span key={fault}>
+        {t('injected fault: ', '注入的故障：')}
+        <English>{fault}</English>
+      </span>
+    )),
+  ];
+}
+
+/** `at`: the address of a spare. */
+export function MemberLink({
+  role,
+  id,
+  at,
+}: Pick<MemberRow, 'role' | 'id'> & { readonly at?: string | undefined }): VNode {
   return (
-    <a class={`members-link ${role}`} href={linkTo('members', { member: `${role}-${id}` })}>
+    <a class={`members-link ${role}`} href={linkTo('members', { member: keyOf({ role, id }), at })}>
       <MemberName role={role} id={id} />
     </a>
   );
 }
 
-/** Words beside it must say the same. `health`: only trouble gets a colour. */
+/** Words beside it must say the same. `health`: only a problem gets a colour. */
 export function Bar({
   part,
   of,

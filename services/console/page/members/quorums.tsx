@@ -1,24 +1,24 @@
 /** The quorums with their what-if, and the losses that are survived just now. */
 import type { VNode } from 'preact';
-import { useRef } from 'preact/hooks';
 import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
 import type { Health } from '../../api/protocol.ts';
 import { useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Card, Failed } from '../parts/card.tsx';
 import { Shape, State } from '../parts/state.tsx';
-import { useQuery } from '../requests.ts';
+import { useKept, useQuery } from '../requests.ts';
+import { andMore } from '../units.ts';
 import { Says } from './parts.tsx';
 
 export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
   const { params, set } = useAddress();
   const ticked = (params['lose'] ?? '').split(',');
   const lost = now.seats.map(({ id }) => id).filter((id) => ticked.includes(String(id)));
-  const asked = useQuery('membersWhatIf', lost.length === 0 ? null : { lost }, JSON.stringify(now));
-  // The picture stays until the next answer is there.
-  const shown = useRef(now);
-  shown.current = lost.length === 0 ? now : (asked.value ?? shown.current);
-  const { seats, columns, phases, verdict } = shown.current;
+  const asked = useQuery('members.whatIf', lost.length === 0 ? null : { lost }, JSON.stringify(now));
+  const picture = lost.length === 0 ? now : asked.value;
+  // The picture before stays, greyed, until the answer is there.
+  const { seats, columns, phases } = useKept(picture) ?? now;
+  const stale = picture === undefined ? 'stale' : '';
   const toggle = (id: number): void =>
     set(
       { lose: (lost.includes(id) ? lost.filter((each) => each !== id) : [...lost, id]).join(',') },
@@ -38,7 +38,7 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
       <fieldset class="members-what-if">
         <legend class="unseen">{t('What if these acceptors were lost?', '如果失去这些接受者会怎样？')}</legend>
         <div
-          class={columns === undefined ? 'members-seats' : 'members-seats grid'}
+          class={`members-seats ${columns === undefined ? '' : 'grid'} ${stale}`}
           style={{ '--columns': columns ?? 1 }}
         >
           {seats.map((seat) => (
@@ -46,19 +46,25 @@ export function QuorumsCard({ now }: { readonly now: Quorums }): VNode {
           ))}
         </div>
         <p class="members-answer" role="status">
-          {asked.value === undefined && shown.current === now ? (
+          {asked.value === undefined ? (
             <span class="muted">
-              {t('What if? Tick acceptors to pretend that they are lost.', '如果……？勾选接受者，假设它们已失效。')}
+              {lost.length === 0
+                ? t('What if? Tick acceptors to pretend that they are lost.', '如果……？勾选接受者，假设它们已失效。')
+                : t('No answer yet …', '还没有结果……')}
             </span>
           ) : (
-            <State health={verdict.health}>{t('What if: ', '假设：') + said(verdict.text)}</State>
+            <State health={asked.value.verdict.health}>
+              {t('What if: ', '假设：') + said(asked.value.verdict.text)}
+            </State>
           )}
         </p>
       </fieldset>
       {asked.failure !== undefined && <Failed failure={asked.failure} />}
-      {phases.map((phase) => (
-        <PhaseRow key={phase.phase} phase={phase} />
-      ))}
+      <div class={stale}>
+        {phases.map((phase) => (
+          <PhaseRow key={phase.phase} phase={phase} />
+        ))}
+      </div>
     </Card>
   );
 }
@@ -109,7 +115,7 @@ function PhaseRow({ phase: { phase, rule, verdict, quorums, more } }: { readonly
             {ids.map((id) => (
               <span key={id} class={lacks.includes(id) ? 'members-dot is-gone' : 'members-dot'}>
                 {id}
-                <span class="unseen">{lacks.includes(id) ? t(' lacks, ', ' 缺席，') : ', '}</span>
+                <span class="unseen">{lacks.includes(id) ? t(' missing, ', ' 缺席，') : ', '}</span>
               </span>
             ))}
           </li>
@@ -121,13 +127,13 @@ function PhaseRow({ phase: { phase, rule, verdict, quorums, more } }: { readonly
 }
 
 function More({ count }: { readonly count: number }): VNode | null {
-  return count === 0 ? null : <li class="members-more">{t(`and ${count} more`, `另有 ${count} 个`)}</li>;
+  return count === 0 ? null : <li class="members-more">{andMore(count)}</li>;
 }
 
 export function LossesCard({ losses }: { readonly losses: readonly Losses[] }): VNode {
   const outcomes: Partial<Record<Health, string>> = {
     good: t('survived', '能容忍'),
-    warn: t('only present leaders go on', '只有现任领导者能继续'),
+    warn: t('only current leaders go on', '只有现任领导者能继续'),
     bad: t('stops the cluster', '使集群停止'),
   };
   return (

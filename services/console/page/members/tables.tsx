@@ -3,11 +3,11 @@ import { Fragment } from 'preact';
 import type { ComponentChildren, VNode } from 'preact';
 import type { MemberRow, Members, Verb } from '../../api/members.ts';
 import { useAddress } from '../address.ts';
-import { said, t } from '../language.ts';
+import { t } from '../language.ts';
 import { ActButton } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { count, duration, size } from '../units.ts';
-import { Journal, MemberLink, NONE, Says, Table, lagText, verbName } from './parts.tsx';
+import { Journal, MemberLink, NONE, Says, Table, lagText, notesOf, verbName } from './parts.tsx';
 
 type Column = readonly [head: string, cell: (row: MemberRow) => ComponentChildren];
 
@@ -59,7 +59,7 @@ export function Tables({ cluster }: { readonly cluster: Members }): VNode {
       <Card
         class="members-table"
         title={t('Proposers', '提议者')}
-        hint={t('They take proposals and lead logs. They store nothing.', '它们接收提议并领导日志，不保存任何东西。')}
+        hint={t('They take proposals and lead logs. They store nothing.', '它们接收提案并领导日志，不保存任何东西。')}
       >
         <Rows
           label={t('Proposers', '提议者')}
@@ -115,12 +115,12 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
     <Table label={label} heads={[t('Member', '成员'), ...columns.map(([head]) => head)]}>
       {rows.map((row) => {
         const kept = row.journal === undefined || row.journal.health === 'good' ? [] : [row.journal.keptBecause];
-        const notes = [...row.notes.map(said), ...kept].filter((note) => note !== '');
+        const notes = notesOf({ ...row, notes: [...row.notes, ...kept].filter((note) => note !== '') });
         return (
           <Fragment key={`${row.name} ${row.address}`}>
             <tr>
               <th scope="row">
-                <MemberLink role={row.role} id={row.id} />
+                <MemberLink role={row.role} id={row.id} at={row.spare === undefined ? undefined : row.address} />
               </th>
               {columns.map(([head, cell]) => (
                 <td key={head}>{cell(row)}</td>
@@ -129,7 +129,7 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
             {notes.length > 0 && (
               <tr class="members-notes">
                 <td colSpan={columns.length + 1}>
-                  <p>{notes.join(' · ')}</p>
+                  <p>{notes.flatMap((note, at) => (at === 0 ? [note] : [' · ', note]))}</p>
                 </td>
               </tr>
             )}

@@ -1,24 +1,27 @@
 /** The view "members": who the cluster is, what it survives, and how an operator changes it. */
 import type { VNode } from 'preact';
 import type { Members } from '../../api/members.ts';
-import { useAddress } from '../address.ts';
-import { t } from '../language.ts';
+import { keyOf } from '../../api/overview.ts';
+import { linkTo, useAddress } from '../address.ts';
+import { said, t } from '../language.ts';
 import { Await } from '../parts/card.tsx';
+import { State } from '../parts/state.tsx';
 import { useFeed } from '../requests.ts';
+import { andMore } from '../units.ts';
 import { Acts } from './acts.tsx';
 import { ConfigurationCard, LeadersCard } from './configuration.tsx';
 import { Detail } from './detail.tsx';
-import { MemberLink, Says } from './parts.tsx';
+import { Says } from './parts.tsx';
 import { LossesCard, QuorumsCard } from './quorums.tsx';
 import { Tables } from './tables.tsx';
 
 export function MembersView(): VNode {
-  const { member } = useAddress().params;
-  return member === undefined ? <All /> : <Detail name={member} />;
+  const { member, at } = useAddress().params;
+  return member === undefined ? <All /> : <Detail name={member} at={at} />;
 }
 
 function All(): VNode {
-  const loaded = useFeed('members', {});
+  const loaded = useFeed('members.all', {});
   return (
     <>
       <h1>{t('Members', '成员')}</h1>
@@ -28,19 +31,24 @@ function All(): VNode {
 }
 
 function Cluster({ cluster }: { readonly cluster: Members }): VNode {
-  const { verdict, remarks, quorums } = cluster;
-  const troubled = cluster.members.filter(({ state }) => state.health === 'bad' || state.health === 'warn');
+  const { verdict, problems, remarks, quorums } = cluster;
+  const more = problems.total - problems.shown.length;
   return (
     <>
-      <div class={`members-verdict ${verdict.health}`} role="status">
-        <Says verdict={verdict} />
-        <p class="members-troubled">
-          {troubled.length === 0 && t('No member reports trouble.', '没有成员报告问题。')}
-          {troubled.map(({ role, id, address, state }) => (
-            <span key={`${role} ${id} ${address}`} class="row">
-              <MemberLink role={role} id={id} /> <Says verdict={state} />
-            </span>
+      <div class={`members-verdict ${verdict.health}`}>
+        <p role="status">
+          <Says verdict={verdict} />
+        </p>
+        <p class="members-problems">
+          {problems.total === 0 && t('No problems found.', '没有发现问题。')}
+          {problems.shown.map(({ key, health, member, title }) => (
+            <State key={key} health={health}>
+              <a href={member === undefined ? linkTo('overview') : linkTo('members', { member: keyOf(member) })}>
+                {said(title)}
+              </a>
+            </State>
           ))}
+          {more > 0 && <span>{andMore(more)}</span>}
         </p>
         {remarks.map((remark, at) => (
           <Says key={at} verdict={remark} />

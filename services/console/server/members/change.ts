@@ -13,8 +13,6 @@ import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
 
-/** For one question. An acceptor asks the others before it answers, so this is longer than for a look. */
-export const ACT_MS = 15_000;
 /** For a whole change, which may have to wait for the one before. */
 const CHANGE_MS = 120_000;
 
@@ -26,7 +24,11 @@ export async function previewChange(setting: Setting, wish: ChangeWish, signal: 
 /** Resolves with the number of the new configuration once it is agreed. It goes on if the page is closed. */
 export async function makeChange(setting: Setting, wish: ChangeWish, previewed: Previewed): Promise<number> {
   const reach = await setting.reach();
-  const acceptors = operated(reach, setting, AbortSignal.any([setting.stopping, AbortSignal.timeout(CHANGE_MS)]));
+  const acceptors = operated(
+    reach,
+    setting,
+    AbortSignal.any([setting.stopping, AbortSignal.timeout(Math.max(CHANGE_MS, 2 * setting.patienceMs))]),
+  );
   const { present } = await acceptors.look();
   if (present.id !== previewed.present)
     throw new SynodError(
@@ -34,7 +36,7 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
       `the configuration has changed since the preview: it is number ${present.number} now (${present.change}). Preview the change again`,
     );
   const plan = await planOf(acceptors, reach, wish);
-  // This id covers the configuration before and every disk. The acceptors refuse a successor of any but the present configuration.
+  // This id covers the configuration before and every disk. The acceptors refuse a successor of any but the current configuration.
   if (plan.successor.id !== previewed.successor)
     throw new SynodError(
       'ABORTED',
@@ -64,8 +66,8 @@ export function quoted(word: string): string {
   return /^[\w.,:=+/-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
-function operated(reach: Reach, { env }: Setting, signal: AbortSignal): Acceptors {
-  return acceptorsOf({ ...reach, timeoutMs: ACT_MS }, signal, secretOf({}, { ...reach, io: { env } }));
+function operated(reach: Reach, { env, patienceMs }: Setting, signal: AbortSignal): Acceptors {
+  return acceptorsOf({ ...reach, timeoutMs: patienceMs }, signal, secretOf({}, { ...reach, io: { env } }));
 }
 
 async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Promise<Plan> {

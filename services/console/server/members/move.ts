@@ -7,74 +7,102 @@ import type { Member } from '../../../../shared/view/member.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 import { readClientLog } from '../../../../shared/wire/codec/client.ts';
 import type { MovePreview, MoveWish, Verdict } from '../../api/members.ts';
+import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
-import { ACT_MS, quoted } from './change.ts';
+import type { Setting } from '../route.ts';
+import { quoted } from './change.ts';
 import { standingOf } from './picture.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { answersOf, leadersOf, rowOf } from './rows.ts';
+import type { Heard } from './rows.ts';
 
 /** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
-export async function previewMove(reach: Reach, { log, to }: MoveWish): Promise<MovePreview> {
-  const members = await gather(reach, { log: readClientLog(log), all: false, logsMax: 1 });
+export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
+  const members = await gather(await patient(setting), { log: readClientLog(wish.log), all: false, logsMax: 1 });
+  return moveOf({ members, overview: await setting.overview() }, wish);
+}
+
+/** `heard`: with this log alone. Throws as `previewMove` rejects. */
+export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
+  const { members } = heard;
   if (answersOf(members).every(({ logs }) => logs.length === 0))
     throw new SynodError('NOT_FOUND', `no member that answers knows a log ${JSON.stringify(log)}`);
   const target = members.find(({ place, id }) => place.role === 'proposer' && id === to);
   if (target === undefined) throw new SynodError('NOT_FOUND', `there is no proposer ${to}`);
   const from = leadersOf(members).get(log) ?? 0;
   if (from === to) throw new SynodError('ALREADY_EXISTS', `proposer ${to} leads this log already`);
+  const silent = members.flatMap(({ place, id, said }) =>
+    place.role === 'proposer' && typeof said === 'string' ? id : [],
+  );
+  const mayLead = from === 0 ? silent : [];
   return {
     changes: [
-      from === 0
-        ? text(
-            `The log has no leader. Proposer ${to} becomes its leader.`,
-            `该日志没有领导者。提议者 ${to} 将成为它的领导者。`,
-          )
-        : text(
-            `Proposer ${to} takes the log over from proposer ${from}.`,
-            `提议者 ${to} 从提议者 ${from} 接管该日志。`,
-          ),
+      takeoverOf(from, to, mayLead.length === 0),
       text(
         'It asks the acceptors for promises at a higher ballot. Proposals wait meanwhile.',
-        '它以更高的编号请求接受者作出承诺。在此期间提议需要等待。',
+        '它以更高的编号请求接受者作出承诺。在此期间提案需要等待。',
       ),
       text(
         'Chosen values, the acceptors and the losses that they survive stay as they are.',
         '已选定的值、接受者及其能容忍的失效都保持不变。',
       ),
     ],
-    risks: risksOf(target, members),
+    risks: risksOf(target, mayLead, heard),
     command: `synodctl leader move ${quoted(log)} ${to}`,
     previewed: { from, number: laterOf(members)?.number ?? 1 },
   };
 }
 
 /** Resolves with the new leader. Proposers take no condition, so a change between this check and the move goes unnoticed. */
-export async function makeMove(reach: Reach, wish: MoveWish, previewed: MovePreview['previewed']): Promise<number> {
-  const { from, number } = (await previewMove(reach, wish)).previewed;
+export async function makeMove(setting: Setting, wish: MoveWish, previewed: MovePreview['previewed']): Promise<number> {
+  const { from, number } = (await previewMove(setting, wish)).previewed;
   if (from !== previewed.from || number !== previewed.number)
     throw new SynodError(
       'ABORTED',
-      `the cluster has changed since the preview: ${from === 0 ? 'nobody' : `proposer ${from}`} leads the log, in configuration ${number}. Preview the move again`,
+      `the cluster has changed since the preview: ${from === 0 ? 'no proposer that answers' : `proposer ${from}`} leads the log, in configuration ${number}. Preview the move again`,
     );
-  return (await askToLead({ ...reach, timeoutMs: ACT_MS }, wish.log, wish.to)).leader;
+  return (await askToLead(await patient(setting), wish.log, wish.to)).leader;
 }
 
-function risksOf(target: Member, members: readonly Member[]): Verdict[] {
-  const { health, text: state } = rowOf(target, members).state;
-  const standing = standingOf(members);
+async function patient({ reach, patienceMs }: Setting): Promise<Reach> {
+  return { ...(await reach()), timeoutMs: patienceMs };
+}
+
+function takeoverOf(from: number, to: number, isKnown: boolean): Text {
+  if (from !== 0)
+    return text(
+      `Proposer ${to} takes the log over from proposer ${from}.`,
+      `提议者 ${to} 从提议者 ${from} 接管该日志。`,
+    );
+  const now = isKnown
+    ? text('The log has no leader.', '该日志没有领导者。')
+    : text('No proposer that answers leads the log.', '有应答的提议者都没有领导该日志。');
+  return text(`${now.en} Proposer ${to} becomes its leader.`, `${now.zh}提议者 ${to} 将成为它的领导者。`);
+}
+
+function risksOf(target: Member, mayLead: readonly number[], heard: Heard): Verdict[] {
+  const { health, text: state } = rowOf(target, heard).state;
+  const standing = standingOf(heard);
   return [
+    ...mayLead.map((id) =>
+      verdict(
+        'warn',
+        `Proposer ${id} does not answer, and may be the leader.`,
+        `提议者 ${id} 没有应答，它可能是领导者。`,
+      ),
+    ),
     health !== 'good' &&
       verdict(
         health,
-        `Proposer ${target.id} is ${state.en}, so the move may fail.`,
-        `提议者 ${target.id} ${state.zh}，迁移可能失败。`,
+        `The state of proposer ${target.id} is “${state.en}”, so the move may fail.`,
+        `提议者 ${target.id} 的状态是“${state.zh}”，迁移可能失败。`,
       ),
     standing !== undefined &&
       !hasQuorum(standing, 'phase1') &&
       verdict(
         'bad',
-        'Too few acceptors answer to elect a leader. The log may be left without one.',
-        '应答的接受者太少，无法选出领导者。该日志可能因此没有领导者。',
+        'Too few acceptors take part to elect a leader. The log may be left without one.',
+        '能参与的接受者太少，无法选出领导者。该日志可能因此没有领导者。',
       ),
   ].filter((risk) => risk !== false);
 }

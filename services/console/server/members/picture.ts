@@ -1,22 +1,28 @@
 /** One look at the cluster, and the whole view that follows from it. */
-import { SynodError, shortened } from '../../../../shared/base/errors.ts';
+import { shortened } from '../../../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
 import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
-import { quorumSystem } from '../../../../shared/paxos/quorum/setting.ts';
 import { legalSystems } from '../../../../shared/view/configuration/operator.ts';
 import { progressOf } from '../../../../shared/view/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/view/configuration/progress.ts';
-import { decidingOf } from '../../../../shared/view/deciding.ts';
-import { laterOf } from '../../../../shared/view/later.ts';
-import type { Member } from '../../../../shared/view/member.ts';
-import type { Certificate, ChangeProgress, MemberRow, Members, Verdict } from '../../api/members.ts';
-import { hasQuorum, lossesNow, quorumsOf, verdict } from './quorums.ts';
+import { votersOf } from '../../../../shared/view/deciding.ts';
+import type {
+  Certificate,
+  ChangeProgress,
+  MemberDetail,
+  MemberRow,
+  Members,
+  Problem,
+  Verdict,
+} from '../../api/members.ts';
+import { keyOf } from '../../api/overview.ts';
+import { lossesNow, quorumsOf, verdict } from './quorums.ts';
 import type { Standing } from './quorums.ts';
-import { LOGS_MAX, answersOf, leadersOf, rowOf } from './rows.ts';
+import { LOGS_MAX, detailOf, leadersOf, ledUnseen, rowOf } from './rows.ts';
+import type { Heard } from './rows.ts';
 
-export interface Look {
-  readonly members: readonly Member[];
-  /** Undefined: no acceptor has told its configurations. */
+export interface Look extends Heard {
+  /** Undefined: no acceptor has reported its configurations. */
   readonly view: View | undefined;
   /** By address; undefined without TLS. */
   readonly certificates: ReadonlyMap<string, Certificate> | undefined;
@@ -24,22 +30,17 @@ export interface Look {
 
 const LEADERS_MAX = 8;
 
-export function pictureOf({ members, view, certificates }: Look): Members {
-  const standing = standingOf(members);
+export function pictureOf(look: Look): Members {
+  const { members, overview, view, certificates } = look;
+  const standing = standingOf(look);
   const quorums = standing && quorumsOf(standing);
-  const rows = members.map((member) => rowOf(member, members, certificates?.get(member.place.address)));
+  const rows = members.map((member) => rowOf(member, look, certificates?.get(member.place.address)));
   const progress = view === undefined || view.present.number === 1 ? undefined : changeOf(view);
-  const { canDecide, summary } = decidingOf(members);
-  const isStoppedOtherwise = canDecide === false && standing !== undefined && hasQuorum(standing, 'phase2');
+  const { canDecide, health, title } = overview.verdict;
+  const leaders = leadersOf(members);
   return {
-    verdict: isStoppedOtherwise
-      ? verdict(
-          'bad',
-          `Enough acceptors answer, but the cluster cannot decide. ${summary}`,
-          `应答的接受者足够，但集群无法作出决定。${summary}`,
-        )
-      : (quorums?.verdict ??
-        verdict('unknown', 'The members that answer do not tell the quorums.', '应答的成员没有给出法定人数。')),
+    verdict: canDecide === true && quorums !== undefined ? quorums.verdict : { health, text: title },
+    problems: { shown: problemsOf(look), total: overview.troubles.total },
     remarks: [
       ...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]),
       ...remarksOf(rows, view),
@@ -60,43 +61,44 @@ export function pictureOf({ members, view, certificates }: Look): Members {
     progress,
     members: rows,
     hasTls: certificates !== undefined,
-    leaders: [...leadersOf(members)]
+    leaders: [...leaders]
       .map(([log, leader]) => ({ log, leader, canMove: !log.startsWith(RESERVED_LOG_PREFIX) }))
       .sort((a, b) => Number(b.canMove) - Number(a.canMove) || (a.log < b.log ? -1 : 1))
       .slice(0, LEADERS_MAX),
-    led: rows.reduce((sum, { leads = 0 }) => sum + leads, 0),
+    leadersMore: Math.max(0, leaders.size - LEADERS_MAX) + ledUnseen(members),
     logsMax: LOGS_MAX,
   };
 }
 
-/** Undefined where the members that answer name no quorum system, or several, or not all acceptors are known. */
-export function standingOf(members: readonly Member[]): Standing | undefined {
-  const later = laterOf(members);
-  const acceptors = members.filter(({ place, spare }) => place.role === 'acceptor' && spare !== 'unlisted');
-  const ids = later === undefined ? [...new Set(acceptors.map(({ id }) => id))].sort((a, b) => a - b) : idsOf(later);
-  const named = answersOf(members)
-    .flatMap(({ status }) => status.process?.quorumSetting ?? [])
-    .filter((each) => each !== '');
-  const [setting, other] = later === undefined ? new Set(named) : [later.quorum];
-  if (setting === undefined || other !== undefined) return undefined;
-  const up = acceptors.filter(takesPart);
-  const out = ids.filter((id) => !up.some((each) => each.id === id));
-  const full = up.filter(isFull).map(({ id }) => id);
-  try {
-    return { system: quorumSystem(setting, ids), ids, out, full };
-  } catch (error) {
-    if (error instanceof SynodError) return undefined;
-    throw error;
-  }
+/** `at`: the address of a spare. Without it, a member goes before a spare that runs under its id. */
+export function memberIn(look: Look, name: string, at?: string): MemberDetail | null {
+  const named = look.members.filter(({ place: { role }, id }) => keyOf({ role, id }) === name);
+  const member =
+    named.find(({ place }) => place.address === at) ?? named.find(({ spare }) => spare === undefined) ?? named[0];
+  if (member === undefined) return null;
+  const problems = member.spare === 'unlisted' ? [] : problemsOf(look);
+  return {
+    ...detailOf(rowOf(member, look, look.certificates?.get(member.place.address)), member),
+    problems: problems.filter((each) => each.member !== undefined && keyOf(each.member) === name),
+  };
 }
 
-function takesPart({ said, absent, spare }: Member): boolean {
-  if (spare !== undefined) return false;
-  return typeof said === 'string' ? absent === 'not asked' : said.role === 'acceptor' && said.status.speaks;
+/** Who can vote is as the overview says. Undefined where the members report no quorum system, or several, or not all acceptors are known. */
+export function standingOf({ members, overview }: Heard): Standing | undefined {
+  const { ids, quorum: system } = votersOf(members);
+  if (system === undefined) return undefined;
+  const voting = overview.members.filter(({ counts }) => counts).map(({ id }) => id);
+  const full = overview.troubles.shown.flatMap(({ kind, member }) => (kind === 'full' ? (member?.id ?? []) : []));
+  return { system, ids, out: ids.filter((id) => !voting.includes(id) && !full.includes(id)), full };
 }
 
-function isFull({ said }: Member): boolean {
-  return typeof said !== 'string' && said.role === 'acceptor' && said.status.journal?.hasRoom === false;
+function problemsOf({ overview }: Heard): Problem[] {
+  return overview.troubles.shown.map(({ key, health, title, member }) => ({
+    key,
+    health,
+    title,
+    ...(member === undefined ? {} : { member }),
+  }));
 }
 
 function changeOf(view: View): ChangeProgress {
@@ -146,6 +148,10 @@ function remarksOf(rows: readonly MemberRow[], view: View | undefined): Verdict[
     .filter(({ certificate }) => certificate !== undefined && certificate.verdict.health !== 'good')
     .map(({ name }) => name)
     .join(', ');
+  const filling = rows
+    .filter(({ journal }) => journal?.health === 'warn')
+    .map(({ name }) => name)
+    .join(', ');
   const proposed = view?.proposed?.change;
   return [
     proposed !== undefined &&
@@ -156,6 +162,7 @@ function remarksOf(rows: readonly MemberRow[], view: View | undefined): Verdict[
       ),
     versions.includes(', ') &&
       verdict('warn', `Members run different versions: ${versions}.`, `成员的版本不同：${versions}。`),
+    filling !== '' && verdict('warn', `Journals are nearly full: ${filling}.`, `journal 将满：${filling}。`),
     expiring !== '' && verdict('warn', `Renew the certificates of ${expiring}.`, `请更新这些成员的证书：${expiring}。`),
   ].filter((remark) => remark !== false);
 }

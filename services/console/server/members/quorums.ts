@@ -38,7 +38,7 @@ export function quorumsOf(standing: Standing, lost: readonly number[] = []): Quo
   };
 }
 
-/** By the number of further losses, up to the first that is never survived. Empty where a quorum lacks already. */
+/** By the number of further losses, up to the first that is never survived. Empty where there is no quorum already. */
 export function lossesNow(standing: Standing): Losses[] {
   if (healthOf(standing) === 'bad') return [];
   const left = standing.ids.filter((id) => !standing.out.includes(id));
@@ -108,9 +108,9 @@ function waysVerdict(healths: readonly Health[]): Verdict {
   ];
   if (good === healths.length) return verdict('good', 'always survived', '总能容忍');
   if (good + warn === 0) return verdict('bad', 'always stops the cluster', '总会使集群停止');
-  if (good === 0) return verdict('warn', 'at best, present leaders go on', '至多现任领导者能继续');
+  if (good === 0) return verdict('warn', 'at best, current leaders go on', '至多现任领导者能继续');
   const [en, zh] =
-    warn === 0 ? ['', ''] : [`; in ${warn}, only present leaders go on`, `；${warn} 种只有现任领导者能继续`];
+    warn === 0 ? ['', ''] : [`; in ${warn}, only current leaders go on`, `；${warn} 种只有现任领导者能继续`];
   return verdict(
     'warn',
     `survived in ${good} of ${healths.length} cases${en}`,

@@ -5,14 +5,12 @@ import type { JournalStatus } from '../../../../shared/wire/gen/synod/v1/accepto
 import { Role as OnWire } from '../../../../shared/wire/gen/synod/v1/common.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
 import type { Certificate, MemberDetail, MemberRow, QueueRow, Verdict } from '../../api/members.ts';
-import type { Role, Text } from '../../api/protocol.ts';
-import { text } from '../route.ts';
+import type { Overview } from '../../api/overview.ts';
+import type { Role } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 
 /** The logs that are asked of each member, the first by name. */
 export const LOGS_MAX = 200;
-/** Members answer at slightly different moments, so under load a few slots mean nothing. */
-const BEHIND_SLOTS = 1_000;
 const NEARLY_FULL = 0.8;
 const NOTES_MAX = 8;
 /** Of links, and of queues. */
@@ -27,24 +25,28 @@ export function answersOf(members: readonly Member[]): Said[] {
   return members.flatMap(({ said }) => (typeof said === 'string' ? [] : [said]));
 }
 
-/** `all`: the members that a learner's lag is measured against. */
-export function rowOf(member: Member, all: readonly Member[], certificate?: Certificate): MemberRow {
+/** What the members say, and what the overview makes of it. */
+export interface Heard {
+  readonly members: readonly Member[];
+  readonly overview: Pick<Overview, 'verdict' | 'members' | 'troubles'>;
+}
+
+export function rowOf(member: Member, heard: Heard, certificate?: Certificate): MemberRow {
   const { place, id, said, spare } = member;
   const { role, address } = place;
-  const own = { name: `${role}-${id}`, role, id, address, spare };
-  if (typeof said === 'string') return { ...own, state: silenceOf(member), notes: [text(shortened(said))] };
+  const own = { name: `${role}-${id}`, role, id, address, spare, state: stateOf(member, heard) };
+  if (typeof said === 'string') return { ...own, notes: [shortened(said)], faults: [] };
   const { process, logs } = said.status;
-  const facts = factsOf(said, all);
+  const facts = factsOf(said, heard.members);
   const [queue] = queuesOf(said)
     .filter(({ length }) => length > 0)
     .sort((a, b) => b.length / b.limit - a.length / a.limit);
   const version = process === undefined ? undefined : shortened(process.version, 40);
-  const state = stateOf(said, spare, facts);
   return {
     ...own,
     ...facts,
-    state,
     notes: notesOf(said),
+    faults: (process?.faults ?? []).slice(0, NOTES_MAX).map((fault) => shortened(fault)),
     version,
     uptimeMs: process?.uptimeMs,
     logs,
@@ -53,7 +55,7 @@ export function rowOf(member: Member, all: readonly Member[], certificate?: Cert
   };
 }
 
-export function detailOf(row: MemberRow, { said }: Member): MemberDetail {
+export function detailOf(row: MemberRow, { said }: Member): Omit<MemberDetail, 'problems'> {
   if (typeof said === 'string') return { ...row, queues: [], links: [] };
   const links = said.status.links.slice(0, LISTED_MAX).flatMap(({ role: onWire, id, address, connected }) => {
     const role = ROLES.get(onWire);
@@ -75,28 +77,35 @@ export function leadersOf(members: readonly Member[]): Map<string, number> {
   return new Map(claims.sort((a, b) => a.round - b.round || a.id - b.id).map(({ log, id }) => [log, id]));
 }
 
-function silenceOf({ absent, spare }: Member): Verdict {
-  if (spare !== undefined) return verdict('unknown', 'no member', '不是成员');
-  return absent === 'not asked' ? verdict('unknown', 'not asked', '未询问') : verdict('bad', 'down', '宕机');
+/** Logs with a leader that are beyond those that a proposer was asked for. */
+export function ledUnseen(members: readonly Member[]): number {
+  return answersOf(members)
+    .flatMap((said) => (said.role === 'proposer' && said.logs.length >= LOGS_MAX ? [said] : []))
+    .map(({ status, logs }) => status.led - logs.filter(({ leading }) => leading === Leading.LEADING_LEADS).length)
+    .reduce((sum, unseen) => sum + Math.max(0, unseen), 0);
 }
 
-function stateOf(said: Said, spare: Member['spare'], { journal, lag }: Partial<MemberRow>): Verdict {
+/** The overview has one state for each id, and none for spares. */
+function stateOf({ place: { role }, id, said, spare }: Member, { members, overview }: Heard): Verdict {
+  const isSilent = typeof said === 'string';
+  if (spare !== undefined && isSilent) return verdict('unknown', 'not a member', '不是成员');
   if (spare === 'lost') return verdict('bad', 'lost its disk', '磁盘已丢失');
   if (spare === 'unlisted') return verdict('unknown', 'spare', '备用');
-  if (said.role === 'acceptor' && !said.status.speaks) return verdict('bad', 'does not vote', '不投票');
-  if (journal?.health === 'bad') return verdict('bad', 'journal full', 'journal 已满');
-  if (said.role === 'learner' && said.status.stoppedLogs > 0) return verdict('bad', 'logs stopped', '有日志已停止');
-  if ((lag?.slots ?? 0) >= BEHIND_SLOTS) return verdict('warn', 'lags', '落后');
-  if ((said.status.process?.notReady.length ?? 0) > 0) return verdict('warn', 'not ready', '未就绪');
-  return journal?.health === 'warn' ? verdict('warn', 'nearly full', '将满') : verdict('good', 'ready', '就绪');
+  if (isSilent && members.some((other) => other.place.role === role && other.id === id && other.spare === 'lost'))
+    return verdict('bad', 'does not answer', '没有应答');
+  const state = overview.members.find((each) => each.role === role && each.id === id);
+  return state === undefined ? verdict('unknown', 'not known', '未知') : { health: state.health, text: state.word };
 }
 
 function factsOf(said: Said, all: readonly Member[]): Partial<MemberRow> {
   const hex = (disk: Uint8Array | undefined): string | undefined =>
     disk && Buffer.from(disk.subarray(0, 16)).toString('hex');
   switch (said.role) {
-    case 'acceptor':
-      return { disk: hex(said.status.introduction?.disk), journal: journalOf(said.status.journal) };
+    case 'acceptor': {
+      const { introduction, journal } = said.status;
+      const syncMs = journal?.syncUs === undefined ? undefined : journal.syncUs / 1_000;
+      return { disk: hex(introduction?.disk), journal: journalOf(journal), syncMs };
+    }
     case 'proposer':
       return { leads: said.status.led };
     case 'learner':
@@ -134,16 +143,13 @@ function queuesOf({ status }: Said): QueueRow[] {
     .map(({ name, length, limit, refused }) => ({ name: shortened(name, 80), length, limit, refused }));
 }
 
-function notesOf(said: Said): Text[] {
-  const { notReady = [], faults = [] } = said.status.process ?? {};
+function notesOf(said: Said): string[] {
+  const { notReady = [] } = said.status.process ?? {};
   const silent = said.role === 'acceptor' ? said.status.silentBecause : '';
   const own = [
     // Why it is not ready then says the same again.
     ...(silent === '' ? notReady : [silent]),
     ...(said.role === 'learner' ? said.status.stopped.map(({ log, reason }) => `${log}: ${reason}`) : []),
   ];
-  return [
-    ...own.map((note) => text(shortened(note))),
-    ...faults.map((fault) => text(`injected fault: ${shortened(fault)}`, `注入的故障：${shortened(fault)}`)),
-  ].slice(0, NOTES_MAX);
+  return own.slice(0, NOTES_MAX).map((note) => shortened(note));
 }
