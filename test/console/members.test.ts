@@ -114,15 +114,13 @@ test('a what-if shows only its own answer, and its link reproduces it', async ()
   });
   await page.getByRole('checkbox', { name: 'acceptor 1' }).click();
   await page.getByText('What if: The acceptors can decide, but cannot spare acceptor 2 or 3.').waitFor();
+  await page.getByText('The acceptors can decide, and survive the loss of any one of them.').waitFor();
+  expect(await barriersOf(page)).toEqual([]);
   await page.route('**/api/members.whatIf', (route) => route.abort());
   await page.getByRole('checkbox', { name: 'acceptor 3' }).click();
   await page.getByText('No answer yet …').waitFor();
   expect(await page.getByText('What if:').count()).toBe(0);
   await page.unrouteAll({ behavior: 'ignoreErrors' });
-  await page.reload();
-  await page.getByText('What if: No quorum').waitFor();
-  await page.getByText('The acceptors can decide, and survive the loss of any one of them.').waitFor();
-  expect(await barriersOf(page)).toEqual([]);
   await page.setViewportSize({ width: 360, height: 700 });
   await page.emulateMedia({ colorScheme: 'dark' });
   await page.reload();
@@ -194,6 +192,7 @@ test('a leader is moved as previewed, and not if another one leads than the prev
     const from = await leaderOfOrders();
     const to = 3 - from;
     await page.goto(`${served.url}#/members?act=move&log=orders`);
+    await dialog.getByText('A preview changes nothing.').waitFor();
     await dialog.getByRole('combobox').selectOption(String(to));
     if (!(await previews(page, new RegExp(`Proposer ${to} takes the log over from proposer ${from}`)))) return false;
     if (!(await press(page, 'Move'))) return false;
@@ -246,6 +245,7 @@ test('an unsafe system gets no preview, and a change is refused if another came 
   await eventually('the refusal', () => previews(page, /have no acceptor in common/));
   expect(await button(dialog, 'Set').getAttribute('aria-disabled')).toBe('true');
   await button(dialog, 'sizes:3,1,2').click();
+  await dialog.getByText('A preview changes nothing.').waitFor();
   await eventually('the preview', () => previews(page, /the loss of one more acceptor can stop the cluster/));
   const between = await eventually('another change', () =>
     acceptors.apply({ quorum: 'sizes:2,3' }).catch(() => undefined),

@@ -24,7 +24,7 @@ export function Acts({ cluster }: { readonly cluster: Members }): VNode | null {
 }
 
 /** The preview of exactly this wish, once it was asked for. It is never renewed unasked: one confirms what one has read. */
-function usePreview<Wish, Value>(wish: Wish | undefined, fetch: (wish: Wish) => Promise<Value>): Previewing<Value> {
+function usePreview<Wish, Value>(wish: Wish | undefined, previewOf: (wish: Wish) => Promise<Value>): Previewing<Value> {
   const key = JSON.stringify([wish]);
   const [last, setLast] = useState<Loaded<Value> & { key: string }>();
   const loaded = last?.key === key ? last : undefined;
@@ -34,7 +34,7 @@ function usePreview<Wish, Value>(wish: Wish | undefined, fetch: (wish: Wish) => 
     const asking = { key };
     const end = (answer: Loaded<Value>): void => setLast((now) => (now === asking ? { key, ...answer } : now));
     setLast(asking);
-    fetch(wish).then(
+    previewOf(wish).then(
       (value) => end({ value }),
       (error: unknown) => end({ failure: failureOf(error) }),
     );
