@@ -70,7 +70,11 @@ test('further losses are told apart by what is left', () => {
 
 test('a long list is cut and counted, and keeps the one quorum that is available', () => {
   const [phase2] = quorumsOf(standing('majority', 7, [1, 2, 3])).phases;
-  expect([phase2?.quorums.length, phase2?.more, phase2?.verdict.text.en]).toEqual([12, 23, '1 of 35 available']);
+  expect([phase2?.quorums.length, phase2?.more, phase2?.verdict.text.en]).toEqual([
+    12,
+    23,
+    '1 of 35 quorums available',
+  ]);
   expect(phase2?.quorums.at(-1)).toEqual({ ids: [4, 5, 6, 7], lacks: [] });
 });
 
@@ -133,7 +137,12 @@ test('states and problems are those of the overview, and a slow disk shows its s
 });
 
 function proposer(id: number, ...led: string[]): Member {
-  const logs = led.map((log) => ({ ...ProposerLog.decode(NOTHING), log, leading: Leading.LEADING_LEADS }));
+  const logs = led.map((log) => ({
+    ...ProposerLog.decode(NOTHING),
+    log,
+    leading: Leading.LEADING_LEADS,
+    watermark: 4,
+  }));
   const status = { ...ProposerServiceStatusResponse.decode(NOTHING), led: led.length };
   return {
     place: { role: 'proposer', id, address: '', listening: true },
@@ -146,6 +155,12 @@ test('acceptors that answer the console, and that no proposer reaches, are out',
   const acceptors = [1, 2, 3].map((id) => acceptor(id, true));
   expect(standingOf(lookAt(...acceptors))?.out).toEqual([]);
   expect(standingOf(lookAt(...acceptors, proposer(1)))?.out).toEqual([1, 2, 3]);
+});
+
+test('a learner does not lag in a log that has ended, and that a proposer still lists', () => {
+  const lagWith = (applied: Record<string, number>): number | undefined =>
+    pictureOf(lookAt(learner(1, applied), proposer(1, 'a'))).members[0]?.lag?.slots;
+  expect([lagWith({}), lagWith({ a: 1 })]).toEqual([0, 3]);
 });
 
 test('a spare under the id of a member has a page of its own', () => {

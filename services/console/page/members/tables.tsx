@@ -102,7 +102,12 @@ function Rows({ label, rows, hasTls, first, last }: RowsProps): VNode {
     [t('Address', '地址'), ({ address }) => <code title={address}>{address}</code>],
     [
       t('Fullest queue', '最满的队列'),
-      ({ queue }) => (queue === undefined ? NONE : `${count(queue.length)}/${count(queue.limit)} ${queue.name}`),
+      ({ queue }) =>
+        queue === undefined ? (
+          NONE
+        ) : (
+          <span title={queue.name}>{`${count(queue.length)}/${count(queue.limit)} ${queue.name}`}</span>
+        ),
     ],
     [
       t('Version · up', '版本 · 运行时间'),

@@ -40,7 +40,7 @@ function Cluster({ cluster }: { readonly cluster: Members }): VNode {
           <Says verdict={verdict} />
         </p>
         <p class="members-problems">
-          {problems.total === 0 && t('No problems found.', '没有发现问题。')}
+          {problems.total === 0 && verdict.health !== 'unknown' && t('No problems found.', '没有发现问题。')}
           {problems.shown.map(({ key, health, member, title }) => (
             <State key={key} health={health}>
               <a href={member === undefined ? linkTo('overview') : linkTo('members', { member: keyOf(member) })}>

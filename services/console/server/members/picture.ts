@@ -83,10 +83,13 @@ export function memberIn(look: Look, name: string, at?: string): MemberDetail | 
   };
 }
 
-/** Who can vote is as the overview says. Undefined where the members report no quorum system, or several, or not all acceptors are known. */
+/** Who can vote is as the overview says. Undefined where the members report no quorum system, or several, or it is not known yet who can vote. */
 export function standingOf({ members, overview }: Heard): Standing | undefined {
   const { ids, quorum: system } = votersOf(members);
-  if (system === undefined) return undefined;
+  const isOpen = overview.members.some(
+    ({ role, counts, health }) => role === 'acceptor' && !counts && health === 'unknown',
+  );
+  if (system === undefined || (isOpen && overview.verdict.canDecide === null)) return undefined;
   const voting = overview.members.filter(({ counts }) => counts).map(({ id }) => id);
   const full = overview.troubles.shown.flatMap(({ kind, member }) => (kind === 'full' ? (member?.id ?? []) : []));
   return { system, ids, out: ids.filter((id) => !voting.includes(id) && !full.includes(id)), full };

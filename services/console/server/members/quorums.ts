@@ -135,7 +135,11 @@ function phaseOf(standing: Standing, phase: QuorumPhase): Phase {
     verdict:
       whole === 0
         ? verdict(lacking, 'not possible', '不可行')
-        : verdict('good', `${whole} of ${all.length} available`, `${all.length} 个中 ${whole} 个可用`),
+        : verdict(
+            'good',
+            `${whole} of ${all.length} ${all.length === 1 ? 'quorum' : 'quorums'} available`,
+            `${all.length} 组中 ${whole} 组可用`,
+          ),
     quorums,
     more: all.length - quorums.length,
   };

@@ -127,10 +127,14 @@ function lagOf({ logs }: Extract<Said, { role: 'learner' }>, all: readonly Membe
     if (other.role === 'learner') return other.logs.map(({ log, applied }) => ({ log, end: applied }));
     return other.role === 'proposer' ? other.logs.map(({ log, watermark }) => ({ log, end: watermark })) : [];
   });
+  // A proposer may still list a log that has ended, and that all learners have dropped.
+  const kept = new Set(
+    answersOf(all).flatMap((other) => (other.role === 'learner' ? other.logs.map(({ log }) => log) : [])),
+  );
   let worst = { slots: 0, log: '', waitsFor: '' };
   for (const { log, end } of ends) {
     // A log that a full page does not name may be on the next.
-    if (!own.has(log) && logs.length >= LOGS_MAX) continue;
+    if (!kept.has(log) || (!own.has(log) && logs.length >= LOGS_MAX)) continue;
     const { applied = 0, waitsFor = '' } = own.get(log) ?? {};
     if (end - applied > worst.slots) worst = { slots: end - applied, log, waitsFor: shortened(waitsFor) };
   }
