@@ -118,7 +118,7 @@ test('a what-if shows only its own answer, and its link reproduces it', async ()
   expect(await barriersOf(page)).toEqual([]);
   await page.route('**/api/members.whatIf', (route) => route.abort());
   await page.getByRole('checkbox', { name: 'acceptor 3' }).click();
-  await page.getByText('No answer yet …').waitFor();
+  await page.locator('.members-answer').getByText('No answer yet').waitFor();
   expect(await page.getByText('What if:').count()).toBe(0);
   await page.unrouteAll({ behavior: 'ignoreErrors' });
   await page.setViewportSize({ width: 360, height: 700 });

@@ -28,8 +28,8 @@ export function Tables({ cluster }: { readonly cluster: Members }): VNode {
         title={t('Acceptors', '接受者')}
         tools={add}
         hint={t(
-          'They promise and vote, and keep both in a journal until learners hold the values.',
-          '它们作出承诺并投票，并把两者保存在 journal 中，直到学习者保存了这些值。',
+          'They promise and vote, and keep both in a journal until learners hold the values. Its size includes preallocated space.',
+          '它们作出承诺并投票，并把两者保存在 journal 中，直到学习者保存了这些值。其大小包含预分配的空间。',
         )}
       >
         <Rows

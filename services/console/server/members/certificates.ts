@@ -36,8 +36,8 @@ export function certificateReader(): (reach: Reach, addresses: readonly string[]
 export function expiryOf(untilMs: number, nowMs: number): Verdict {
   if (untilMs <= nowMs) return verdict('bad', 'expired', '已过期');
   const days = Math.floor((untilMs - nowMs) / DAY_MS);
-  if (days === 0) return verdict('warn', 'less than a day left', '剩余不到一天');
-  return verdict(days < SOON_DAYS ? 'warn' : 'good', `${days} ${days === 1 ? 'day' : 'days'} left`, `剩余 ${days} 天`);
+  if (days === 0) return verdict('warn', 'under a day', '剩余不到一天');
+  return verdict(days < SOON_DAYS ? 'warn' : 'good', `${days} ${days === 1 ? 'day' : 'days'}`, `剩余 ${days} 天`);
 }
 
 function factsOf({ subjectaltname = '', subject, issuer, valid_to: until }: PeerCertificate): Certificate {
