@@ -1,5 +1,5 @@
 /** The settings of the console, and what they mean for its server. */
-import { accessSync, constants, readFileSync } from 'node:fs';
+import { readFileSync } from 'node:fs';
 import { z } from 'zod';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { CONSOLE_PORT, DEFAULT_PORT_BASE, HOST } from '../../shared/client/local-ports.ts';
@@ -43,7 +43,7 @@ const each = z.object({
     'RIGHT[,RIGHT]',
     {
       describe:
-        'what users may do: write (keys and leases), operate (leaders and acceptors), faults (hurt the cluster)',
+        'what users may do: write (keys and leases), operate (leaders and acceptors), faults (disrupt the cluster)',
       default: 'none',
     },
     (given) => {
@@ -99,7 +99,7 @@ const FOR_VIEWS = [
   'password',
 ] as const;
 
-/** Throws FAILED_PRECONDITION if the file of the token or of the recording cannot be used. */
+/** Throws FAILED_PRECONDITION if the file of the token cannot be used. */
 export function optionsOf(
   { config, shown }: Pick<Configured<Config>, 'config' | 'shown'>,
   variables: Setting['env'],
@@ -109,8 +109,6 @@ export function optionsOf(
   // As with synodctl, the flag --port-base wins over the variable of the endpoints.
   if (isFlag('port.base') && !isFlag('endpoints')) env['SYNOD_ENDPOINTS'] = undefined;
   if (!config.allow.includes('operate')) env['SYNOD_SECRET'] = undefined;
-  if (config.recording !== undefined)
-    reading('--recording', config.recording, (name) => accessSync(name, constants.R_OK));
   const { 'https.cert': cert, 'https.key': key, 'https.users.ca': ca, cluster = '' } = config;
   const users = ca === undefined ? undefined : { ca, cluster, idForm: config['tls.id'] };
   return {
@@ -124,16 +122,13 @@ export function optionsOf(
   };
 }
 
-function reading<T>(flag: string, name: string, read: (name: string) => T): T {
-  try {
-    return read(name);
-  } catch (error) {
-    throw new SynodError('FAILED_PRECONDITION', `the file of ${flag} cannot be read: ${messageOf(error)}`);
-  }
-}
-
 function tokenIn(name: string): string {
-  const token = reading('--token-file', name, (each) => readFileSync(each, 'utf8')).trim();
+  let token: string;
+  try {
+    token = readFileSync(name, 'utf8').trim();
+  } catch (error) {
+    throw new SynodError('FAILED_PRECONDITION', `the file of --token-file cannot be read: ${messageOf(error)}`);
+  }
   if (TOKEN.pattern.test(token)) return token;
   throw new SynodError(
     'FAILED_PRECONDITION',

@@ -4,15 +4,13 @@ import { readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
-import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Browser } from 'playwright-core';
 import { certify, filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
 import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
 import { scratch } from '../e2e/cluster.ts';
 import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
 import { send } from './http.ts';
-
-jest.setTimeout(240_000);
 
 const TOKEN = 'a-token-of-the-test';
 const env = { SYNOD_ENDPOINTS: 'proposer=127.0.0.1:1' };
@@ -52,6 +50,17 @@ test('the printed address signs in, loses its token, and a reload stays signed i
   await page.getByRole('button', { name: 'Sign in' }).waitFor();
   expect(await page.getByRole('link', { name: 'Try to break it' }).count()).toBe(0);
   expect(troubles).toEqual([]);
+});
+
+test('a link with a wrong token, however long, signs nobody out', async () => {
+  const { url, signInUrl } = await start();
+  const { page } = await openTab(browser, signInUrl);
+  await page.getByRole('button', { name: 'Sign out' }).waitFor();
+  for (const wrong of [TOKEN, 'x'.repeat(20_000)]) {
+    await page.goto('about:blank');
+    await page.goto(`${url}#token=${wrong}`);
+    await page.getByRole('link', { name: 'Try to break it' }).waitFor();
+  }
 });
 
 test('the bare address looks on, also with the token of an earlier start, and takes a pasted address', async () => {

@@ -1,8 +1,11 @@
 /**
- * Keeps the view "Proposals" open in a real browser, and prints what that costs.
+ * Keeps the console open in a real browser, and prints what that costs.
  *
- *   node deploy/local/run.mjs test/console/watch.js --minutes 60                  a cluster of real processes under a light load
- *   node deploy/local/run.mjs test/console/watch.js --minutes 1 --events 1000     so many events a second
+ *   node deploy/local/run.mjs test/console/watch.js --minutes 60                  "Proposals", on real processes under a light load
+ *   node deploy/local/run.mjs test/console/watch.js --minutes 1 --events 1000     the same with so many events a second
+ *   node deploy/local/run.mjs test/console/watch.js --kills 20                    how soon "Overview" tells a killed leader
+ *
+ * It fails if the page has errors or stands still for a minute, or if the last minute takes more memory than minute 10: see GROWTH_MAX.
  *
  * The members of a small cluster do not report 1,000 events a second to one follower. With --events, stand-ins therefore serve
  * TraceService, and repeat the events of one real proposal with new slots and times. The console follows them like any member.
@@ -29,12 +32,19 @@ import { TraceServiceService } from '../../shared/wire/gen/synod/v1/trace_servic
 import type { TraceServiceFollowResponse } from '../../shared/wire/gen/synod/v1/trace_service.ts';
 import { scratch } from '../e2e/cluster.ts';
 import { launchBrowser, openTab, testConsole } from './browser.ts';
+import { timeKills } from './kills.ts';
 
 const ROLES = ['proposer', 'acceptor', 'learner'] as const;
 const LOG = 'watched';
 /** Between two proposals of the light load, and between two messages of a stand-in. Milliseconds. */
 const PROPOSE_MS = 125;
 const SEND_MS = 20;
+/** Under the light load, the server's 2,000 rows are full after about five minutes. */
+const WARM_MINUTES = 10;
+/** After that. In the rest of an hour, 10 MiB are 500 bytes for each proposal. */
+const GROWTH_MAX = { 'page MiB': 2, 'server MiB': 10, 'DOM nodes': 1_000 } as const;
+type Sizes = Readonly<Record<keyof typeof GROWTH_MAX, number>>;
+const SIZES = Object.keys(GROWTH_MAX) as (keyof Sizes)[];
 
 /** Counts the frames of the page, and those that came later than one and a half frames of 60 a second. */
 const COUNT_FRAMES = `{
@@ -56,10 +66,15 @@ interface Load {
   sent: number;
 }
 
-const { values } = parseArgs({ options: { minutes: { type: 'string', default: '1' }, events: { type: 'string' } } });
+const { values } = parseArgs({
+  options: { minutes: { type: 'string', default: '1' }, events: { type: 'string' }, kills: { type: 'string' } },
+});
 const minutes = Number(values.minutes);
 const eventsASecond = values.events === undefined ? undefined : Number(values.events);
-if (!(minutes > 0) || !((eventsASecond ?? 1) > 0)) throw new Error('--minutes and --events take numbers above 0');
+const kills = values.kills === undefined ? undefined : Number(values.kills);
+if (![minutes, eventsASecond ?? 1, kills ?? 1].every((each) => each > 0))
+  throw new Error('--minutes, --events and --kills take numbers above 0');
+if (kills !== undefined && eventsASecond !== undefined) throw new Error('give --events or --kills, not both');
 setFlagsFromString('--expose-gc');
 const collect = runInNewContext('gc') as () => void;
 const stop = new AbortController();
@@ -83,9 +98,9 @@ try {
   undo.push(() => served.close());
   const browser = await launchBrowser();
   undo.push(() => browser.close());
-  const tab = await openTab(browser, `${served.url}#/proposals`);
-  await tab.page.locator('.proposals-list').waitFor();
-  await watch(tab.page, load);
+  const tab = await openTab(browser, `${served.url}#/${kills === undefined ? 'proposals' : 'overview'}`);
+  if (kills === undefined) await watch(tab.page, load);
+  else await timeKills({ page: tab.page, cluster, client, log: LOG, signal: stop.signal }, kills);
   if (tab.troubles.length > 0) throw new Error(`the page had errors: ${tab.troubles.join('; ')}`);
 } finally {
   stop.abort();
@@ -172,6 +187,7 @@ async function standIns(events: readonly Traced[], aSecond: number): Promise<Loa
 }
 
 async function watch(page: Page, load: Load): Promise<void> {
+  await page.locator('.proposals-list').waitFor();
   const tools = await page.context().newCDPSession(page);
   await tools.send('Performance.enable');
   const measure = async (): Promise<(name: string) => number> => {
@@ -183,11 +199,14 @@ async function watch(page: Page, load: Load): Promise<void> {
     process.stdout.write(`${cells.map((cell) => cell.padStart(13)).join('')}\n`);
   const isCounted = eventsASecond !== undefined;
   const framesHead = isCounted ? ['frames/s', 'late frames', 'script ms/fr', 'all ms/fr'] : [];
-  print(['minute', 'page MiB', 'server MiB', 'DOM nodes', 'newest slot', load.unit, ...framesHead]);
+  print(['minute', ...SIZES, 'newest slot', load.unit, ...framesHead]);
   if (isCounted) await page.evaluate(COUNT_FRAMES);
+  const newestSlot = (): Promise<string> =>
+    page.evaluate(`document.querySelector('.proposals-list a span')?.textContent ?? '–'`);
+  const sizes: Sizes[] = [];
   for (let minute = 0; minute < minutes && !stop.signal.aborted;) {
     const length = Math.min(1, minutes - minute);
-    const [before, sent, framesBefore] = [await measure(), load.sent, await counted()];
+    const [before, sent, framesBefore, slotBefore] = [await measure(), load.sent, await counted(), await newestSlot()];
     await pause(length * 60_000);
     minute += length;
     const [after, sentAfter, framesAfter] = [await measure(), load.sent, await counted()];
@@ -197,11 +216,34 @@ async function watch(page: Page, load: Load): Promise<void> {
     await tools.send('HeapProfiler.collectGarbage');
     collect();
     const collected = await measure();
-    const heaps = [collected('JSHeapUsedSize'), process.memoryUsage().heapUsed].map((n) => (n / 2 ** 20).toFixed(1));
-    const slot = await page.evaluate<string>(`document.querySelector('.proposals-list a span')?.textContent ?? '–'`);
+    const size = {
+      'page MiB': mebibytes(collected('JSHeapUsedSize')),
+      'server MiB': mebibytes(process.memoryUsage().heapUsed),
+      'DOM nodes': collected('Nodes'),
+    };
+    sizes.push(size);
+    const slot = await newestSlot();
     print([
-      ...[String(minute), ...heaps, String(collected('Nodes')), slot, ((sentAfter - sent) / seconds).toFixed(0)],
+      ...[String(minute), ...SIZES.map((name) => String(size[name])), slot, ((sentAfter - sent) / seconds).toFixed(0)],
       ...(isCounted ? [(frames / seconds).toFixed(1), String(framesAfter.late - framesBefore.late), ...perFrame] : []),
     ]);
+    if (slot === slotBefore && seconds > 30) throw new Error(`the page stood still at the slot ${slot.trim()}`);
   }
+  requireNoGrowth(sizes[WARM_MINUTES - 1], sizes.at(-1));
+}
+
+function mebibytes(bytes: number): number {
+  return Number((bytes / 2 ** 20).toFixed(1));
+}
+
+function requireNoGrowth(warm: Sizes | undefined, last: Sizes | undefined): void {
+  if (warm === undefined || last === undefined || warm === last) {
+    process.stdout.write(`Memory is not judged: that takes more than ${WARM_MINUTES} minutes.\n`);
+    return;
+  }
+  // Written so that a figure that is missing fails, too.
+  for (const name of SIZES)
+    if (!(last[name] - warm[name] <= GROWTH_MAX[name]))
+      throw new Error(`${name} grew from ${warm[name]} to ${last[name]}: the limit is ${GROWTH_MAX[name]} more`);
+  process.stdout.write(`Memory stayed within its limits after minute ${WARM_MINUTES}.\n`);
 }

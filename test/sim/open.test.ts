@@ -2,9 +2,14 @@
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
 import { join } from 'node:path';
+import { createInterface } from 'node:readline';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import type { Overview } from '../../services/console/api/overview.ts';
+import type { Listing } from '../../services/console/api/proposals.ts';
+import type { FeedLine } from '../../services/console/api/protocol.ts';
 import { readRecording } from '../../shared/view/trace/recording.ts';
 import type { Recording } from '../../shared/view/trace/recording.ts';
+import { open } from '../console/http.ts';
 import { ROOT, built, eventually, runToEnd, scratch } from '../e2e/cluster.ts';
 
 const MAIN = join(ROOT, 'dist/test/sim/main.js');
@@ -13,8 +18,29 @@ const { path: folder, remove } = scratch();
 beforeAll(built);
 afterAll(remove);
 
-/** What the command prints, and the recording that its console serves. */
-async function opened(...args: string[]): Promise<{ out: string; recording: Recording }> {
+async function firstOf(url: string, feed: string): Promise<unknown> {
+  const input = await open(url, `api/${feed}`);
+  try {
+    for await (const line of createInterface({ input })) {
+      const { value, error } = JSON.parse(line) as FeedLine<unknown>;
+      expect(error).toBeUndefined();
+      if (value !== undefined) return value;
+    }
+    throw new Error(`the feed ${feed} ended without a value`);
+  } finally {
+    input.destroy();
+  }
+}
+
+interface Opened {
+  readonly out: string;
+  readonly recording: Recording;
+  readonly overview: Overview;
+  readonly listing: Listing;
+}
+
+/** What the command prints, the recording that its console serves, and what the two views show at its end. */
+async function opened(...args: string[]): Promise<Opened> {
   const child = spawn(process.execPath, [MAIN, ...args, '--open'], { cwd: folder });
   const ended = once(child, 'close');
   let out = '';
@@ -23,13 +49,15 @@ async function opened(...args: string[]): Promise<{ out: string; recording: Reco
   try {
     await eventually('the console runs', () => out.includes('Ctrl-C') || child.exitCode !== null, 500_000);
     expect(out).toContain('The console shows it');
-    const [, url = '', token = ''] = /(http:\S+)#token=(\S+)/.exec(out) ?? [];
+    const [signInUrl = '', url = '', token = ''] = /(http:\S+)#token=(\S+)/.exec(out) ?? [];
     expect(await (await fetch(url)).text()).toContain('<title>Synod</title>');
     const headers = { authorization: `Bearer ${token}`, 'content-type': 'application/json' };
     const session = await fetch(`${url}api/session`, { method: 'POST', headers, body: '{}' });
     const name = /^\S+\.jsonl/m.exec(out)![0];
     expect(await session.json()).toMatchObject({ source: 'recording', name });
-    return { out, recording: await readRecording(join(folder, name)) };
+    const overview = (await firstOf(signInUrl, 'overview')) as Overview;
+    const listing = (await firstOf(signInUrl, 'proposals.list')) as Listing;
+    return { out, recording: await readRecording(join(folder, name)), overview, listing };
   } finally {
     child.kill('SIGTERM');
     await ended;
@@ -39,7 +67,7 @@ async function opened(...args: string[]): Promise<{ out: string; recording: Reco
 const verdictOf = (out: string): string | undefined => /^seed \d+: .*/m.exec(out)?.[0];
 
 test('a seed runs as it does without --open, and its recording has all roles and the faults', async () => {
-  const { out, recording } = await opened('--seed', '3');
+  const { out, recording, overview, listing } = await opened('--seed', '3');
   expect(verdictOf(out)).toContain('nothing was broken');
   expect(verdictOf(out)).toBe(verdictOf((await runToEnd([MAIN, '--seed', '3'])).out));
   const { events, remarks } = recording;
@@ -49,6 +77,11 @@ test('a seed runs as it does without --open, and its recording has all roles and
   expect(events.filter(({ wallMs }, i) => wallMs < (events[i - 1]?.wallMs ?? 0))).toEqual([]);
   expect(remarks.map(({ remark }) => remark).join('\n')).toMatch(/of the plan: [^]* ends\n[^]* starts again\n/);
   expect(remarks.at(-1)?.remark).toBe('seed 3: nothing was broken');
+  expect(new Set(overview.members.map(({ role }) => role))).toEqual(new Set(['proposer', 'acceptor', 'learner']));
+  expect(overview.logs.shown.some(({ chosen }) => chosen > 0)).toBe(true);
+  expect(overview.verdict.why.en).toContain('seed 3: nothing was broken');
+  expect(listing.rows.map(({ outcome }) => outcome)).toContain('chosen');
+  expect(listing.notices[0]?.told.en).toBe('seed 3: nothing was broken');
 });
 
 test('with a planted fault, the first seed that finds it is opened, and its recording ends in the violation', async () => {

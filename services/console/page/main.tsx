@@ -13,10 +13,10 @@ import { Notice } from './parts/notice.tsx';
 import { PlayView } from './play/view.tsx';
 import { prefer, preferred } from './preferences.ts';
 import { ProposalsView } from './proposals/view.tsx';
-import { useQuery } from './requests.ts';
+import { signIn, useQuery } from './requests.ts';
 import { SessionContext } from './session.ts';
 import { StoreView } from './store/view.tsx';
-import { heldToken, onToken } from './token.ts';
+import { heldToken, onToken, takeFromAddress } from './token.ts';
 
 interface View {
   readonly name: string;
@@ -139,4 +139,11 @@ function App(): VNode {
   return <Entrance key={token ?? ''} />;
 }
 
-render(<App />, document.body.appendChild(document.createElement('div')));
+/** Any site can send a browser here with a token, so one that the server does not take must leave the held one alone. */
+async function signInByAddress(): Promise<void> {
+  const given = takeFromAddress();
+  if (given !== undefined) await signIn(given).catch(() => undefined);
+}
+
+addEventListener('hashchange', () => void signInByAddress());
+void signInByAddress().then(() => render(<App />, document.body.appendChild(document.createElement('div'))));

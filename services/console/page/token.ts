@@ -7,9 +7,6 @@ const NAME = `synod.token ${location.pathname}`;
 let token = stored();
 const listeners = new Set<() => void>();
 
-takeFromAddress();
-addEventListener('hashchange', takeFromAddress);
-
 export function heldToken(): string | undefined {
   return token;
 }
@@ -35,11 +32,10 @@ export function onToken(listener: () => void): () => void {
 }
 
 /** `#token=TOKEN`, and a view may follow: `#token=TOKEN#/proposals`. No link that is copied later holds the token. */
-function takeFromAddress(): void {
+export function takeFromAddress(): string | undefined {
   const [, given, view = '#/'] = /^#token=([^#]+)(#\/.*)?$/s.exec(location.hash) ?? [];
-  if (given === undefined) return;
-  history.replaceState(null, '', view);
-  holdToken(given);
+  if (given !== undefined) history.replaceState(null, '', view);
+  return given;
 }
 
 function stored(): string | undefined {

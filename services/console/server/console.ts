@@ -11,6 +11,7 @@ import { realClock, within } from '../../../shared/platform/clock.ts';
 import { VERSION } from '../../../shared/platform/version.ts';
 import type { Log } from '../../../shared/ports/telemetry.ts';
 import { findEndpoints } from '../../../shared/view/endpoints.ts';
+import { readRecording } from '../../../shared/view/trace/recording.ts';
 import type { Right } from '../api/protocol.ts';
 import type { Session } from '../api/session.ts';
 import { Answers, LIMITS } from './answer.ts';
@@ -41,6 +42,7 @@ export interface ConsoleOptions {
   readonly rights: readonly Right[];
   /** The folder of the built page. */
   readonly page: string;
+  /** The path of a recording. */
   readonly recording?: string | undefined;
   readonly processes?: Processes | undefined;
   readonly log: Log;
@@ -74,7 +76,7 @@ const PROBES = ['/healthz', '/livez', '/readyz'];
 const ACTS_MS = 2_500;
 const PATIENCE_MS = 10_000;
 
-/** Throws a SynodError if a setting is wrong, or the address is in use. The cluster need not run. */
+/** Throws a SynodError if a setting is wrong, the recording cannot be read, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {
   const { host = HOST, patienceMs = PATIENCE_MS, https, env, recording, processes, log } = options;
   const rights = recording === undefined ? options.rights : [];
@@ -87,7 +89,7 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
     overview: liveOverview(reach),
     patienceMs,
     env,
-    recording,
+    recording: recording === undefined ? undefined : await readRecording(recording),
     processes,
     log,
     stopping: stop.signal,

@@ -1,6 +1,6 @@
+import { Readable } from 'node:stream';
 import { z } from 'zod';
-import { readRecording } from '../../../shared/view/trace/recording.ts';
-import type { Overview, OverviewApi } from '../api/overview.ts';
+import type { OverviewApi } from '../api/overview.ts';
 import { Asker } from './overview/asker.ts';
 import { Live } from './overview/live.ts';
 import { recordedOverview } from './overview/recorded.ts';
@@ -19,16 +19,13 @@ export function liveOverview(reached: Setting['reach']): Setting['overview'] {
   });
 }
 
-export function overviewRoutes({ recording: path, overview: look }: Setting): Routes<OverviewApi> {
-  const recording = shared(Infinity, () => readRecording(path ?? ''));
-  async function* recorded(at: number | undefined): AsyncGenerator<Overview> {
-    yield recordedOverview(await recording(), at);
-  }
+export function overviewRoutes({ recording, overview: look }: Setting): Routes<OverviewApi> {
   return {
     overview: {
       kind: 'feed',
       input: z.strictObject({ at: z.number().min(0).optional() }),
-      run: ({ at }, { signal }) => (path === undefined ? changes(LOOK_MS, look, signal) : recorded(at)),
+      run: ({ at }, { signal }) =>
+        recording === undefined ? changes(LOOK_MS, look, signal) : Readable.from([recordedOverview(recording, at)]),
     },
   };
 }

@@ -13,7 +13,6 @@ import type { Routes, Setting } from './route.ts';
 
 const TEST_LOG = 'console-test';
 /** All in milliseconds. */
-const TEST_MS_MAX = 10_000;
 const SEND_MS = 500;
 /** How long one proposal stays in the large picture, so that it can be read. */
 const FEATURE_MS = 2_500;
@@ -32,20 +31,14 @@ const FILTER = z.strictObject({
 });
 
 export function proposalsRoutes(setting: Setting): Routes<ProposalsApi> {
-  let opened: Promise<Source> | undefined;
-  const watched = async (signal: AbortSignal): Promise<Source> => {
-    const { recording } = setting;
-    opened ??= recording === undefined ? Promise.resolve(new LiveSource(setting)) : recordedSource(recording);
-    const source = await opened;
-    await source.watch(signal);
-    return source;
-  };
+  const { recording } = setting;
+  const source = recording === undefined ? new LiveSource(setting) : recordedSource(recording);
   return {
     'proposals.list': {
       kind: 'feed',
       input: FILTER,
       async *run(filter, { signal }) {
-        const source = await watched(signal);
+        await source.watch(signal);
         if (filter.id !== undefined) await source.lookUp(filter.id);
         yield* changes(SEND_MS, lister(source, filter), signal);
       },
@@ -54,7 +47,7 @@ export function proposalsRoutes(setting: Setting): Routes<ProposalsApi> {
       kind: 'feed',
       input: z.strictObject({ key: KEY }),
       async *run({ key }, { signal }) {
-        const source = await watched(signal);
+        await source.watch(signal);
         yield* changes(SEND_MS, () => Promise.resolve(pageOf(source, key)), signal);
       },
     },
@@ -75,10 +68,10 @@ function lister(source: Source, filter: Filter): () => Promise<Listing> {
   };
 }
 
-async function proposeTest({ reach, recording }: Setting): Promise<{ log: string; slot: number }> {
+async function proposeTest({ reach, recording, patienceMs }: Setting): Promise<{ log: string; slot: number }> {
   if (recording !== undefined) throw new SynodError('FAILED_PRECONDITION', 'a recording takes no proposals');
   const { endpoints, tls } = await reach();
-  const client = connect({ tls, proposers: endpoints.reachable('proposer'), learners: [], timeoutMs: TEST_MS_MAX });
+  const client = connect({ tls, proposers: endpoints.reachable('proposer'), learners: [], timeoutMs: patienceMs });
   try {
     const { log, slot } = await client.propose(TEST_LOG, 'hello from the console');
     return { log, slot };

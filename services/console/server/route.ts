@@ -2,6 +2,7 @@
 import type { ZodType } from 'zod';
 import type { Log } from '../../../shared/ports/telemetry.ts';
 import type { Reach } from '../../../shared/view/reach.ts';
+import type { Recording } from '../../../shared/view/trace/recording.ts';
 import type { Overview } from '../api/overview.ts';
 import type { Act, Feed, Query, Right, Role, Text } from '../api/protocol.ts';
 
@@ -24,8 +25,8 @@ export interface Setting {
   readonly patienceMs: number;
   /** The console's environment, with its flags as variables: SYNOD_ENDPOINTS, _PORT_BASE, _ENDPOINT, _TLS_…, _SECRET, _USER, _PASSWORD. */
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** A file that `synodctl trace --json` or the simulator wrote. It is shown instead of a cluster. */
-  readonly recording?: string | undefined;
+  /** What `synodctl trace --json` or the simulator wrote. It is shown instead of a cluster. */
+  readonly recording?: Recording | undefined;
   /** Only with `npm start`. */
   readonly processes?: Processes | undefined;
   readonly log: Log;

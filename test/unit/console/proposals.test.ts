@@ -6,9 +6,11 @@ import { afterAll, expect, test } from '@jest/globals';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
 import { Joiner } from '../../../services/console/server/proposals/joiner.ts';
 import { listingOf, pageOf } from '../../../services/console/server/proposals/listing.ts';
+import { Roster, clockLead } from '../../../services/console/server/proposals/roster.ts';
 import type { Source } from '../../../services/console/server/proposals/source.ts';
 import type { Recorded } from '../../../services/console/server/proposals/story.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
+import type { Place } from '../../../shared/view/endpoints.ts';
 import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '../../../shared/view/trace/recording.ts';
 
 const ballot = '1.p1.9f86d081';
@@ -147,6 +149,13 @@ test('a refusal and its record are one row, with the outcome that the proposer s
   expect(['abab:1:2', 'abab:1:3'].map((each) => slotsOf(source, { id: each }).length)).toEqual([1, 0]);
 });
 
+test('a proposal of which only the record was read is chosen, and marked as partial', () => {
+  const source = sourceOf([]);
+  const id = { client: 'ab'.repeat(16), session: 1, sequence: 2 };
+  source.joiner.record({ log: 'orders', id, proposer: 1, forwardedBy: null, slot: 4, ms: 5, at: 10_005 } as Recorded);
+  expect(newest(source).row).toMatchObject({ slots: '4', outcome: 'chosen', isPartial: true });
+});
+
 test('collisions, rejects and leaders are told, and repeats are counted', () => {
   const rejected = { ballot, higher: '2.p2.00000000', phase: 'accept', word: 'space' };
   const source = sourceOf(
@@ -184,6 +193,42 @@ test('old stories are forgotten, except those that somebody paused at, and a lin
   expect(slotsOf(source, {})).toEqual(['29', '28', '27', '26', '25', '1', '0']);
   expect(slotsOf(source, { at: 'run-2' })).toEqual(['1', '0']);
   for (const at of ['run-3', 'other-30']) expect(listingOf(source, { at }).empty?.told.en).toContain('no longer holds');
+});
+
+const placeOf = (id: number): Place => ({ role: 'acceptor', id, address: `host:${id}`, listening: true });
+
+test('a lost member counts until it has left the cluster', () => {
+  const joiner = new Joiner(1);
+  const roster = new Roster(joiner);
+  for (const id of [1, 2]) roster.followed(placeOf(id).address, { role: 'acceptor', id });
+  roster.lost(placeOf(2), 'its trace ended');
+  roster.keepOnly([placeOf(1), placeOf(2)]);
+  expect(roster.counts).toEqual({ followed: 1, all: 2 });
+  roster.keepOnly([placeOf(1)]);
+  expect(roster.counts).toEqual({ followed: 1, all: 1 });
+  expect([...joiner.members.values()]).toMatchObject([{ id: 1 }]);
+});
+
+test('a member whose id is not its place in the list is one member, and hides no other', () => {
+  const joiner = new Joiner(1);
+  const roster = new Roster(joiner);
+  roster.followed('host:2', { role: 'acceptor', id: 1 });
+  roster.lost(placeOf(1), 'refused');
+  expect(roster.counts).toEqual({ followed: 1, all: 2 });
+  expect([...joiner.members.values()]).toMatchObject([{ id: 1, isFollowed: true }]);
+  roster.followed('host:1', { role: 'acceptor', id: 7 });
+  expect(roster.counts).toEqual({ followed: 2, all: 2 });
+  for (const why of ['ended', 'refused']) roster.lost(placeOf(1), why);
+  expect(joiner.notices.slice(1).map(({ told }) => told.en)).toEqual([
+    'Acceptor 7 is back.',
+    'The console cannot follow acceptor 7: ended.',
+  ]);
+});
+
+test('the lead of a clock is the most of the last seconds, so it ends when the clock is set right', () => {
+  const leadOf = clockLead();
+  expect([leadOf(60_000, 0), leadOf(59_990, 4_000), leadOf(-1, 6_000)]).toEqual([60_000, 60_000, 60_000]);
+  expect([leadOf(-1, 11_000), leadOf(900, 12_000), leadOf(-1, 60_000)]).toEqual([0, 900, 0]);
 });
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-recording-'));

@@ -24,6 +24,9 @@ const TOKEN = 'a-token-of-the-test';
 const env = { SYNOD_ENDPOINTS: 'proposer=127.0.0.1:1' };
 const page = mkdtempSync(join(tmpdir(), 'synod-page-'));
 writeFileSync(join(page, 'index.html'), 'the page');
+const recording = join(page, 'trace');
+const event = { member: 'learner 1', kind: 'applied', log: 'a', first: 0, count: 1, atMs: 1, wallMs: 1, sequence: 1 };
+writeFileSync(recording, JSON.stringify(event));
 
 const running: RunningConsole[] = [];
 const lines: Record<string, unknown>[] = [];
@@ -116,7 +119,7 @@ describe('the login', () => {
   test.each<[string, Partial<ConsoleOptions>]>([
     ['a user of the store', { env: { ...env, SYNOD_USER: 'root:secret' } }],
     ['a name for browsers', { hosts: ['synod.example'] }],
-    ['a recording', { recording: join(page, 'index.html') }],
+    ['a recording', { recording }],
     // A short form of 127.0.0.1, which the console does not know as loopback. So this test opens no port to others.
     ['an address that is not known as loopback', { host: '127.1', trustsEverybody: true }],
   ])('is needed to look where the console has %s', async (_, options) => {
@@ -165,7 +168,6 @@ describe('rights', () => {
   });
 
   test('a recording has none, and refuses all that needs a cluster', async () => {
-    const recording = join(page, 'index.html');
     let [all, kept, reach] = [[''], [''], done];
     const routes = (setting: Setting): Record<string, AnyRoute> => {
       const session = { version: '', source: 'recording', name: '', rights: [] } as const;
@@ -324,12 +326,17 @@ describe('settings', () => {
     ['--allow write,all', '--allow must be none, or some of write,operate,faults, not "write,all"'],
     ['--token short', '--token must be 16 to 256 printable characters without spaces, not (hidden)'],
     [`--token-file ${join(page, 'index.html')}`, '(--token-file) must hold 16 to 256'],
-    [`--recording ${join(page, 'none')}`, 'the file of --recording cannot be read'],
+    [`--token-file ${join(page, 'none')}`, 'the file of --token-file cannot be read'],
     ['--tls-cert a', 'give both --tls-cert and --tls-key'],
     ['--https-users-ca a', '--https-users-ca needs --https-cert'],
     ['--recording a --allow write', 'a recording cannot be changed'],
   ])('fault %# is named', (line, words) => {
     expect(() => optionsFor(line)).toThrow(words);
+  });
+
+  test('a file that is not a recording ends the start', async () => {
+    await expect(start({ recording: join(page, 'none') })).rejects.toThrow('cannot be read');
+    await expect(start({ recording: join(page, 'index.html') })).rejects.toThrow('line 1');
   });
 
   test('wrong endpoints and a port in use end the start', async () => {

@@ -6,8 +6,9 @@ import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import { Tracer, type TraceDraft } from '../../../shared/node/trace/tracer.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import type { AnyTraceEvent, TraceFilter } from '../../../shared/wire/codec/trace.ts';
-import { readTraceEvent, writeTraceEvent } from '../../../shared/wire/codec/trace.ts';
+import { readFollow, readTraceEvent, writeTraceEvent } from '../../../shared/wire/codec/trace.ts';
 import { TraceEvent } from '../../../shared/wire/gen/synod/v1/trace.ts';
+import { TraceServiceFollowRequest } from '../../../shared/wire/gen/synod/v1/trace_service.ts';
 
 const EVERYTHING: TraceFilter = { log: undefined, proposal: undefined, queueEvents: 100, values: true, idle: true };
 const ballot: Ballot = { round: 1, proposer: 1, incarnation: '0123456789abcdef', kind: CLASSIC };
@@ -119,6 +120,16 @@ describe('a tracer', () => {
     each.record(voted('synod.probe.1', 0));
     each.record(voted('a', 0));
     expect(kinds(queue.take(10))).toEqual(['voted a']);
+  });
+
+  test('a request with stores gets their logs without idle, and no other internal log', () => {
+    const each = tracer();
+    const queues = [true, false].map((stores) =>
+      each.follow(readFollow({ ...TraceServiceFollowRequest.decode(new Uint8Array()), stores })),
+    );
+    each.record({ kind: 'sent', message: 'heartbeat' });
+    for (const log of ['synod.probe.1', storeLog(1), 'a']) each.record(voted(log, 0));
+    expect(queues.map((queue) => kinds(queue.take(10)))).toEqual([[`voted ${storeLog(1)}`, 'voted a'], ['voted a']]);
   });
 
   test('one proposal: itself, the slots that it is put in, and phase 1 of its log', () => {

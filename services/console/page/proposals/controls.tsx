@@ -1,14 +1,12 @@
 /** The filters, and the buttons that move through time. All of them only change the address. */
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
 import type { Listing } from '../../api/proposals.ts';
-import type { Failure } from '../../api/protocol.ts';
 import { useAddress } from '../address.ts';
 import { said, t } from '../language.ts';
 import { ActButton } from '../parts/act.tsx';
-import { Failed } from '../parts/card.tsx';
+import { attempt } from '../parts/notice.tsx';
 import { roleName } from '../parts/state.tsx';
-import { failureOf, request } from '../requests.ts';
+import { request } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { duration } from '../units.ts';
 
@@ -89,7 +87,7 @@ export function Transport({ places }: { readonly places: Listing['places'] | und
     <div class="row" role="group" aria-label={t('Move through time', '在时间中移动')}>
       {!isLive && move(t('Start', '开头'), places?.first)}
       {move(t('Step back', '后退一步'), places?.back)}
-      {move(t('Step on', '前进一步'), places?.on)}
+      {move(t('Step forward', '前进一步'), places?.on)}
       {!isLive && move(t('End', '结尾'), isPaused ? '' : undefined)}
       {isLive &&
         (isPaused
@@ -100,17 +98,9 @@ export function Transport({ places }: { readonly places: Listing['places'] | und
 }
 
 export function TestButton({ class: name = '' }: { readonly class?: string }): VNode {
-  const [failure, setFailure] = useState<Failure>();
-  const propose = (): void => {
-    setFailure(undefined);
-    request('proposals.test', {}).catch((error: unknown) => setFailure(failureOf(error)));
-  };
   return (
-    <>
-      <ActButton right="write" class={name} onClick={propose}>
-        {t('Propose a test value', '提议一个测试值')}
-      </ActButton>
-      {failure !== undefined && <Failed failure={failure} isAct />}
-    </>
+    <ActButton right="write" class={name} onClick={() => attempt(request('proposals.test', {}))}>
+      {t('Propose a test value', '提议一个测试值')}
+    </ActButton>
   );
 }

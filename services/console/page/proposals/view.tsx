@@ -1,6 +1,5 @@
 /** The view "Proposals": one proposal drawn large, the newest ones as a list, and what else happened. */
 import type { VNode } from 'preact';
-import { useRef, useState } from 'preact/hooks';
 import { OUTCOMES } from '../../api/proposals.ts';
 import type { Filter, Listing, Notice, Proposal, Row } from '../../api/proposals.ts';
 import { linkTo, useAddress } from '../address.ts';
@@ -8,10 +7,11 @@ import type { Params } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
 import { Shape, State } from '../parts/state.tsx';
-import { useFeed } from '../requests.ts';
+import { useFeed, useKept } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { clock, count, duration } from '../units.ts';
 import { Filters, TestButton, Transport } from './controls.tsx';
+import { useHeld } from './held.ts';
 import { Lanes, Strip } from './lanes.tsx';
 import { OneProposal, lanesHint } from './one.tsx';
 
@@ -27,15 +27,16 @@ function filterOf({ log, role, id, outcome, slow, at }: Params): Filter {
 
 function AllProposals(): VNode {
   const { params } = useAddress();
-  const { value, failure } = useFeed('proposals.list', filterOf(params));
-  // The last answer stays until the one for a new address is there, so that the page does not jump.
-  const last = useRef(value);
-  if (value !== undefined || failure !== undefined) last.current = value;
-  const listing = last.current;
+  const filter = filterOf(params);
+  const { value, failure } = useFeed('proposals.list', filter);
+  const query = useSession().source === 'cluster' && filter.at === undefined ? JSON.stringify(filter) : undefined;
+  const kept = useKept(value && { value, query });
+  // The rows of another filter must not stand in for those that cannot be had.
+  const listing = failure === undefined ? kept?.value : value;
   return (
     <>
       <div class="proposals-head">
-        <h1>{t('Proposals', '提议')}</h1>
+        <h1>{t('Proposals', '提案')}</h1>
         <p class="proposals-coverage">
           {listing !== undefined && (
             <>
@@ -49,9 +50,9 @@ function AllProposals(): VNode {
       <Await loaded={{ value: listing, failure }}>
         {({ featured, empty, notices, ...list }) => (
           <div class="stack" aria-busy={value === undefined}>
-            {featured !== undefined && <Featured proposal={featured} />}
+            {featured !== undefined && <Featured newest={featured} query={kept?.query} />}
             <div class="proposals-below">
-              {empty === undefined ? <List {...list} /> : <Empty {...empty} />}
+              {empty === undefined ? <List {...list} query={kept?.query} /> : <Empty {...empty} />}
               <Notices notices={notices} />
             </div>
           </div>
@@ -61,8 +62,14 @@ function AllProposals(): VNode {
   );
 }
 
-function Featured({ proposal }: { readonly proposal: Proposal }): VNode {
+/** The filter of a live answer, for `useHeld`. */
+interface Queried {
+  readonly query: string | undefined;
+}
+
+function Featured({ newest, query }: { readonly newest: Proposal } & Queried): VNode {
   const { params } = useAddress();
+  const { shown: proposal, handlers } = useHeld(newest, query);
   const { row, sentence } = proposal;
   return (
     <section class="card" aria-label={t('One proposal, step by step', '一个提案的每一步')}>
@@ -70,7 +77,9 @@ function Featured({ proposal }: { readonly proposal: Proposal }): VNode {
         <p class="proposals-sentence">
           <Shape health={row.health} /> {said(sentence)}
         </p>
-        <a href={linkTo('proposals', { ...params, proposal: row.key })}>{t('Details', '详情')}</a>
+        <a href={linkTo('proposals', { ...params, proposal: row.key })} {...handlers}>
+          {t('Details', '详情')}
+        </a>
       </div>
       <Lanes proposal={proposal} />
       <p class="hint proposals-under">{proposal.caveats.map(said).join(' ') || lanesHint()}</p>
@@ -108,24 +117,16 @@ function spanOf(rows: readonly Row[]): number {
   return power * ([1, 2, 5].find((factor) => factor * power >= most) ?? 10);
 }
 
-function List({ rows: newest, more, places }: Pick<Listing, 'rows' | 'more' | 'places'>): VNode {
+function List({ rows: newest, more, places, query }: Pick<Listing, 'rows' | 'more' | 'places'> & Queried): VNode {
   const { params } = useAddress();
-  const isLive = useSession().source === 'cluster' && params['at'] === undefined;
-  // Rows stand still under the pointer and the keyboard, so that one can be opened.
-  const [held, setHeld] = useState<readonly Row[]>();
-  const rows = isLive ? (held ?? newest) : newest;
-  const hold = (): void => setHeld(rows);
-  const release = (): void => setHeld(undefined);
+  const isLive = query !== undefined;
+  const { shown: rows, isHeld, handlers } = useHeld(newest, query);
   const spanMs = spanOf(rows);
   const tools =
     isLive &&
-    (held === undefined ? (
-      <TestButton />
-    ) : (
-      <span class="hint">{t('Held while you point at it', '指向列表时暂不刷新')}</span>
-    ));
+    (isHeld ? <span class="hint">{t('Held while you point at it', '指向列表时暂不刷新')}</span> : <TestButton />);
   return (
-    <Card title={isLive ? t('Newest', '最新') : t('Until here', '到此为止')} tools={tools}>
+    <Card title={isLive ? t('Newest', '最新') : t('Up to this point', '到此为止')} tools={tools}>
       <table class="proposals-list">
         <thead>
           <tr>
@@ -137,7 +138,7 @@ function List({ rows: newest, more, places }: Pick<Listing, 'rows' | 'more' | 'p
             <th class="proposals-outcome">{t('Outcome', '结果')}</th>
           </tr>
         </thead>
-        <tbody onPointerEnter={hold} onPointerLeave={release} onFocusIn={hold} onFocusOut={release}>
+        <tbody {...handlers}>
           {rows.map((row, at) => (
             <Line key={at} row={row} spanMs={spanMs} link={linkTo('proposals', { ...params, proposal: row.key })} />
           ))}
@@ -182,7 +183,7 @@ function Line({ row, spanMs, link }: { readonly row: Row; readonly spanMs: numbe
 function Notices({ notices }: { readonly notices: readonly Notice[] }): VNode {
   return (
     <Card title={t('Leaders, rejects and collisions', '领导者、拒绝与冲突')}>
-      {notices.length === 0 && <p class="muted">{t('None was seen.', '没有见到。')}</p>}
+      {notices.length === 0 && <p class="muted">{t('None so far.', '暂时没有。')}</p>}
       <ol class="proposals-notices">
         {notices.map(({ key, atMs, health, told, times }) => (
           <li key={key}>

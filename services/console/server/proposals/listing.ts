@@ -87,7 +87,7 @@ function liveliest(stories: readonly Story[]): Story | undefined {
 function emptyOf({ log, role, id, outcome, slow }: Filter, isLive: boolean): Listing['empty'] {
   if (id !== undefined && slotOf(id) === undefined && parseProposalId(id) === undefined) {
     const told = text(
-      'That is no id. Give CLIENT:SESSION:SEQUENCE, at least 4 digits of a client, or a slot such as #17.',
+      'That is not an id. Give CLIENT:SESSION:SEQUENCE, at least 4 digits of a client, or a slot such as #17.',
       '这不是 id。请输入 CLIENT:SESSION:SEQUENCE、客户端 id 的至少 4 位，或 #17 这样的槽位。',
     );
     return { isIdle: false, told };
@@ -97,10 +97,10 @@ function emptyOf({ log, role, id, outcome, slow }: Filter, isLive: boolean): Lis
       isIdle: false,
       told: text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。'),
     };
-  if (!isLive) return { isIdle: false, told: text('Nothing was proposed until here.', '到此为止没有任何提案。') };
+  if (!isLive) return { isIdle: false, told: text('Nothing was proposed up to this point.', '到此为止没有任何提案。') };
   return {
     isIdle: true,
-    told: text('No proposal was seen since the console began to look.', '控制台开始观察以来，还没有见到提案。'),
+    told: text('No proposals since the console began to watch.', '控制台开始观察以来，还没有见到提案。'),
   };
 }
 

@@ -5,8 +5,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { messageOf } from '../../../../shared/base/errors.ts';
 import { clientHeader } from '../../../../shared/client/client.ts';
 import { parseProposalId } from '../../../../shared/client/proposal-id.ts';
-import { TraceMerger, followTrace, memberShort } from '../../../../shared/client/trace.ts';
-import type { TraceMember } from '../../../../shared/client/trace.ts';
+import { TraceMerger, followTrace } from '../../../../shared/client/trace.ts';
 import type { Place } from '../../../../shared/view/endpoints.ts';
 import { withPresentAcceptors } from '../../../../shared/view/gather.ts';
 import { sendingOf } from '../../../../shared/view/history.ts';
@@ -21,9 +20,9 @@ import { shared } from '../polled.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { Joiner } from './joiner.ts';
+import { Roster, clockLead } from './roster.ts';
 import type { Source } from './source.ts';
 import type { Recorded } from './story.ts';
-import { nameOf, sentence } from './words.ts';
 
 const STORIES_MAX = 2_000;
 /** Limit for the records that are asked of one proposer at a time. */
@@ -40,7 +39,7 @@ const ACCEPTORS_MS = 10_000;
 const LINGER_MS = 3_000;
 /** How long a page waits for members that do not answer. */
 const START_MS_MAX = 2_000;
-/** Drops are told for so long after the last one. */
+/** Drops are reported for this long after the last one. */
 const BUSY_MS = 10_000;
 
 export class LiveSource implements Source {
@@ -64,8 +63,7 @@ export class LiveSource implements Source {
 
   coverage(): Listing['coverage'] {
     const { dropped = 0, droppedAtMs = 0, unlisted = 0, rate = 0 } = this.#following ?? {};
-    const members = [...this.joiner.members.values()];
-    const [all, followed] = [members.length, members.filter(({ isFollowed }) => isFollowed).length];
+    const { all = 0, followed = 0 } = this.#following?.roster.counts ?? {};
     const [events, records, speed] = [dropped, unlisted, Math.round(rate)].map((count) => count.toLocaleString('en'));
     const parts = [text(`Following ${followed} of ${all} members`, `正在跟踪 ${all} 个成员中的 ${followed} 个`)];
     if (rate >= 1.5) parts.push(text(`${speed} proposals a second`, `每秒 ${speed} 个提案`));
@@ -118,6 +116,7 @@ export class LiveSource implements Source {
 /** From the first page that looks until the last one has gone. */
 class Following {
   readonly started: Promise<unknown>;
+  readonly roster: Roster;
   dropped = 0;
   droppedAtMs = 0;
   /** Records that were not read, because more proposals ended than one answer holds. */
@@ -131,8 +130,6 @@ class Following {
   readonly #timer: NodeJS.Timeout;
   /** The addresses that are followed, or being tried. */
   readonly #open = new Set<string>();
-  /** The members that have been told as not followed. */
-  readonly #lost = new Set<string>();
   /** By address: how far a proposer's history has been read, and the proposals of its clients until then. */
   #read = new Map<string, { ended: number; proposals: number; atMs: number }>();
   #hasGap = false;
@@ -141,7 +138,7 @@ class Following {
     this.#setting = setting;
     this.#joiner = joiner;
     setMaxListeners(0, this.#stop.signal);
-    joiner.members.clear();
+    this.roster = new Roster(joiner);
     this.#timer = setInterval(() => this.#join(performance.now()), JOIN_MS);
     this.started = new Promise((resolve) => void this.#poll(resolve));
   }
@@ -164,18 +161,19 @@ class Following {
   async #poll(onStarted: (value: unknown) => void): Promise<void> {
     const { signal } = this.#stop;
     // Undefined until the acceptors have been changed.
-    const present = shared(ACCEPTORS_MS, async () => {
+    const current = shared(ACCEPTORS_MS, async () => {
       const reach = await this.#setting.reach();
       const changed = await withPresentAcceptors(reach, { spares: false });
       return changed === reach ? undefined : changed;
     });
     while (!signal.aborted) {
       try {
-        const [reach, changed] = await Promise.all([this.#setting.reach(), present()]);
+        const [reach, changed] = await Promise.all([this.#setting.reach(), current()]);
         const places = [
           ...(changed ?? reach).endpoints.of('acceptor'),
           ...reach.endpoints.places.filter(({ role }) => role !== 'acceptor'),
         ];
+        if (!signal.aborted) this.roster.keepOnly(places);
         const tried = Promise.all(places.map((place) => this.#try(place, reach)));
         const [records] = await Promise.all([
           this.#histories(reach),
@@ -208,18 +206,19 @@ class Following {
 
   async #follow(place: Place, tls: Reach['tls'], onFollowed: () => void): Promise<void> {
     const { signal } = this.#stop;
-    let member: TraceMember = place;
+    let isFollowed = false;
     let why = place.listening ? 'its trace ended' : `nothing listens at ${place.address}`;
     try {
       if (!place.listening) return;
       const follower = followTrace(place.address, { tls, signal, values: true, stores: true, queueEvents: 2_048 });
-      member = await follower.ready;
-      this.#changed(member, undefined);
+      this.roster.followed(place.address, await follower.ready);
+      isFollowed = true;
       onFollowed();
-      let [dropped, aheadMs] = [0, 0];
+      const leadOf = clockLead();
+      let dropped = 0;
       for await (const event of follower) {
         // No event happens after it has arrived here. A clock that is behind is corrected by the messages of each story.
-        aheadMs = Math.max(aheadMs, event.wallMs - Date.now());
+        const aheadMs = leadOf(event.wallMs - Date.now(), performance.now());
         const isFull = this.#merger.length >= WAITING_MAX;
         const missing = follower.dropped - dropped + Number(isFull);
         dropped = follower.dropped;
@@ -230,23 +229,9 @@ class Following {
     } catch (error) {
       why = messageOf(error);
     } finally {
-      if (!signal.aborted) this.#changed(member, why);
-    }
-  }
-
-  /** `why`: it is not followed. */
-  #changed(member: TraceMember, why: string | undefined): void {
-    const [name, who, atMs] = [memberShort(member), nameOf(member), Date.now()];
-    // Its last events come first.
-    if (why !== undefined && !this.#lost.has(name)) this.#join(Infinity);
-    this.#joiner.follows(member, why === undefined);
-    if (why === undefined && this.#lost.delete(name)) {
-      const told = sentence(`${who.en} is back`, `${who.zh}已恢复连接`);
-      this.#joiner.tell({ log: '', health: 'good', told, atMs });
-    } else if (why !== undefined && !this.#lost.has(name)) {
-      this.#lost.add(name);
-      const told = sentence(`the console cannot follow ${who.en}: ${why}`, `控制台无法跟踪${who.zh}：${why}`);
-      this.#joiner.tell({ log: '', health: 'bad', told, atMs });
+      // Its last events come first.
+      if (isFollowed && !signal.aborted) this.#join(Infinity);
+      if (!signal.aborted) this.roster.lost(place, why);
     }
   }
 

@@ -1,5 +1,5 @@
 /** Where stories come from: a running cluster, or a recording. */
-import { readRecording } from '../../../../shared/view/trace/recording.ts';
+import type { Recording } from '../../../../shared/view/trace/recording.ts';
 import type { Listing } from '../../api/proposals.ts';
 import { text } from '../route.ts';
 import { Joiner } from './joiner.ts';
@@ -20,9 +20,7 @@ export interface Source {
 
 const STORIES_MAX = 20_000;
 
-/** Rejects as `readRecording` does. */
-export async function recordedSource(path: string): Promise<Source> {
-  const { events, remarks, dropped, skipped } = await readRecording(path);
+export function recordedSource({ events, remarks, dropped, skipped }: Recording): Source {
   const joiner = new Joiner(STORIES_MAX);
   const untold = remarks.toReversed();
   const tellUntil = (wallMs: number): void => {

@@ -1,0 +1,81 @@
+/** Which members the console follows, and how far their clocks are ahead. */
+import { memberShort } from '../../../../shared/client/trace.ts';
+import type { TraceMember } from '../../../../shared/client/trace.ts';
+import type { Place } from '../../../../shared/view/endpoints.ts';
+import type { Joiner } from './joiner.ts';
+import { nameOf, sentence } from './words.ts';
+
+/** A clock's lead is forgotten after one to two of these. Milliseconds. */
+const WINDOW_MS = 5_000;
+
+/** Keeps the members of a joiner, and tells it who is lost or back. It goes by address: the id is a guess until a member has answered. */
+export class Roster {
+  readonly #joiner: Joiner;
+  readonly #members = new Map<string, TraceMember & { readonly isFollowed: boolean }>();
+  /** By short name, because a member may come back at another address. */
+  readonly #lost = new Set<string>();
+
+  constructor(joiner: Joiner) {
+    this.#joiner = joiner;
+    this.#list();
+  }
+
+  get counts(): { readonly all: number; readonly followed: number } {
+    const members = [...this.#members.values()];
+    return { all: members.length, followed: members.filter(({ isFollowed }) => isFollowed).length };
+  }
+
+  followed(address: string, member: TraceMember): void {
+    const before = this.#members.get(address);
+    const wasLost = this.#lost.delete(memberShort(member)) || before !== undefined;
+    if (before !== undefined) this.#lost.delete(memberShort(before));
+    this.#joiner.follows(member, true);
+    this.#members.set(address, { ...member, isFollowed: true });
+    this.#list();
+    const who = nameOf(member);
+    const told = sentence(`${who.en} is back`, `${who.zh}已恢复连接`);
+    if (wasLost) this.#joiner.tell({ log: '', health: 'good', told, atMs: Date.now() });
+  }
+
+  lost(place: Place, why: string): void {
+    const before = this.#members.get(place.address);
+    if (before?.isFollowed === false) return;
+    const { role, id } = before ?? place;
+    if (before !== undefined) this.#joiner.follows(before, false);
+    this.#lost.add(memberShort({ role, id }));
+    this.#members.set(place.address, { role, id, isFollowed: false });
+    this.#list();
+    const who = nameOf({ role, id });
+    const told = sentence(`the console cannot follow ${who.en}: ${why}`, `控制台无法跟踪${who.zh}：${why}`);
+    this.#joiner.tell({ log: '', health: 'bad', told, atMs: Date.now() });
+  }
+
+  /** Forgets lost members that have left the cluster. */
+  keepOnly(places: readonly Place[]): void {
+    for (const [address, { isFollowed }] of this.#members)
+      if (!isFollowed && !places.some((place) => place.address === address)) this.#members.delete(address);
+    this.#list();
+  }
+
+  #list(): void {
+    const { members } = this.#joiner;
+    members.clear();
+    for (const member of this.#members.values())
+      if (member.isFollowed || !members.has(memberShort(member))) members.set(memberShort(member), member);
+  }
+}
+
+/**
+ * For the events of one member: takes how many milliseconds after its arrival an event claims to have happened, and the monotonic time.
+ * Returns the most of the last seconds, and at least 0. Older figures do not count, because either clock may have been set since.
+ */
+export function clockLead(): (aheadMs: number, nowMs: number) => number {
+  let [last, before, most] = [-Infinity, 0, 0];
+  return (aheadMs, nowMs) => {
+    const window = Math.floor(nowMs / WINDOW_MS);
+    if (window !== last) [before, most] = [window === last + 1 ? most : 0, 0];
+    last = window;
+    most = Math.max(most, aheadMs);
+    return Math.max(before, most);
+  };
+}
