@@ -18,7 +18,7 @@ const hidden = (describe: string) => optional(text({ describe, secret: true }));
 
 const each = z.object({
   listen: optional(
-    hostPort({ describe: `the address of the page (default: ${HOST}, ${String(CONSOLE_PORT)} above the port base)` }),
+    hostPort({ describe: `the address of the page (default: ${HOST}, ${String(CONSOLE_PORT)} above the port base; for a recording, a free port)` }),
   ),
   hosts: optional(
     setting(
@@ -111,8 +111,10 @@ export function optionsOf(
   if (!config.allow.includes('operate')) env['SYNOD_SECRET'] = undefined;
   const { 'https.cert': cert, 'https.key': key, 'https.users.ca': ca, cluster = '' } = config;
   const users = ca === undefined ? undefined : { ca, cluster, idForm: config['tls.id'] };
+  // A recording is often opened beside the console of a running cluster.
+  const usualPort = config.recording === undefined ? config['port.base'] + CONSOLE_PORT : 0;
   return {
-    ...(config.listen ?? { host: HOST, port: config['port.base'] + CONSOLE_PORT }),
+    ...(config.listen ?? { host: HOST, port: usualPort }),
     env,
     hosts: config.hosts,
     rights: config.allow,

@@ -30,7 +30,7 @@ export interface Act<Input, Output> {
   readonly output: Output;
 }
 
-/** `write`: keys and leases of a store. `operate`: leaders and acceptors. `faults`: hurt the cluster on purpose. */
+/** `write`: keys and leases of a store. `operate`: leaders and acceptors. `faults`: disrupt the cluster on purpose. */
 export const RIGHTS = ['write', 'operate', 'faults'] as const;
 export type Right = (typeof RIGHTS)[number];
 

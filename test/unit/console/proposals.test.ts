@@ -124,6 +124,19 @@ test('a proposal without a quorum waits, unless events were dropped: then its en
   expect(newest(source).caveats[0]?.en).toContain('not a lost message');
 });
 
+test.each(['before', 'after'])('writes that a cut-off leader sends %s another takes over are not chosen', (when) => {
+  const [old, next] = [{ first: 7, count: 5, ballot }, { first: 7, count: 1, ballot: '2.p2.00000000' }];
+  const lost: Draft = [1, P1, 'sent', { ...old, message: 'accept', peer: 'acceptors' }];
+  const won: Draft[] = [
+    [2, P2, 'sent', { ...next, message: 'accept', peer: 'acceptors', value: 'plum' }],
+    [3, P2, 'chosen', { ...next, protocol: 'multi' }],
+    [4, L1, 'applied', { first: 7, count: 1 }],
+  ];
+  const source = sourceOf(eventsOf([...(when === 'before' ? [lost] : []), ...won, lost, lost]));
+  const rows = listingOf(source, {}).rows.map(({ slots, what, verdict }) => `${slots} ${what.en} ${verdict.en}`);
+  expect(rows.sort()).toEqual(['7 “plum” chosen', '7–11 5 proposals overtaken']);
+});
+
 test('a proposal that waited for a leader keeps its link when it gets a slot', () => {
   const [proposed, ...rest] = eventsOf(write(7));
   const source = sourceOf([proposed as Traced]);

@@ -8,10 +8,10 @@ import { formatProposalId } from '../../../../shared/client/proposal-id.ts';
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
-import { formatBallot } from '../../../../shared/paxos/ballot.ts';
+import { compareBallots, formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Health, Text } from '../../api/protocol.ts';
 import { Stories, setBounded } from './stories.ts';
-import { Steps, find, refusalOf, sameMember, stepOf } from './story.ts';
+import { Steps, ballotOf, find, refusalOf, sameMember, stepOf } from './story.ts';
 import type { Recorded, StepKind, Story } from './story.ts';
 import { noticeOf } from './words.ts';
 
@@ -71,6 +71,8 @@ export class Joiner {
   readonly #rounds = new Map<string, Steps>();
   /** Those at whose ballot a value has been chosen: later proposals have not waited for them. */
   readonly #over = new WeakSet<Steps>();
+  /** By number. The leader that was left behind may still send them. */
+  readonly #overtaken = new Map<number, Story>();
   #gapUntilMs = -Infinity;
   #told = 0;
 
@@ -170,12 +172,35 @@ export class Joiner {
     round.add(event);
   }
 
+  /** A story is some slots at one ballot: another ballot may put other values there. */
+  #storiesOf(event: Traced, kind: StepKind): Story[] {
+    const { log, first = 0, count, ballot, wallMs: atMs } = event;
+    const about = { log, first, count, atMs, hasGap: atMs < this.#gapUntilMs };
+    /** Below 0: the story's ballot is lower than the event's. NaN: not known. */
+    const orderOf = (story: Story): number => {
+      const its = ballotOf(story);
+      return its === undefined || ballot === undefined ? NaN : compareBallots(its, ballot);
+    };
+    const overlaps = (story: Story): boolean =>
+      story.log === log && Number(story.first) < first + count && first < Number(story.first) + story.count;
+    const own = [...this.#overtaken.values()].filter((story) => overlaps(story) && orderOf(story) === 0);
+    if (own.length > 0) return own;
+    const found = this.stories.within(log, first, count);
+    const isLate = kind === 'accept' && event.kind === 'sent' && found.some((story) => orderOf(story) > 0);
+    const isProof = kind !== 'collision' && (BEGINS.has(kind) || kind === 'learned');
+    const overtaken = isLate
+      ? [this.stories.add({ ...about, isOvertaken: true })]
+      : found.filter((story) => isProof && !story.isChosen && orderOf(story) < 0);
+    for (const story of overtaken) {
+      this.stories.overtake(story);
+      setBounded(this.#overtaken, story.number, story, WAITING_MAX);
+    }
+    if (isLate) return overtaken;
+    return BEGINS.has(kind) ? this.stories.cover(about) : this.stories.within(log, first, count);
+  }
+
   #inSlots(event: Traced, kind: StepKind, thread: Thread, sync: Traced | undefined): void {
-    const { log, first = 0, count, wallMs: atMs } = event;
-    const stories = BEGINS.has(kind)
-      ? this.stories.cover({ log, first, count, atMs, hasGap: atMs < this.#gapUntilMs })
-      : this.stories.within(log, first, count);
-    for (const story of stories) {
+    for (const story of this.#storiesOf(event, kind)) {
       story.isChosen ||= PROVES_CHOSEN.has(kind);
 
       if (sync !== undefined && event.message === 'accepted') story.steps.add(sync, roundKey(event));

@@ -146,6 +146,7 @@ function verdictOf(story: Story): Pick<Row, 'outcome' | 'health' | 'verdict'> {
     const verdict = has(story, 'collision') ? text('recovered', '冲突后选定') : text('chosen', '已选定');
     return { outcome, health: 'good', verdict };
   }
+  if (story.isOvertaken === true) return { outcome, health: 'warn', verdict: text('overtaken', '被取代') };
   return (recordOf(story) ?? refusalOf(story)) === undefined
     ? { outcome, health: 'unknown', verdict: text('end not seen', '未见结局') }
     : { outcome, health: 'bad', verdict: text('unknown', '结果未知') };
@@ -156,6 +157,11 @@ function sentenceOf(story: Story): Text {
   const [log, record, refusal] = [placeOf(story.log), recordOf(story), refusalOf(story)];
   const proposer = record?.proposer ?? find(story, ({ member }) => member.role === 'proposer')?.member.id;
   const who = proposer === undefined ? text('a proposer', '某个提议者') : nameOf({ role: 'proposer', id: proposer });
+  if (story.isOvertaken === true)
+    return sentence(
+      `${who.en} asked for votes in slot ${slotsOf(story)} of ${log.en}, but a higher ballot took over. It was not seen to be chosen at its own ballot; other rows show what became of the slots`,
+      `${who.zh}为${log.zh}的槽位 ${slotsOf(story)} 请求了投票，但被更高的编号取代。未见它以自己的编号被选定；这些槽位的结果见其他行`,
+    );
   const why = record?.message ?? refusal?.why;
   if (why !== undefined) {
     const outcome = {

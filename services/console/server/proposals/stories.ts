@@ -45,19 +45,28 @@ export class Stories {
     setBounded(this.#kept, story.number, story, KEPT_MAX);
   }
 
-  add(about: Pick<Story, 'log' | 'first' | 'count' | 'atMs' | 'hasGap'>): Story {
+  add(about: Pick<Story, 'log' | 'first' | 'count' | 'atMs' | 'hasGap' | 'isOvertaken'>): Story {
     const story = { ...about, number: ++this.#last, steps: new Steps(), rounds: [], records: [], isChosen: false };
     const oldest = setBounded(this.#newest, story.number, story, this.#max);
-    if (oldest?.first !== undefined) {
-      const ofLog = this.#slots.get(oldest.log) ?? [];
-      ofLog.splice(indexOf(ofLog, oldest.first), 1);
-      if (ofLog.length === 0) this.#slots.delete(oldest.log);
-    }
-    if (story.first === undefined) return story;
+    if (oldest !== undefined) this.#unlist(oldest);
+    if (story.first === undefined || story.isOvertaken === true) return story;
     const ofLog = this.#slots.get(story.log) ?? [];
     ofLog.splice(indexOf(ofLog, story.first), 0, story);
     this.#slots.set(story.log, ofLog);
     return story;
+  }
+
+  /** Frees its slots for other stories. */
+  overtake(story: Story): void {
+    this.#unlist(story);
+    story.isOvertaken = true;
+  }
+
+  #unlist({ log, first, isOvertaken }: Story): void {
+    if (first === undefined || isOvertaken === true) return;
+    const ofLog = this.#slots.get(log) ?? [];
+    ofLog.splice(indexOf(ofLog, first), 1);
+    if (ofLog.length === 0) this.#slots.delete(log);
   }
 
   /** Those that have some of the slots [first, first + count). */

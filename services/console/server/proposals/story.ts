@@ -2,6 +2,7 @@
 import { memberShort } from '../../../../shared/client/trace.ts';
 import type { ProposalId, Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
+import type { Ballot } from '../../../../shared/paxos/ballot.ts';
 import type { Sending } from '../../../../shared/view/history.ts';
 import type { Outcome } from '../../api/proposals.ts';
 import type { Role } from '../../api/protocol.ts';
@@ -79,6 +80,8 @@ export interface Story {
   isChosen: boolean;
   /** Events were dropped, or nobody followed, while it went on. */
   hasGap: boolean;
+  /** A higher ballot has taken some of its slots. Those have other stories then, so this one is not found by its slots. */
+  isOvertaken?: boolean;
   /** It waited without a slot, and got one there. */
   movedTo?: Story;
 }
@@ -101,6 +104,12 @@ export function refusalOf(story: Story): Traced | undefined {
   return find(story, ({ kind, word }) => kind === 'answered' && word === 'refused');
 }
 
+/** The ballot at which it was sent. Undefined if that was not seen, or for a recovery, which goes on at a higher ballot. */
+export function ballotOf(story: Story): Ballot | undefined {
+  if (find(story, ({ kind }) => kind === 'collision' || kind === 'recovering') !== undefined) return undefined;
+  return find(story, ({ kind, message }) => kind === 'sent' && message === 'accept')?.ballot;
+}
+
 /** Whether steps may be missing: events were dropped, or nobody saw how it began. */
 export function isPartial(story: Story): boolean {
   if (story.hasGap || story.steps.isCut) return true;
@@ -114,7 +123,7 @@ export function outcomeOf(story: Story): Outcome {
   if (record !== undefined) return record.outcome === 'none' ? 'refused' : 'unknown';
   const refusal = refusalOf(story);
   if (refusal !== undefined) return refusal.why.startsWith('DEADLINE_EXCEEDED') ? 'unknown' : 'refused';
-  return isPartial(story) ? 'unknown' : 'waiting';
+  return story.isOvertaken === true || isPartial(story) ? 'unknown' : 'waiting';
 }
 
 /** From arrival to answer in milliseconds, both on the clock of the proposer that was asked. Of several, the longest. */
