@@ -18,7 +18,9 @@ const hidden = (describe: string) => optional(text({ describe, secret: true }));
 
 const each = z.object({
   listen: optional(
-    hostPort({ describe: `the address of the page (default: ${HOST}, ${String(CONSOLE_PORT)} above the port base; for a recording, a free port)` }),
+    hostPort({
+      describe: `the address of the page (default: ${HOST}, ${String(CONSOLE_PORT)} above the port base; for a recording, a free port)`,
+    }),
   ),
   hosts: optional(
     setting(

@@ -89,7 +89,7 @@ export interface Listing {
   readonly rows: readonly Row[];
   /** Earlier rows that match, too. */
   readonly more: number;
-  /** The first row when paused; live, a recent one. */
+  /** The first row when paused; live, a recent one; at the end of a recording, the last that was chosen. */
   readonly featured: Proposal | undefined;
   /** Values for `at`: this moment, the first row of all, one row back and on, and one page back. */
   readonly places: Readonly<Record<'here' | 'first' | 'back' | 'on' | 'pageBack', string | undefined>>;

@@ -125,7 +125,10 @@ test('a proposal without a quorum waits, unless events were dropped: then its en
 });
 
 test.each(['before', 'after'])('writes that a cut-off leader sends %s another takes over are not chosen', (when) => {
-  const [old, next] = [{ first: 7, count: 5, ballot }, { first: 7, count: 1, ballot: '2.p2.00000000' }];
+  const [old, next] = [
+    { first: 7, count: 5, ballot },
+    { first: 7, count: 1, ballot: '2.p2.00000000' },
+  ];
   const lost: Draft = [1, P1, 'sent', { ...old, message: 'accept', peer: 'acceptors' }];
   const won: Draft[] = [
     [2, P2, 'sent', { ...next, message: 'accept', peer: 'acceptors', value: 'plum' }],
@@ -190,6 +193,7 @@ test('collisions, rejects and leaders are told, and repeats are counted', () => 
 test('a batch is one row, and filters select rows and lanes', () => {
   const source = sourceOf(eventsOf([...write(1), ...write(2, 3), ...write(5).slice(0, 6)]));
   expect(slotsOf(source, {})).toEqual(['5', '2–4', '1']);
+  expect(newest(source).row.slots).toBe('2–4');
   expect(slotsOf(source, { id: '#3' })).toEqual(['2–4']);
   expect(slotsOf(source, { outcome: 'waiting' })).toEqual(['5']);
   expect(slotsOf(source, { slow: 36 })).toEqual(['5']);
@@ -217,7 +221,9 @@ test('a lost member counts until it has left the cluster', () => {
   roster.lost(placeOf(2), 'its trace ended');
   roster.keepOnly([placeOf(1), placeOf(2)]);
   expect(roster.counts).toEqual({ followed: 1, all: 2 });
+  roster.lost(placeOf(20), 'a stray port');
   roster.keepOnly([placeOf(1)]);
+  expect(joiner.notices.map(({ told }) => told.en)).toEqual(['The console cannot follow acceptor 2: its trace ended.']);
   expect(roster.counts).toEqual({ followed: 1, all: 1 });
   expect([...joiner.members.values()]).toMatchObject([{ id: 1 }]);
 });

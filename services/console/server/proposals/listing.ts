@@ -53,7 +53,9 @@ export function listingOf(source: Source, filter: Filter, featured?: string): Li
   if (filter.at !== undefined) for (const story of shown) stories.keep(story);
   const key = (story: Story | undefined): string | undefined => story && keyOf(source, story.number);
   const isLive = source.isLive && filter.at === undefined;
-  const large = featured ?? key(isLive ? liveliest(shown) : shown[0]);
+  // A recording may end with proposals that have hardly begun.
+  const ended = filter.at === undefined ? shown.find(({ isChosen }) => isChosen) : undefined;
+  const large = featured ?? key(isLive ? liveliest(shown) : (ended ?? shown[0]));
   const logs = [...new Set(all.map(({ log }) => log).reverse())].slice(0, LOGS_MAX).sort();
   return {
     rows: shown.map((story) => rowOf(story, keyOf(source, story.number), filter.role)),
@@ -95,7 +97,12 @@ function emptyOf({ log, role, id, outcome, slow }: Filter, isLive: boolean): Lis
   if ((log ?? role ?? id ?? outcome ?? slow) !== undefined)
     return {
       isIdle: false,
-      told: text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。'),
+      told: isLive
+        ? text(
+            'No proposal that the console holds matches. It sees only those that are made while this view is open.',
+            '控制台保存的提案中没有符合条件的。它只能看到此视图打开期间的提案。',
+          )
+        : text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。'),
     };
   if (!isLive) return { isIdle: false, told: text('Nothing was proposed up to this point.', '到此为止没有任何提案。') };
   return {

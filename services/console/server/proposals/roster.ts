@@ -14,6 +14,8 @@ export class Roster {
   readonly #members = new Map<string, TraceMember & { readonly isFollowed: boolean }>();
   /** By short name, because a member may come back at another address. */
   readonly #lost = new Set<string>();
+  /** By address: what was told of those that have never answered. */
+  readonly #unmet = new Map<string, string>();
 
   constructor(joiner: Joiner) {
     this.#joiner = joiner;
@@ -29,6 +31,7 @@ export class Roster {
     const before = this.#members.get(address);
     const wasLost = this.#lost.delete(memberShort(member)) || before !== undefined;
     if (before !== undefined) this.#lost.delete(memberShort(before));
+    this.#unmet.delete(address);
     this.#joiner.follows(member, true);
     this.#members.set(address, { ...member, isFollowed: true });
     this.#list();
@@ -47,13 +50,20 @@ export class Roster {
     this.#list();
     const who = nameOf({ role, id });
     const told = sentence(`the console cannot follow ${who.en}: ${why}`, `控制台无法跟踪${who.zh}：${why}`);
+    if (before === undefined) this.#unmet.set(place.address, told.en);
     this.#joiner.tell({ log: '', health: 'bad', told, atMs: Date.now() });
   }
 
-  /** Forgets lost members that have left the cluster. */
+  /** Forgets lost members that have left the cluster. One that never answered may have been a stray open port, so its notice goes too. */
   keepOnly(places: readonly Place[]): void {
-    for (const [address, { isFollowed }] of this.#members)
-      if (!isFollowed && !places.some((place) => place.address === address)) this.#members.delete(address);
+    const { notices } = this.#joiner;
+    for (const [address, member] of this.#members) {
+      if (member.isFollowed || places.some((place) => place.address === address)) continue;
+      const at = notices.findLastIndex(({ told }) => told.en === this.#unmet.get(address));
+      if (at >= 0) notices.splice(at, 1);
+      if (this.#unmet.delete(address)) this.#lost.delete(memberShort(member));
+      this.#members.delete(address);
+    }
     this.#list();
   }
 
