@@ -26,7 +26,10 @@ let page: Page;
 let troubles: string[];
 
 beforeAll(async () => {
-  [browser, cluster] = await Promise.all([launchBrowser(), startTestCluster({ proposers: 2, learners: 2 })]);
+  browser = await launchBrowser();
+  // A start gives up after a minute, which an overloaded machine can take.
+  const start = (): Promise<TestCluster> => startTestCluster({ proposers: 2, learners: 2 });
+  cluster = await start().catch(start).catch(start);
   client = cluster.connect(PATIENT);
   served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
 });
