@@ -80,7 +80,12 @@ test('a seed runs as it does without --open, and its recording has all roles and
   expect(new Set(overview.members.map(({ role }) => role))).toEqual(new Set(['proposer', 'acceptor', 'learner']));
   expect(overview.logs.shown.some(({ chosen }) => chosen > 0)).toBe(true);
   expect(overview.verdict.why.en).toContain('seed 3: nothing was broken');
-  expect(listing.rows.map(({ outcome }) => outcome)).toContain('chosen');
+  expect(
+    overview.hearings.filter(
+      ({ from, to, state }) => state === 'silent' && from.role === 'learner' && to.role === 'proposer',
+    ),
+  ).toEqual([]);
+  expect(listing.featured?.row.outcome).toBe('chosen');
   expect(listing.notices[0]?.told.en).toBe('seed 3: nothing was broken');
 });
 

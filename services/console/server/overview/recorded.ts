@@ -65,9 +65,11 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
       counts: member.role === 'acceptor' && ago !== undefined && trouble === undefined,
     };
   });
+  // The result of a simulation comes after its last event.
+  const remark = recording.remarks.findLast(({ wallMs }) => wallMs <= atMs || atMs === lastAtMs);
   return {
     atMs,
-    verdict: verdictOf(events, recording.remarks.findLast(({ wallMs }) => wallMs <= atMs)?.remark, atMs),
+    verdict: verdictOf(events, remark?.remark, atMs),
     troubles: firstOf(troubles, SHOWN.troubles),
     members: states,
     quorum: quorumOf(states),
@@ -87,7 +89,7 @@ function verdictOf(events: readonly Event[], remark: string | undefined, atMs: n
     title:
       chosen === undefined
         ? text('No value has been chosen so far', '至此还没有值被选定')
-        : text(`The last value was chosen ${ago} before`, `最近一个值在 ${ago} 前被选定`),
+        : text(`The last value was chosen ${ago} before this moment`, `最近一个值在此刻之前 ${ago} 被选定`),
     why:
       remark === undefined
         ? text('A recording shows what happened, not what was possible.', '记录只说明发生了什么，不说明什么是可能的。')
@@ -116,7 +118,8 @@ function hearingsOf(events: readonly Event[], members: readonly Who[], atMs: num
   for (const { kind, member, peer, wallMs } of events) {
     if (peer === undefined) continue;
     if (kind === 'received') Object.assign(wayOf(peer, member), { isHeard: true, lost: 0 });
-    if (kind !== 'sent') continue;
+    // A proposer does not trace what it gets from a learner, so that would always look lost.
+    if (kind !== 'sent' || (member.role === 'learner' && peer.role === 'proposer')) continue;
     for (const to of members) {
       // Number 0 stands for all of a role.
       if (peer.id === 0 ? to.role !== peer.role : !isSame(to, peer)) continue;

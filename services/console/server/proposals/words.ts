@@ -47,6 +47,7 @@ const REASONS: Readonly<Record<string, Text>> = {
   busy: text('too much is waiting', '等待的请求太多'),
   conflict: text('it has voted for another value', '它已为另一个值投票'),
   ahead: text('the slot is too far ahead', '该槽位太靠后'),
+  ended: text('the log has ended', '该日志已结束'),
   'not-open': text('it is not open for fast voting', '它未开放快速投票'),
 };
 
