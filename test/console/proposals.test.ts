@@ -83,6 +83,7 @@ test('a write from before the view was opened is found by its id, and a button p
   const { id, slot } = await client.propose('early', 'unseen');
   const fresh = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
   try {
+    ({ page, troubles } = await openTab(browser, `${fresh.url}#/nowhere`));
     await show('log=console-test', fresh);
     await page.getByText('No proposal that the console holds matches.').waitFor();
     await scene('early', async (_, wait) => {
@@ -142,7 +143,7 @@ test('rows stand still while one has the focus, also after the pointer has left,
   const rows = await rowsOf(page);
   const { slot } = await client.propose('held', 'plum');
   await client.propose('marker', 'comes later');
-  await page.locator('option[value="marker"]').waitFor({ state: 'attached' });
+  await page.locator('option', { hasText: 'marker' }).waitFor({ state: 'attached' });
   expect(await rowsOf(page)).toEqual(rows);
   await show('log=held&outcome=chosen');
   await page.getByRole('heading', { level: 1 }).click();
@@ -191,7 +192,7 @@ test('a recording shows its proposals one after the other', async () => {
   const rowsAre = (wanted: readonly string[]): Promise<unknown> =>
     eventually(`the rows ${wanted.join()}`, async () => (await rowsOf(page)).join() === wanted.join());
   try {
-    await page.goto(`${replay.url}#/proposals`);
+    ({ page, troubles } = await openTab(browser, `${replay.url}#/proposals`));
     await page.locator('.proposals-list').waitFor();
     const all = await rowsOf(page);
     expect(all).toContain(`saved #${slot}`);
