@@ -6,9 +6,11 @@ import { afterAll, expect, test } from '@jest/globals';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
 import { Joiner } from '../../../services/console/server/proposals/joiner.ts';
 import { listingOf, pageOf } from '../../../services/console/server/proposals/listing.ts';
+import { Roster, clockLead } from '../../../services/console/server/proposals/roster.ts';
 import type { Source } from '../../../services/console/server/proposals/source.ts';
 import type { Recorded } from '../../../services/console/server/proposals/story.ts';
 import type { Traced } from '../../../shared/client/trace.ts';
+import type { Place } from '../../../shared/view/endpoints.ts';
 import { droppedLine, jsonLine, readLine, readRecording, remarkLine } from '../../../shared/view/trace/recording.ts';
 
 const ballot = '1.p1.9f86d081';
@@ -122,6 +124,22 @@ test('a proposal without a quorum waits, unless events were dropped: then its en
   expect(newest(source).caveats[0]?.en).toContain('not a lost message');
 });
 
+test.each(['before', 'after'])('writes that a cut-off leader sends %s another takes over are not chosen', (when) => {
+  const [old, next] = [
+    { first: 7, count: 5, ballot },
+    { first: 7, count: 1, ballot: '2.p2.00000000' },
+  ];
+  const lost: Draft = [1, P1, 'sent', { ...old, message: 'accept', peer: 'acceptors' }];
+  const won: Draft[] = [
+    [2, P2, 'sent', { ...next, message: 'accept', peer: 'acceptors', value: 'plum' }],
+    [3, P2, 'chosen', { ...next, protocol: 'multi' }],
+    [4, L1, 'applied', { first: 7, count: 1 }],
+  ];
+  const source = sourceOf(eventsOf([...(when === 'before' ? [lost] : []), ...won, lost, lost]));
+  const rows = listingOf(source, {}).rows.map(({ slots, what, verdict }) => `${slots} ${what.en} ${verdict.en}`);
+  expect(rows.sort()).toEqual(['7 “plum” chosen', '7–11 5 proposals overtaken']);
+});
+
 test('a proposal that waited for a leader keeps its link when it gets a slot', () => {
   const [proposed, ...rest] = eventsOf(write(7));
   const source = sourceOf([proposed as Traced]);
@@ -147,6 +165,13 @@ test('a refusal and its record are one row, with the outcome that the proposer s
   expect(['abab:1:2', 'abab:1:3'].map((each) => slotsOf(source, { id: each }).length)).toEqual([1, 0]);
 });
 
+test('a proposal of which only the record was read is chosen, and marked as partial', () => {
+  const source = sourceOf([]);
+  const id = { client: 'ab'.repeat(16), session: 1, sequence: 2 };
+  source.joiner.record({ log: 'orders', id, proposer: 1, forwardedBy: null, slot: 4, ms: 5, at: 10_005 } as Recorded);
+  expect(newest(source).row).toMatchObject({ slots: '4', outcome: 'chosen', isPartial: true });
+});
+
 test('collisions, rejects and leaders are told, and repeats are counted', () => {
   const rejected = { ballot, higher: '2.p2.00000000', phase: 'accept', word: 'space' };
   const source = sourceOf(
@@ -168,6 +193,7 @@ test('collisions, rejects and leaders are told, and repeats are counted', () => 
 test('a batch is one row, and filters select rows and lanes', () => {
   const source = sourceOf(eventsOf([...write(1), ...write(2, 3), ...write(5).slice(0, 6)]));
   expect(slotsOf(source, {})).toEqual(['5', '2–4', '1']);
+  expect(newest(source).row.slots).toBe('2–4');
   expect(slotsOf(source, { id: '#3' })).toEqual(['2–4']);
   expect(slotsOf(source, { outcome: 'waiting' })).toEqual(['5']);
   expect(slotsOf(source, { slow: 36 })).toEqual(['5']);
@@ -184,6 +210,44 @@ test('old stories are forgotten, except those that somebody paused at, and a lin
   expect(slotsOf(source, {})).toEqual(['29', '28', '27', '26', '25', '1', '0']);
   expect(slotsOf(source, { at: 'run-2' })).toEqual(['1', '0']);
   for (const at of ['run-3', 'other-30']) expect(listingOf(source, { at }).empty?.told.en).toContain('no longer holds');
+});
+
+const placeOf = (id: number): Place => ({ role: 'acceptor', id, address: `host:${id}`, listening: true });
+
+test('a lost member counts until it has left the cluster', () => {
+  const joiner = new Joiner(1);
+  const roster = new Roster(joiner);
+  for (const id of [1, 2]) roster.followed(placeOf(id).address, { role: 'acceptor', id });
+  roster.lost(placeOf(2), 'its trace ended');
+  roster.keepOnly([placeOf(1), placeOf(2)]);
+  expect(roster.counts).toEqual({ followed: 1, all: 2 });
+  roster.lost(placeOf(20), 'a stray port');
+  roster.keepOnly([placeOf(1)]);
+  expect(joiner.notices.map(({ told }) => told.en)).toEqual(['The console cannot follow acceptor 2: its trace ended.']);
+  expect(roster.counts).toEqual({ followed: 1, all: 1 });
+  expect([...joiner.members.values()]).toMatchObject([{ id: 1 }]);
+});
+
+test('a member whose id is not its place in the list is one member, and hides no other', () => {
+  const joiner = new Joiner(1);
+  const roster = new Roster(joiner);
+  roster.followed('host:2', { role: 'acceptor', id: 1 });
+  roster.lost(placeOf(1), 'refused');
+  expect(roster.counts).toEqual({ followed: 1, all: 2 });
+  expect([...joiner.members.values()]).toMatchObject([{ id: 1, isFollowed: true }]);
+  roster.followed('host:1', { role: 'acceptor', id: 7 });
+  expect(roster.counts).toEqual({ followed: 2, all: 2 });
+  for (const why of ['ended', 'refused']) roster.lost(placeOf(1), why);
+  expect(joiner.notices.slice(1).map(({ told }) => told.en)).toEqual([
+    'Acceptor 7 is back.',
+    'The console cannot follow acceptor 7: ended.',
+  ]);
+});
+
+test('the lead of a clock is the most of the last seconds, so it ends when the clock is set right', () => {
+  const leadOf = clockLead();
+  expect([leadOf(60_000, 0), leadOf(59_990, 4_000), leadOf(-1, 6_000)]).toEqual([60_000, 60_000, 60_000]);
+  expect([leadOf(-1, 11_000), leadOf(900, 12_000), leadOf(-1, 60_000)]).toEqual([0, 900, 0]);
 });
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-recording-'));

@@ -53,7 +53,9 @@ export function listingOf(source: Source, filter: Filter, featured?: string): Li
   if (filter.at !== undefined) for (const story of shown) stories.keep(story);
   const key = (story: Story | undefined): string | undefined => story && keyOf(source, story.number);
   const isLive = source.isLive && filter.at === undefined;
-  const large = featured ?? key(isLive ? liveliest(shown) : shown[0]);
+  // A recording may end with proposals that have hardly begun.
+  const ended = filter.at === undefined ? shown.find(({ isChosen }) => isChosen) : undefined;
+  const large = featured ?? key(isLive ? liveliest(shown) : (ended ?? shown[0]));
   const logs = [...new Set(all.map(({ log }) => log).reverse())].slice(0, LOGS_MAX).sort();
   return {
     rows: shown.map((story) => rowOf(story, keyOf(source, story.number), filter.role)),
@@ -87,7 +89,7 @@ function liveliest(stories: readonly Story[]): Story | undefined {
 function emptyOf({ log, role, id, outcome, slow }: Filter, isLive: boolean): Listing['empty'] {
   if (id !== undefined && slotOf(id) === undefined && parseProposalId(id) === undefined) {
     const told = text(
-      'That is no id. Give CLIENT:SESSION:SEQUENCE, at least 4 digits of a client, or a slot such as #17.',
+      'That is not an id. Give CLIENT:SESSION:SEQUENCE, at least 4 digits of a client, or a slot such as #17.',
       '这不是 id。请输入 CLIENT:SESSION:SEQUENCE、客户端 id 的至少 4 位，或 #17 这样的槽位。',
     );
     return { isIdle: false, told };
@@ -95,12 +97,17 @@ function emptyOf({ log, role, id, outcome, slow }: Filter, isLive: boolean): Lis
   if ((log ?? role ?? id ?? outcome ?? slow) !== undefined)
     return {
       isIdle: false,
-      told: text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。'),
+      told: isLive
+        ? text(
+            'No proposal that the console holds matches. It sees only those that are made while this view is open.',
+            '控制台保存的提案中没有符合条件的。它只能看到此视图打开期间的提案。',
+          )
+        : text('No proposal that the console holds matches.', '控制台保存的提案中没有符合条件的。'),
     };
-  if (!isLive) return { isIdle: false, told: text('Nothing was proposed until here.', '到此为止没有任何提案。') };
+  if (!isLive) return { isIdle: false, told: text('Nothing was proposed up to this point.', '到此为止没有任何提案。') };
   return {
     isIdle: true,
-    told: text('No proposal was seen since the console began to look.', '控制台开始观察以来，还没有见到提案。'),
+    told: text('No proposals since the console began to watch.', '控制台开始观察以来，还没有见到提案。'),
   };
 }
 
