@@ -5,7 +5,7 @@ import type { Disk, DiskFile, OpenMode } from '../../shared/ports/disk.ts';
 export interface TimedDisk extends Disk {
   /** How long the oldest sync has been under way, 0 if none is. Milliseconds. */
   readonly syncingMs: number;
-  /** How long a sync takes now: the median of the last three, or the age of one that is overdue. Undefined before the first. */
+  /** How long a sync takes now: the median of the last three, or the age of one that is overdue. Undefined before the third. */
   readonly syncMs: number | undefined;
 }
 
@@ -26,7 +26,7 @@ export function timedDisk(
   const recent: number[] = [];
   return {
     get syncMs() {
-      const median = [...recent].sort((a, b) => a - b)[(recent.length - 1) >> 1];
+      const median = recent.length < 3 ? undefined : [...recent].sort((a, b) => a - b)[1];
       return this.syncingMs < OVERDUE_MS ? median : Math.max(this.syncingMs, median ?? 0);
     },
     get syncingMs() {

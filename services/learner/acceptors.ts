@@ -12,6 +12,7 @@ import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts'
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../../shared/wire/codec/learner.ts';
 import type { FollowFrame, FromLearner } from '../../shared/wire/codec/learner.ts';
+import { pulseOf } from '../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../shared/wire/raw.ts';
 
@@ -151,7 +152,7 @@ export class AcceptorStreams {
       bytesOf: (message) => 32 + ('log' in message ? message.log.length : 0),
       queueBytesMax: QUEUE_BYTES,
       read: decodeFollowResponse,
-      pulse: ({ pulse }) => pulse,
+      pulse: pulseOf,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
       onDown: (reason) => {
         acceptors().lost(position, reason.message);

@@ -183,6 +183,7 @@ class LearnerProcess implements RunningLearner {
       peers: this.#peers,
       subscriptions: this.#subscriptions,
       queueBytesMax: config['apply.queue.max'],
+      compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
       stores: () => this.#stores,
     });

@@ -26,6 +26,8 @@ export interface StatusOptions {
   readonly peers: Peers;
   readonly subscriptions: Subscriptions;
   readonly queueBytesMax: number;
+  /** `compare.interval`, milliseconds. */
+  readonly compareMs: number;
   readonly storeBytes: () => number;
   /** The stores, and the addresses at which clients of etcd reach them here. */
   readonly stores: () => Pick<Stores, 'url' | 'places'>;
@@ -162,12 +164,13 @@ export class StatusPages {
   }
 
   #links(): Link[] {
-    const { node, acceptors, peers } = this.#options;
+    const { node, acceptors, peers, compareMs } = this.#options;
+    const intervalMs = Math.ceil(compareMs);
     return [
       ...acceptors.links.map(({ member, stream }, position) =>
         member.link((node.acceptors.answering & (1 << position)) !== 0, stream.queuedBytes),
       ),
-      ...peers.links.map(({ member, stream }) => member.link(stream.up, stream.queuedBytes)),
+      ...peers.links.map(({ member, stream }) => ({ ...member.link(stream.up, stream.queuedBytes), intervalMs })),
     ];
   }
 

@@ -19,6 +19,7 @@ import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts'
 import { decodeSessionResponse, encodeSessionHello, encodeToAcceptor } from '../../shared/wire/codec/acceptor.ts';
 import { joinFrames } from '../../shared/wire/codec/framing.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
+import { pulseOf } from '../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
 import { raw } from '../../shared/wire/raw.ts';
@@ -45,16 +46,16 @@ interface AcceptorLink {
 /** Bytes of batches in one frame of several messages: a frame may not outgrow `LIMITS.messageBytesMax`. */
 const FRAME_BYTES = 1024 * 1024;
 /** Interval between empty frames: an acceptor gives the session of a proposer that was silent for a second to another start. Milliseconds. */
-const PULSE_MS = 250;
-/** One of so many measures the round trip. */
-const TIMED_EVERY = 4;
+const EMPTY_FRAME_MS = 250;
+/** Every fourth of them carries a pulse, which measures the round trip. */
+const PULSE_EVERY = 4;
 
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
   readonly #links: readonly AcceptorLink[];
   /** Messages of this turn, in their order. */
   #gathered: { readonly to: number | undefined; readonly message: ToAcceptor }[] = [];
-  #stopPulse: (() => void) | undefined;
+  #stopEmptyFrames: (() => void) | undefined;
   /** The first one that an acceptor told this start. */
   #roster: Disks | undefined;
   /** Acceptors whose last welcome had another. */
@@ -68,10 +69,10 @@ export class AcceptorLinks {
 
   start(): void {
     for (const { stream } of this.#links) stream.start();
-    let pulses = 0;
-    this.#stopPulse = everyMs(this.#ports.clock, PULSE_MS, () => {
-      const isTimed = pulses++ % TIMED_EVERY === 0;
-      for (const { member, stream } of this.#links) stream.send(isTimed ? member.pulse() : encodeToAcceptor([]));
+    let frames = 0;
+    this.#stopEmptyFrames = everyMs(this.#ports.clock, EMPTY_FRAME_MS, () => {
+      const hasPulse = frames++ % PULSE_EVERY === 0;
+      for (const { member, stream } of this.#links) stream.send(hasPulse ? member.pulse() : encodeToAcceptor([]));
     });
   }
 
@@ -183,7 +184,7 @@ export class AcceptorLinks {
   }
 
   close(): void {
-    this.#stopPulse?.();
+    this.#stopEmptyFrames?.();
     for (const { member, stream } of this.#links) {
       stream.close();
       member.close();
@@ -235,7 +236,7 @@ export class AcceptorLinks {
       bytesOf: (frame: Buffer) => frame.length,
       queueBytesMax,
       read: decodeSessionResponse,
-      pulse: ({ pulse }) => pulse,
+      pulse: pulseOf,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
       objection: ({ welcome }) => this.#objection(id, welcome?.roster),
       onUp: ({ welcome }) => {

@@ -71,8 +71,9 @@ export class Links {
   }
 
   /** For `Status.links`. */
-  rows(): Link[] {
-    return [...this.acceptors.links(), ...this.peers.links(), ...this.learners.links()];
+  rows(heartbeatMs: number): Link[] {
+    const peers = this.peers.links().map((link) => ({ ...link, intervalMs: Math.ceil(heartbeatMs) }));
+    return [...this.acceptors.links(), ...peers, ...this.learners.links()];
   }
 
   /** The other proposers, which should find this start; undefined while the directory has not been read yet. */

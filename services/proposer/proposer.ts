@@ -299,7 +299,7 @@ class ProposerProcess implements RunningProposer {
       machine: this.node.machine,
       process: this.host.process(),
       queues: [...this.#queues(), ...this.host.queues()],
-      links: this.links.rows(),
+      links: this.links.rows(this.#config['heartbeat.interval']),
     };
   }
 

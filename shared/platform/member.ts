@@ -10,6 +10,7 @@ import type { Log } from '../ports/telemetry.ts';
 import { writeHeader, writeRole } from '../wire/codec/header.ts';
 import type { Header } from '../wire/codec/header.ts';
 import { encodePulse } from '../wire/codec/pulse.ts';
+import type { pulseOf } from '../wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../wire/gen/synod/v1/acceptor_service.ts';
 import type { Link } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
@@ -210,8 +211,8 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly welcome: (frame: Frame) => Pick<Header, 'role' | 'id'> | undefined;
   /** Why the member that sent this welcome must not count, although its role and id are right. */
   readonly objection?: (frame: Frame) => SynodError | undefined;
-  /** The pulse of a frame that is nothing else. Such a frame goes no further. */
-  readonly pulse?: (frame: Frame) => number | undefined;
+  /** The pulse of a frame. A frame that holds nothing else goes no further. */
+  readonly pulse?: (frame: Frame) => ReturnType<typeof pulseOf>;
   /** The member sent its welcome. `onFrame` gets the same frame next. */
   readonly onUp?: (frame: Frame) => void;
   readonly onFrame?: (frame: Frame) => void;
@@ -296,10 +297,8 @@ export class MemberStream<Message, Req, Res, Frame> {
       return;
     }
     const pulse = this.#options.pulse?.(frame);
-    if (pulse !== undefined) {
-      if (pulse > 0) this.#member.answered(pulse / 1_000);
-      return;
-    }
+    if (pulse !== undefined && pulse.value > 0) this.#member.answered(pulse.value / 1_000);
+    if (pulse?.isAlone === true) return;
     if (from !== undefined && this.#isRight(from, frame)) {
       this.#isWelcome = true;
       this.#member.works();

@@ -13,20 +13,41 @@ import type { Member, Said } from './member.ts';
 export interface Deciding {
   /** Null: the members that answer do not tell. */
   readonly canDecide: boolean | null;
+  readonly code: DecidingCode;
+  /** What follows the code in the summary. */
+  readonly reason: string;
   /** One line for a person. */
   readonly summary: string;
 }
+
+export type DecidingCode =
+  | 'OK'
+  | 'UNKNOWN'
+  | 'NO QUORUM'
+  | 'NO ROOM'
+  | 'NO PROPOSER'
+  | 'NO LEARNER'
+  | 'NO ELECTIONS'
+  | 'NOT READY'
+  | 'VALUES MISSING'
+  | 'QUORUMS DIFFER'
+  | 'CLUSTERS DIFFER'
+  | 'SAME ID';
 
 /** `notFound`: why the name of a role led to no member. */
 export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error> = new Map()): Deciding {
   const clusters = clustersOf(members);
   if (clusters.length > 1)
-    return no(`CLUSTERS DIFFER: ${clusters.join('; ')}. Check the endpoints, and --cluster of these members`);
+    return answer(
+      false,
+      'CLUSTERS DIFFER',
+      `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
+    );
   const verdict = verdictOf(members);
-  const { canDecide, summary } = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
+  const found = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
   const twice = sameIds(members).join(', ');
-  if (twice === '') return { canDecide, summary };
-  return { canDecide, summary: `SAME ID: ${twice}; stop the second, or give it its own --id. ${summary}` };
+  if (twice === '') return found;
+  return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
 }
 
 /** The cluster ids in the answers, each with the addresses that gave it. */
@@ -44,8 +65,8 @@ function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName,
   const why = (role: RoleName): string | undefined =>
     members.some(({ place }) => place.role === role) ? undefined : notFound.get(role)?.message;
   const [proposers, learners] = [why('proposer'), why('learner')];
-  if (proposers !== undefined) return no(`NO PROPOSER: ${proposers}`);
-  return learners === undefined ? undefined : { canDecide: null, summary: `NO LEARNER: ${learners}` };
+  if (proposers !== undefined) return answer(false, 'NO PROPOSER', proposers);
+  return learners === undefined ? undefined : answer(null, 'NO LEARNER', learners);
 }
 
 /** Ids under which several processes answer. One process that answers at two addresses counts once. */
@@ -71,13 +92,12 @@ function identityOf(said: Said): Uint8Array | undefined {
 }
 
 function verdictOf(all: readonly Member[]): Deciding {
-  if (all.every((member) => typeof member.said === 'string'))
-    return { canDecide: null, summary: 'UNKNOWN: no member answers' };
+  if (all.every((member) => typeof member.said === 'string')) return answer(null, 'UNKNOWN', 'no member answers');
   const { members, said, settings, acceptors, quorum } = inForce(all);
   if (settings.size > 1)
-    return no('QUORUMS DIFFER: members with different quorum systems refuse one another; see below');
+    return answer(false, 'QUORUMS DIFFER', 'members with different quorum systems refuse one another; see below');
   if (quorum === undefined)
-    return { canDecide: null, summary: 'UNKNOWN: the members that answer do not tell whether there is a quorum' };
+    return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
   return judge(quorum, acceptors, members, said);
 }
 
@@ -144,7 +164,7 @@ function judge(
   const learners = awayOf('learner', members, (each) => quorum.isPhase1(maskOf(ids, heardBy(each))));
   // A log that is led goes on where nobody can be elected.
   const isLed = said.some((each) => each.role === 'proposer' && each.status.led > 0);
-  if (!quorum.isPhase2(maskOf(ids, up))) return no(`NO QUORUM: ${silent}; nothing can be chosen`);
+  if (!quorum.isPhase2(maskOf(ids, up))) return answer(false, 'NO QUORUM', `${silent}; nothing can be chosen`);
   const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
   if (
     !quorum.isPhase2(
@@ -154,35 +174,35 @@ function judge(
       ),
     )
   )
-    return no(`NO ROOM: ${countText(full.length, ids.length, 'acceptor', 'full')}; nothing can be chosen`);
-  if (proposers.all) return no(`NO PROPOSER: ${proposers.text}; nothing can be proposed`);
+    return answer(false, 'NO ROOM', `${countText(full.length, ids.length, 'acceptor', 'full')}; nothing can be chosen`);
+  if (proposers.all) return answer(false, 'NO PROPOSER', `${proposers.text}; nothing can be proposed`);
   const reached = reachedByProposers(members).map((some) => maskOf(ids, some));
   if (reached.length > 0 && !reached.some((mask) => quorum.isPhase2(mask)))
-    return no('NO QUORUM: no proposer is connected to enough acceptors; nothing can be chosen');
+    return answer(false, 'NO QUORUM', 'no proposer is connected to enough acceptors; nothing can be chosen');
   if (!quorum.isPhase1(maskOf(ids, up)))
     return isLed
-      ? yes(`NO ELECTIONS: ${silent}; logs with a leader go on, and no other leader can be elected`)
-      : no(`NO QUORUM: ${silent}, and no log has a leader; nothing can be chosen`);
+      ? answer(true, 'NO ELECTIONS', `${silent}; logs with a leader go on, and no other leader can be elected`)
+      : answer(false, 'NO QUORUM', `${silent}, and no log has a leader; nothing can be chosen`);
   // Pulses may get through while votes do not, and earlier versions send none. A proposer finds that out with its probes.
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
-    return no('NO QUORUM: no proposer gets answers from enough acceptors; nothing can be chosen');
+    return answer(false, 'NO QUORUM', 'no proposer gets answers from enough acceptors; nothing can be chosen');
   if (learners.all) {
     const why = learners.text === '' ? 'none is connected to enough acceptors' : learners.text;
-    return (isLed ? yes : no)(`NO LEARNER: ${why}; nothing can be read, and no new leader can begin`);
+    return answer(isLed, 'NO LEARNER', `${why}; nothing can be read, and no new leader can begin`);
   }
   // One that lacks learners, or is not found yet, may still choose values.
   const isNoneReady = awayOf('proposer', members, isReady).all;
   const lost = lostLogs(members);
   if (lost.length > 0)
-    return {
+    return answer(
       // Other logs go on.
-      canDecide: isNoneReady ? null : true,
-      summary: `VALUES MISSING: no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
-    };
-  if (isNoneReady)
-    return { canDecide: null, summary: 'NOT READY: no proposer is ready, so proposals may fail; their notes say why' };
+      isNoneReady ? null : true,
+      'VALUES MISSING',
+      `no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
+    );
+  if (isNoneReady) return answer(null, 'NOT READY', 'no proposer is ready, so proposals may fail; their notes say why');
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
-  return yes(`OK: values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
+  return answer(true, 'OK', `values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
 }
 
 /** Logs of which a learner lacks what no other one could give it, where all learners answer. */
@@ -202,12 +222,8 @@ function settingOf({ status: { process } }: Said): string {
   return process.quorumSetting === '' && process.quorum.startsWith('majority:') ? 'majority' : process.quorumSetting;
 }
 
-function yes(summary: string): Deciding {
-  return { canDecide: true, summary };
-}
-
-function no(summary: string): Deciding {
-  return { canDecide: false, summary };
+function answer(canDecide: boolean | null, code: DecidingCode, reason: string): Deciding {
+  return { canDecide, code, reason, summary: `${code}: ${reason}` };
 }
 
 /** All acceptors, in order of their ids, and whether each takes part. */
@@ -297,7 +313,7 @@ function isReady(said: Said | string): boolean {
 }
 
 /** A reason for not being ready begins with the name of its check. */
-function failsCheck({ status: { process } }: Said, check: string): boolean {
+export function failsCheck({ status: { process } }: Said, check: string): boolean {
   return process?.notReady.some((reason) => reason.startsWith(`${check}: `)) ?? false;
 }
 

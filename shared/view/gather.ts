@@ -78,11 +78,15 @@ export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Prom
     return { place, id: idOf(said) ?? id, said };
   } catch (error) {
     const why = messageOf(error);
-    const isOther = error instanceof ClientError && error.code === 'UNIMPLEMENTED';
+    const isOther = isUnimplemented(error);
     return { place, id, said: why, isOther, ...(why.includes(NO_ADDRESS) ? { absent: 'missing' } : {}) };
   } finally {
     connection?.close();
   }
+}
+
+function isUnimplemented(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'UNIMPLEMENTED';
 }
 
 /** What gRPC says of a name that has no address, as that of a pod which was not started. */
@@ -128,7 +132,11 @@ async function pages<L extends { readonly log: string }>(
 ): Promise<L[]> {
   const found: L[] = [];
   for (let after = ''; found.length < wanted.logsMax;) {
-    const { logs, more } = await ask(after);
+    const { logs, more } = await ask(after).catch((error: unknown) => {
+      // A member in another language may tell its status and nothing more.
+      if (isUnimplemented(error)) return { logs: [], more: false };
+      throw error;
+    });
     found.push(...logs);
     const last = logs[logs.length - 1];
     if (!more || last === undefined) break;

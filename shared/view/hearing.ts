@@ -6,6 +6,8 @@ import type { Said } from './member.ts';
 
 /** Where a message is due about every second, so long without one is silence. Milliseconds. */
 const SILENT_MS = 4_000;
+/** Where a setting makes messages rarer, silence is this many of its intervals without one. */
+const SILENT_INTERVALS = 3;
 
 export const ON_WIRE: Readonly<Record<RoleName, Role>> = {
   acceptor: Role.ROLE_ACCEPTOR,
@@ -20,7 +22,8 @@ export function linkOf({ status }: Said, role: RoleName, id: number): Link | und
 
 /** Whether messages arrive on one of this member's links. */
 export function isHeard(hearer: Said, link: Link): boolean {
-  return link.connected && ((link.heardMsAgo ?? 0) < SILENT_MS || !isDue(hearer, link));
+  const silentMs = Math.max(SILENT_MS, SILENT_INTERVALS * (link.intervalMs ?? 0));
+  return link.connected && ((link.heardMsAgo ?? 0) < silentMs || !isDue(hearer, link));
 }
 
 function isDue(hearer: Said, { role, roundTripUs }: Link): boolean {

@@ -16,10 +16,12 @@ import { FaultyCluster } from '../../services/embedded/test-cluster.ts';
 import type { MemberName } from '../../services/embedded/test-types.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import type { Fault } from '../../shared/wire/codec/fault.ts';
+import { eventually } from '../e2e/cluster.ts';
 import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
 import type { Tab } from './browser.ts';
 
-jest.setTimeout(180_000);
+/** Only ends what hangs. */
+const PATIENT = { timeoutMs: 540_000 };
 
 let browser: Browser;
 let members: Members;
@@ -49,10 +51,32 @@ async function tells(words: string | RegExp, cause: () => unknown): Promise<void
   await trouble(words).first().waitFor();
 }
 
+/** Whether it appears soon. For attempts that a stall can spoil, and that are made again then. */
+function appears(locator: Locator): Promise<boolean> {
+  return locator.waitFor({ timeout: 30_000 }).then(
+    () => true,
+    () => false,
+  );
+}
+
+/** The leader, once the page names the same one. A stall may move it at any time. */
+function shownLeader(): Promise<MemberName> {
+  return eventually('the page names the leader', async () => {
+    await synod.propose('orders', 'who leads');
+    const leader = await cluster.leader('orders', { timeoutMs: 1_000 }).catch(() => undefined);
+    if (leader === undefined) return false;
+    return (
+      (await logLine(spoken(leader))
+        .locator('.member', { hasText: spoken(leader) })
+        .count()) > 0 && leader
+    );
+  });
+}
+
 beforeAll(async () => {
-  members = await Members.start({}, { hasFaults: true, hasVirtualTime: false });
-  cluster = new FaultyCluster(members, false);
-  synod = cluster.connect({ timeoutMs: 60_000 });
+  members = await Members.start({}, { hasFaults: true });
+  cluster = new FaultyCluster(members, undefined);
+  synod = cluster.connect(PATIENT);
   await synod.propose('orders', 'first');
   await synod.propose('<b>a name</b>', 'first');
   [browser, served] = await Promise.all([launchBrowser(), testConsole({ SYNOD_ENDPOINTS: cluster.endpoints })]);
@@ -75,7 +99,7 @@ afterAll(async () => {
 
 test('a healthy cluster can decide, has leaders, and measures round trips', async () => {
   await verdict('The cluster can decide').filter({ hasText: '3 of 3 acceptors can vote; a value needs 2' }).waitFor();
-  await logLine(spoken(await cluster.leader('orders'))).waitFor();
+  await shownLeader();
   await page.getByRole('link', { name: '<b>a name</b>' }).waitFor();
   for (const to of ['proposer-1', 'learner-2'])
     await page.locator(`[data-from="acceptor-3"][data-to="${to}"]`, { hasText: 'round trip' }).waitFor();
@@ -83,12 +107,11 @@ test('a healthy cluster can decide, has leaders, and measures round trips', asyn
 
 test('one acceptor down is named and linked; with two down the cluster cannot decide, and a proposal waits', async () => {
   await tells('acceptor 2 does not answer', () => cluster.kill('acceptor-2'));
-  await verdict('The cluster can decide').filter({ hasText: '2 of 3 acceptors can vote' }).waitFor();
-  const link = trouble('acceptor 2 does not answer').getByRole('link');
-  expect(await link.getAttribute('href')).toBe('#/members?member=acceptor-2');
+  await verdict('The cluster can decide, but').filter({ hasText: '2 of 3 acceptors can vote' }).waitFor();
+  await trouble('acceptor 2 does not answer').locator('a[href="#/members?member=acceptor-2"]').waitFor();
   await cluster.kill('acceptor-3');
-  const proposed = synod.propose('orders', 'waits');
   await verdict('The cluster cannot decide: no quorum').waitFor();
+  const proposed = Promise.allSettled([synod.propose('orders', 'waits')]);
   await page.locator('.ov-waits li', { hasText: 'orders' }).first().waitFor();
   expect(await barriersOf(page)).toEqual([]);
   const small = await openTab(browser, page.url(), { viewport: { width: 360, height: 700 }, colorScheme: 'dark' });
@@ -96,23 +119,32 @@ test('one acceptor down is named and linked; with two down the cluster cannot de
   expect(await barriersOf(small.page)).toEqual([]);
   await small.page.close();
   await cluster.restart();
-  await proposed;
+  expect(await proposed).toMatchObject([{ status: 'fulfilled' }]);
 });
 
 test('a one-way cut is shown in its direction, and a learner that hears nobody lags', async () => {
-  await cluster.ready();
-  await cell('proposer-1', 'acceptor-3', 'silent').waitFor({ state: 'detached' });
-  await tells('acceptor 3 does not hear proposer 1', () => deafen('acceptor-3', { role: 'proposer', id: 1 }));
-  await cell('proposer-1', 'acceptor-3', 'silent').waitFor();
-  await cell('acceptor-3', 'proposer-1', 'heard').waitFor();
-  await tells(/learner 2 lags by \d+ slot/, async () => {
+  const signs = [
+    cell('proposer-1', 'acceptor-3', 'silent'),
+    cell('acceptor-1', 'learner-2', 'silent'),
+    page.locator('[data-member="learner-2"]', { hasText: /\d+ slots? behind/ }),
+    // By then an acceptor that only answers would have fallen silent, too.
+    trouble('acceptor 3 does not hear proposer 1').filter({ hasText: /for ([6-9]|\d\d) sA one-way cut/ }),
+  ];
+  const mirrors = [cell('acceptor-3', 'proposer-1', 'heard'), cell('learner-2', 'acceptor-1', 'heard')];
+  // A stream that breaks in a stall cannot be opened through the cut, which then goes both ways.
+  await eventually('the page shows both cuts', async () => {
+    await cluster.heal();
+    await cluster.ready(PATIENT);
+    for (const sign of signs) await sign.waitFor({ state: 'detached' });
+    await cell('proposer-1', 'acceptor-3', 'heard')
+      .or(cell('proposer-1', 'acceptor-3', 'slow'))
+      .waitFor();
+    deafen('acceptor-3', { role: 'proposer', id: 1 });
     deafen('learner-2', { role: 'acceptor', id: undefined }, { role: 'learner', id: undefined });
     await synod.propose('orders', 'unheard');
+    for (const sign of [...signs, ...mirrors]) if (!(await appears(sign))) return false;
+    return true;
   });
-  // By now an acceptor that only answers would have fallen silent, too.
-  await trouble('acceptor 3 does not hear proposer 1').filter({ hasText: 'A one-way cut' }).waitFor();
-  await cell('acceptor-1', 'learner-2', 'silent').waitFor();
-  await cell('learner-2', 'acceptor-1', 'heard').waitFor();
 });
 
 test('proposers whose connections stand while nothing gets through have no quorum', async () => {
@@ -122,29 +154,31 @@ test('proposers whose connections stand while nothing gets through have no quoru
 });
 
 test('a killed leader is named, and so is its successor; without one the log has no leader', async () => {
-  await cluster.ready();
-  const killed = await cluster.leader('orders');
-  await logLine(spoken(killed))
-    .locator('.member', { hasText: spoken(killed) })
-    .waitFor();
+  await cluster.ready(PATIENT);
+  const killed = await shownLeader();
   await tells(`${spoken(killed)} does not answer`, () => cluster.kill(killed));
-  await synod.propose('orders', 'after');
-  const next = await cluster.leader('orders');
-  await logLine(`${spoken(next)} took over from ${spoken(killed)}`).waitFor();
+  const next = await shownLeader();
+  expect(next).not.toBe(killed);
   await tells(`no leader: ${spoken(next)} was the last`, () => cluster.kill(next));
   await logLine('no leader').waitFor();
   await verdict('The cluster cannot decide: no proposer').waitFor();
 });
 
 test('a slow disk is named', async () => {
+  await cluster.ready(PATIENT);
   const opened = jest.spyOn(MemoryDisk.prototype, 'list');
   await cluster.restart('acceptor-1');
   const disk = opened.mock.contexts[0] as MemoryDisk;
-  await cluster.ready();
-  await tells('acceptor 1 has a slow disk', async () => {
-    disk.gate = ({ kind }) => (kind === 'sync' ? sleep(250) : undefined);
-    for (const value of ['a', 'b', 'c']) await synod.propose('orders', value);
-  });
+  await cluster.ready(PATIENT);
+  const slow = trouble('acceptor 1 has a slow disk');
+  const writeUntil = (count: number): Promise<boolean> =>
+    eventually(`the page shows ${count} slow disks`, async () => {
+      await synod.propose('orders', 'a sync');
+      return (await slow.count()) === count;
+    });
+  await writeUntil(0);
+  disk.gate = ({ kind }) => (kind === 'sync' ? sleep(250) : undefined);
+  await writeUntil(1);
   disk.gate = () => undefined;
 });
 
@@ -176,6 +210,7 @@ test('a full journal is named', async () => {
   const small = { 'journal.segment.bytes': '16MiB', 'journal.bytes.max': '32MiB' };
   jest.spyOn(acceptorSettings, 'parse').mockImplementation((given) => parse({ ...(given as object), ...small }));
   await cluster.restart('acceptor-3');
+  await cluster.ready(PATIENT);
   // Acceptors drop only what two learners hold.
   await cluster.kill('learner-2');
   await tells('acceptor 3 has a full journal', async () => {

@@ -56,19 +56,19 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);
   const members = await gather(context, wantedOf(options, logsMax));
   const later = laterOf(members);
-  const deciding = decidingOf(members, context.endpoints.notFound);
+  const { canDecide, summary } = decidingOf(members, context.endpoints.notFound);
   // A change needs a cluster that works. In any other, all that a spare says may matter.
-  const spares = context.json || deciding.canDecide !== true ? [] : waitingSpares(members);
+  const spares = context.json || canDecide !== true ? [] : waitingSpares(members);
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
   const rows = members.map((member) =>
     inConfiguration(memberRow(member, options.all ?? false), member, configuration, spares.includes(member)),
   );
   const logs = logRows(members).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');
-  if (context.json) context.io.out(JSON.stringify({ ...deciding, configuration, members: rows, logs }));
+  if (context.json) context.io.out(JSON.stringify({ canDecide, summary, configuration, members: rows, logs }));
   else if (!nobody) {
     const sheet = new Sheet(context.io);
-    sheet.say(deciding.summary);
+    sheet.say(summary);
     sheet.say('');
     const head = ['role', 'address', 'state', 'up', 'logs', 'leads', 'on disk'];
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
@@ -90,7 +90,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
       context.io.out(`and ${String(known - logs.length)} of Synod's own logs (--all)`);
   }
   if (nobody) return nobodyAnswers(context, members);
-  return deciding.canDecide === false ? EXIT.refused : OK;
+  return canDecide === false ? EXIT.refused : OK;
 }
 
 export async function logs(options: StatusOptions, context: Context): Promise<number> {

@@ -39,7 +39,7 @@ function headLines({ overMs, proposers, deciding }: View, at: number, columns: n
   const left = `synodctl top${live ? '   q ends' : ''}`;
   const right = `${over}   ${timeText(at)}`;
   const width = Math.min(columns, 80);
-  const isFine = deciding.summary.startsWith('OK');
+  const isFine = deciding.code === 'OK';
   return [
     left + right.padStart(Math.max(1, width - left.length)),
     `proposals/s:  ${sums.join('   ')}`,

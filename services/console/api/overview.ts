@@ -13,7 +13,7 @@ export function keyOf({ role, id }: Who): string {
 
 export interface Verdict {
   readonly health: Health;
-  /** Null: the members that answer do not tell. */
+  /** Null: the members that answer do not report it, or some have not answered yet. */
   readonly canDecide: boolean | null;
   readonly title: Text;
   readonly why: Text;
@@ -55,7 +55,7 @@ export interface MemberState extends Who {
 export interface Quorum {
   readonly health: Health;
   readonly acceptors: number;
-  /** Those that can vote now. */
+  /** Those that can vote now. While the health is `unknown`, there may be more. */
   readonly voting: number;
   /** The fewest votes that choose a value. Null: not known, or it matters whose they are. */
   readonly needed: number | null;
@@ -116,6 +116,6 @@ export interface Overview {
 }
 
 export interface OverviewApi {
-  /** `at`: only for a recording, in milliseconds after its first event. Default: its end. */
+  /** Live, each look is sent whole, since its time differs. `at`: only for a recording, in milliseconds after its first event. Default: its end. */
   readonly overview: Feed<{ readonly at?: number | undefined }, Overview>;
 }

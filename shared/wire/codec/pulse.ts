@@ -15,3 +15,18 @@ export interface Pulsed {
 export function readPulse({ pulse }: { readonly pulse?: number | undefined }): Pulsed {
   return pulse === undefined ? {} : { pulse };
 }
+
+interface AcceptorFrame extends Pulsed {
+  readonly welcome: unknown;
+  readonly messages: readonly unknown[];
+  readonly configuration?: unknown;
+  readonly position?: number;
+}
+
+/** The pulse of an acceptor's frame, if it has one, and whether the frame holds nothing else. */
+export function pulseOf(frame: AcceptorFrame): { readonly value: number; readonly isAlone: boolean } | undefined {
+  const { pulse, welcome, messages, configuration, position = -1 } = frame;
+  if (pulse === undefined) return undefined;
+  const isAlone = welcome === undefined && messages.length === 0 && configuration === undefined && position < 0;
+  return { value: pulse, isAlone };
+}

@@ -71,6 +71,30 @@ test('a sync that does not end is seen while it lasts', async () => {
   expect([timed.syncingMs, took]).toEqual([0, [7_000]]);
 });
 
+test('the time of a sync is the median of the last three, or the age of one that is overdue', async () => {
+  const clock = new ManualClock();
+  const disk = new MemoryDisk();
+  const timed = timedDisk(
+    disk,
+    clock,
+    () => true,
+    () => undefined,
+  );
+  const file = await timed.open('1.seg', 'create');
+  const told: (number | undefined)[] = [];
+  for (const ms of [500, 2, 3, 400, 300]) {
+    const synced = file.sync();
+    clock.advance(ms);
+    await synced;
+    told.push(timed.syncMs);
+  }
+  expect(told).toEqual([undefined, undefined, 3, 3, 300]);
+  const synced = file.sync();
+  clock.advance(2_000);
+  expect(timed.syncMs).toBe(2_000);
+  await synced;
+});
+
 describe('a second value at a ballot', () => {
   const fast: Ballot = { round: 3, proposer: 1, incarnation: '00000000000000a1', kind: FAST };
   const classic = successor(fast);

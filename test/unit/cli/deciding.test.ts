@@ -220,7 +220,7 @@ describe('the first line of status', () => {
 
   test('says that it is not known where nobody tells of quorums', () => {
     expect(decidingOf(cluster({ setting: '' }))).toMatchObject({ canDecide: null });
-    expect(decidingOf([])).toEqual({ canDecide: null, summary: 'UNKNOWN: no member answers' });
+    expect(decidingOf([])).toMatchObject({ canDecide: null, summary: 'UNKNOWN: no member answers' });
   });
 });
 
@@ -268,8 +268,9 @@ test.each([
     said: { ...said, status: { ...said.status, ...identity(byte) } } as unknown as Said,
   });
   const others = members.filter((member) => member !== first);
-  expect(decidingOf([...others, at('a:1', 1), at('b:1', 2)])).toEqual({
+  expect(decidingOf([...others, at('a:1', 1), at('b:1', 2)])).toMatchObject({
     canDecide: true,
+    code: 'SAME ID',
     summary: `SAME ID: ${role} 1 runs at a:1 and at b:1; stop the second, or give it its own --id. OK: values can be chosen`,
   });
   expect(decidingOf([...others, at('a:1', 1), at('b:1', 1)]).summary).toBe('OK: values can be chosen');
@@ -280,7 +281,10 @@ test.each([
   ['learner', null, 'NO LEARNER: its name has no record'],
 ] as const)('all is not well if the name of the %ss leads to none', (role, canDecide, summary) => {
   const members = cluster({}).filter(({ place }) => place.role !== role);
-  expect(decidingOf(members, new Map([[role, new Error('its name has no record')]]))).toEqual({ canDecide, summary });
+  expect(decidingOf(members, new Map([[role, new Error('its name has no record')]]))).toMatchObject({
+    canDecide,
+    summary,
+  });
   expect(decidingOf(members).canDecide).toBe(true);
 });
 
@@ -290,7 +294,7 @@ test('members of two clusters are not taken for one', () => {
     const header = { cluster: member.place.role === 'learner' ? 'b' : 'a' };
     return { ...member, said: { ...said, status: { ...said.status, header } } as Said };
   });
-  expect(decidingOf(members)).toEqual({
+  expect(decidingOf(members)).toMatchObject({
     canDecide: false,
     summary: expect.stringMatching(
       /^CLUSTERS DIFFER: cluster a answers at acceptor-1:7000, .*; cluster b answers at learner-1:7000, learner-2:7000\./,

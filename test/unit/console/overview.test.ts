@@ -1,4 +1,6 @@
 /** Goal: the overview blames the right member, and only for what lasts. Method: what members say is given, and so is the time. */
+import { Server, ServerCredentials } from '@grpc/grpc-js';
+import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
@@ -8,9 +10,15 @@ import type { Traced } from '../../../shared/client/trace-merge.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { Endpoints } from '../../../shared/view/endpoints.ts';
 import type { RoleName } from '../../../shared/view/endpoints.ts';
+import { askPlace } from '../../../shared/view/gather.ts';
 import { ON_WIRE } from '../../../shared/view/hearing.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { readLine } from '../../../shared/view/trace/recording.ts';
+import {
+  AcceptorServiceService,
+  AcceptorServiceStatusResponse,
+} from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { Leading } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 
 const ROLES: Readonly<Record<string, RoleName>> = { p: 'proposer', a: 'acceptor', l: 'learner' };
 const NAMES = ['p1', 'p2', 'a1', 'a2', 'a3', 'l1', 'l2'];
@@ -22,26 +30,44 @@ interface World {
   readonly slow?: RegExp;
   readonly hasPulses?: boolean;
   readonly setting?: string;
+  /** Between members of one role. */
+  readonly intervalMs?: number;
+  /** Matches members that report no links. */
+  readonly linkless?: RegExp;
+  /** Matches members whose first request is under way. The others are not ready without them. */
+  readonly pending?: RegExp;
   /** Of one log, by the learners' names. */
   readonly applied?: Readonly<Record<string, number>>;
 }
 
-function cluster({ silent, slow, hasPulses = true, setting = 'majority', applied = {} }: World): Member[] {
+function cluster(world: World): Member[] {
+  const { silent, slow, hasPulses = true, setting = 'majority', applied = {}, intervalMs, linkless, pending } = world;
   const who = (name: string) => ({ role: ROLES[name.charAt(0)]!, id: Number(name.charAt(1)) });
   return NAMES.map((name) => {
     const { role, id } = who(name);
+    const place = { role, id, address: name, listening: true };
+    if (pending?.test(name)) return { place, id, said: 'no answer yet', absent: 'not asked' };
     const links = NAMES.filter((other) => other !== name && !/^(l.p|a.a)/.test(name + other)).map((other) => ({
       role: ON_WIRE[who(other).role],
       id: who(other).id,
       address: other,
       connected: true,
+      intervalMs: who(other).role === role ? intervalMs : undefined,
       heardMsAgo: silent?.test(`${other}>${name}`) ? 9_000 : 10,
       roundTripUs: hasPulses && role !== 'acceptor' ? (slow?.test(name + other) ? 300_000 : 500) : undefined,
     }));
-    const process = { quorumSetting: setting, notReady: [] };
-    const status = { process, links, led: 0, logs: 1, speaks: true, lost: [], stopped: [] };
+    const process = { quorumSetting: setting, notReady: pending === undefined ? [] : ['acceptors: too few'] };
+    const status = {
+      process,
+      links: linkless?.test(name) ? [] : links,
+      led: 0,
+      logs: 1,
+      speaks: true,
+      lost: [],
+      stopped: [],
+    };
     const logs = name in applied ? [{ log: 'orders', applied: applied[name], seen: 0, waitsFor: '', stopped: '' }] : [];
-    return { place: { role, id, address: name, listening: true }, id, said: { role, status, logs } as unknown as Said };
+    return { place, id, said: { role, status, logs } as unknown as Said };
   });
 }
 
@@ -77,6 +103,52 @@ test('idle acceptors of a version without pulses are not taken for silent', () =
   expect(after({ silent: /a.>/, hasPulses: false }).verdict.health).toBe('good');
 });
 
+test('an amber headline says that there are problems', () => {
+  const title = { en: 'The cluster can decide, but has 1 problem' };
+  expect(after({ silent: /p1>a3/ }).verdict).toMatchObject({ health: 'warn', title });
+});
+
+test('members of one role that are set to talk rarely are silent only after three intervals', () => {
+  const silent = /p.>p|l.>l/;
+  expect(titles(after({ silent, intervalMs: 5_000 }))).toEqual([]);
+  expect(titles(after({ silent, intervalMs: 2_000 }))).toHaveLength(2);
+});
+
+test('an acceptor that reports no links is not taken for deaf while it answers', () => {
+  const linkless = { linkless: /a1/ };
+  expect(after(linkless, linkless, linkless)).toMatchObject({ verdict: { health: 'good' }, quorum: { voting: 3 } });
+  expect(titles(after({ ...linkless, silent: /a1/ }))).toEqual([expect.stringMatching(/^acceptor 1 is cut off/)]);
+});
+
+test('an acceptor that tells its status and no logs answers', async () => {
+  const server = new Server();
+  server.addService(AcceptorServiceService, {
+    status: (_call: unknown, answer: sendUnaryData<AcceptorServiceStatusResponse>) => {
+      answer(null, { ...AcceptorServiceStatusResponse.decode(new Uint8Array()), speaks: true });
+    },
+  });
+  const port = await new Promise<number>((resolve) => {
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, bound) => {
+      resolve(bound);
+    });
+  });
+  const place = { role: 'acceptor', id: 1, address: `127.0.0.1:${port}`, listening: true } as const;
+  const reach = { endpoints: new Endpoints([place], 'a test'), timeoutMs: 240_000 };
+  const ask = (role: RoleName): Promise<Member> => askPlace({ ...place, role }, { all: true, logsMax: 10 }, reach);
+  const [acceptor, learner] = [await ask('acceptor'), await ask('learner')];
+  server.forceShutdown();
+  expect(acceptor.said).toMatchObject({ status: { speaks: true }, logs: [] });
+  expect(learner.isOther).toBe(true);
+});
+
+test.each([
+  [/p/, 'proposers 1, 2', { voting: 3 }],
+  [/a[12]/, 'acceptors 1, 2', { voting: 1, health: 'unknown' }],
+])('while %s have not answered yet, there is no verdict, and nobody is blamed', (pending, names, quorum) => {
+  const verdict = { health: 'unknown', canDecide: null, why: { en: `No answer yet from ${names}.` } };
+  expect(after({ pending })).toMatchObject({ verdict, quorum, troubles: { total: 0 } });
+});
+
 test('a slow link is a trouble only if it lasts', () => {
   const slow = { slow: /a2/ };
   expect(titles(after(slow, {}, slow))).toEqual([]);
@@ -87,6 +159,23 @@ test('a learner that is always a moment behind does not lag; one that stands sti
   const seconds = [1, 2, 3, 4, 5];
   expect(titles(after(...seconds.map((n) => ({ applied: { l1: n * 900, l2: n * 900 - 800 } }))))).toEqual([]);
   expect(titles(after(...seconds.map((n) => ({ applied: { l1: n, l2: 1 } }))))).toEqual(['learner 2 lags by 4 slots']);
+});
+
+test('a new leader is shown with the one before, and a leader that has not answered yet is not vouched for', () => {
+  const live = new Live();
+  const lineWith = (leader: number, world: World = {}): unknown => {
+    const members = cluster(world).map((member) => {
+      if (member.place.address !== `p${leader}` || typeof member.said === 'string') return member;
+      const logs = [
+        { log: 'orders', leading: Leading.LEADING_LEADS, watermark: 0, inFlight: 0, queued: 0, stopped: '' },
+      ];
+      return { ...member, said: { ...member.said, logs } as unknown as Said };
+    });
+    return live.overview(members, new Map(), START_MS).logs.shown[0];
+  };
+  expect(lineWith(1)).toMatchObject({ health: 'good', leader: 1, note: { en: '' } });
+  expect(lineWith(2)).toMatchObject({ health: 'good', leader: 2, note: { en: 'took over from proposer 1' } });
+  expect(lineWith(2, { pending: /p/, applied: { l1: 1 } })).toMatchObject({ health: 'unknown', leader: 2 });
 });
 
 test('the mark of the quorum follows the quorum system', () => {

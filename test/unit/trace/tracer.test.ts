@@ -121,6 +121,14 @@ describe('a tracer', () => {
     expect(kinds(queue.take(10))).toEqual(['voted a']);
   });
 
+  test('with stores, their logs are told, and no other internal log', () => {
+    const each = tracer();
+    const [withStores, without] = [true, false].map((stores) => each.follow({ ...EVERYTHING, idle: false, stores }));
+    for (const log of ['synod.probe.1', storeLog(1), 'a']) each.record(voted(log, 0));
+    expect(kinds(withStores!.take(10))).toEqual([`voted ${storeLog(1)}`, 'voted a']);
+    expect(kinds(without!.take(10))).toEqual(['voted a']);
+  });
+
   test('one proposal: itself, the slots that it is put in, and phase 1 of its log', () => {
     const each = tracer();
     const id = { client: CLIENT, session: 3, sequence: 2 };

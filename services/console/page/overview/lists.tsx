@@ -5,7 +5,7 @@ import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
 import { MemberName, State } from '../parts/state.tsx';
-import { count } from '../units.ts';
+import { andMore, count } from '../units.ts';
 import { Lasting } from './verdict.tsx';
 
 function LogLink({ log }: { readonly log: string }): VNode {
@@ -18,15 +18,14 @@ function LogLink({ log }: { readonly log: string }): VNode {
 
 function More({ of: { shown, total } }: { readonly of: Some<unknown> }): VNode | null {
   if (total <= shown.length) return null;
-  const more = count(total - shown.length);
-  return <p class="hint">{t(`and ${more} more: see synodctl logs`, `另有 ${more} 项：见 synodctl logs`)}</p>;
+  return <p class="hint">{andMore(total - shown.length) + t(': see synodctl logs', '：见 synodctl logs')}</p>;
 }
 
 export function Logs({ logs }: Pick<Overview, 'logs'>): VNode {
   if (logs.total === 0)
     return (
       <p class="empty">
-        {t('No log is seen. The first proposal creates one:', '没有看到日志。第一个提议会建立日志：')}{' '}
+        {t('No logs yet. The first proposal creates one:', '还没有日志。第一个提案会建立日志：')}{' '}
         <code>synodctl propose hello</code>
       </p>
     );

@@ -6,7 +6,7 @@ import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Shape, State } from '../parts/state.tsx';
 import { useSession } from '../session.ts';
-import { clock, duration } from '../units.ts';
+import { andMore, clock, duration } from '../units.ts';
 
 /** Its title is an h2. Screen readers hear it when it changes. */
 export function VerdictBanner({ verdict }: { readonly verdict: Verdict }): VNode {
@@ -35,14 +35,14 @@ export function Lasting({ since, atMs }: { readonly since: Since; readonly atMs:
 
 function Onward({ trouble: { member, log } }: { readonly trouble: Trouble }): VNode | null {
   const isLive = useSession().source === 'cluster';
-  if (log !== undefined) return <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提议')}</a>;
+  if (log !== undefined) return <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提案')}</a>;
   if (member === undefined || !isLive) return null;
   return <a href={linkTo('members', { member: keyOf(member) })}>{t('See the member', '查看该成员')}</a>;
 }
 
 export function Troubles({ overview }: { readonly overview: Pick<Overview, 'troubles' | 'atMs'> }): VNode {
   const { shown, total } = overview.troubles;
-  if (total === 0) return <p class="empty">{t('No trouble is seen.', '未发现问题。')}</p>;
+  if (total === 0) return <p class="empty">{t('No problems found.', '未发现问题。')}</p>;
   return (
     <ol class="ov-troubles">
       {shown.map((trouble) => (
@@ -54,9 +54,7 @@ export function Troubles({ overview }: { readonly overview: Pick<Overview, 'trou
           </p>
         </li>
       ))}
-      {total > shown.length && (
-        <li class="muted">{t(`and ${total - shown.length} more`, `另有 ${total - shown.length} 项`)}</li>
-      )}
+      {total > shown.length && <li class="muted">{andMore(total - shown.length)}</li>}
     </ol>
   );
 }

@@ -1,11 +1,10 @@
 /** The overview: can the cluster decide, and who is the trouble. */
 import type { VNode } from 'preact';
-import { useRef } from 'preact/hooks';
 import type { Overview } from '../../api/overview.ts';
 import { useAddress } from '../address.ts';
 import { t } from '../language.ts';
 import { Await, Card } from '../parts/card.tsx';
-import { useFeed } from '../requests.ts';
+import { useFeed, useKept } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { Logs, Waits } from './lists.tsx';
 import { Matrix, MatrixLegend } from './matrix.tsx';
@@ -18,19 +17,18 @@ export function OverviewView(): VNode {
   const at = useSession().source === 'recording' && wanted >= 0 && Number.isFinite(wanted) ? wanted : undefined;
   const { value, failure } = useFeed('overview', { at });
   // While the slider moves, the moment before stays until the next has come.
-  const last = useRef(value);
-  last.current = value ?? last.current;
+  const kept = useKept(value);
   return (
     <>
       <h1 class="unseen">{t('Overview', '概览')}</h1>
-      <Await loaded={{ value: last.current, failure }}>{(overview) => <Body overview={overview} at={at} />}</Await>
+      <Await loaded={{ value: kept, failure }}>{(overview) => <Body overview={overview} at={at} />}</Await>
     </>
   );
 }
 
 function Body({ overview, at }: { readonly overview: Overview; readonly at: number | undefined }): VNode {
   const { span } = overview;
-  const troubles = t('Troubles', '问题');
+  const troubles = t('Problems', '问题');
   return (
     <>
       <VerdictBanner verdict={overview.verdict} />
@@ -56,7 +54,7 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
             <Logs logs={overview.logs} />
           </Card>
           {span === undefined && (
-            <Card title={t('What waits', '什么在等待')}>
+            <Card title={t('Waiting', '等待中')}>
               <Waits overview={overview} />
             </Card>
           )}

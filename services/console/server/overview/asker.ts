@@ -8,8 +8,15 @@ import type { Reach } from '../../../../shared/view/reach.ts';
 export const LOGS_MAX = 100;
 /** How long a look waits for a request that it began. Milliseconds. */
 const PATIENCE_MS = 300;
-/** An older answer stands in for nothing. Milliseconds. */
+/** An older answer stands in for no new request. Milliseconds. */
 const KEPT_MS = 4_000;
+
+const NO_ANSWER_YET = 'no answer yet';
+
+/** Its first request is still under way, so it is neither up nor down. */
+export function isPending({ said }: Member): boolean {
+  return said === NO_ANSWER_YET;
+}
 
 export class Asker {
   readonly #ask: typeof askPlace;
@@ -22,7 +29,8 @@ export class Asker {
   }
 
   gather(reach: Reach): Promise<Member[]> {
-    for (const [key, { at }] of this.#answers) if (performance.now() - at > KEPT_MS) this.#answers.delete(key);
+    for (const [key, { at }] of this.#answers)
+      if (!this.#asking.has(key) && performance.now() - at > KEPT_MS) this.#answers.delete(key);
     return gather(reach, { all: true, logsMax: LOGS_MAX }, async (place, ...how) => {
       const key = `${place.role} ${place.address}`;
       if (!this.#asking.has(key)) {
@@ -33,7 +41,7 @@ export class Asker {
         });
         await Promise.race([answered, sleep(PATIENCE_MS)]);
       }
-      return this.#answers.get(key)?.member ?? { place, id: place.id, said: 'no answer yet', absent: 'not asked' };
+      return this.#answers.get(key)?.member ?? { place, id: place.id, said: NO_ANSWER_YET, absent: 'not asked' };
     });
   }
 }

@@ -15,7 +15,7 @@ export interface Finding extends Pick<Trouble, 'kind' | 'log' | 'title' | 'detai
   readonly forMs?: number | undefined;
 }
 
-/** A sync from which a disk is slow. Milliseconds. */
+/** A disk counts as slow if a sync takes this long. Milliseconds. */
 const SLOW_SYNC_MS = 100;
 
 interface Kind {

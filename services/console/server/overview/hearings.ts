@@ -5,10 +5,11 @@ import type { Link } from '../../../../shared/wire/gen/synod/v1/common.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Hearing, Who } from '../../api/overview.ts';
 import { text } from '../route.ts';
+import { isPending } from './asker.ts';
 import type { Finding } from './findings.ts';
 import { about, isSame, msText, nameOf } from './words.ts';
 
-/** A round trip from which a link is slow. Milliseconds. */
+/** A link counts as slow if a round trip takes this long. Milliseconds. */
 const SLOW_MS = 100;
 
 export function whoOf({ place: { role }, id }: Member): Who {
@@ -39,8 +40,9 @@ function hearingOf(speaker: Member, hearer: Member, nowMs: number): Hearing {
   // A learner keeps no record of proposers. If one gets its answers, the questions arrive.
   const isAsked = pair.from.role === 'proposer' && pair.to.role === 'learner';
   const link = isAsked ? back : linkAt(hearer, speaker);
-  // An acceptor lists only those that have a stream to it.
-  if (link === undefined) return { ...pair, state: pair.to.role === 'acceptor' ? 'silent' : 'unknown' };
+  // An acceptor lists only those that have a stream to it. One in another language may list nobody, and still answer.
+  const lacksStream = pair.to.role === 'acceptor' && back?.isHeard !== true && !isPending(speaker);
+  if (link === undefined) return { ...pair, state: lacksStream ? 'silent' : 'unknown' };
   if (!link.isHeard) {
     if (isAsked) return { ...pair, state: 'unknown' };
     return { ...pair, state: 'silent', ...(link.heardMsAgo !== undefined && { sinceMs: nowMs - link.heardMsAgo }) };

@@ -1,19 +1,19 @@
 /** The overview of a running cluster, from what its members say now and said a moment ago. */
-import { decidingOf, votersOf } from '../../../../shared/view/deciding.ts';
+import { decidingOf, failsCheck, votersOf } from '../../../../shared/view/deciding.ts';
 import type { RoleName } from '../../../../shared/view/endpoints.ts';
 import type { Member } from '../../../../shared/view/member.ts';
 import { countText } from '../../../../shared/view/text.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { MemberState, Overview, Trouble } from '../../api/overview.ts';
+import type { MemberState, Overview, Trouble, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
-import { LOGS_MAX } from './asker.ts';
+import { LOGS_MAX, isPending } from './asker.ts';
 import { memberFindings, stateOf, troublesOf } from './findings.ts';
 import { hearingsOf, linkFindings, whoOf } from './hearings.ts';
 import { Lasting } from './lasting.ts';
 import { LogWatch, waitsOf } from './logs.ts';
-import { quorumOf, verdictOf } from './verdict.ts';
-import { NOTHING, byRoleAndId, firstOf, isSame, msText } from './words.ts';
+import { pendingVerdict, quorumOf, verdictOf } from './verdict.ts';
+import { NOTHING, NO_ANSWER, byRoleAndId, firstOf, isSame, msText } from './words.ts';
 
 export const SHOWN = { troubles: 6, logs: 12, waits: 8 } as const;
 /** After so long without a look, what the last one saw says nothing of what lasts. Milliseconds. */
@@ -35,10 +35,16 @@ export class Live {
       ...linkFindings(hearings, away, nowMs),
       ...logs.findings,
     ];
-    const voters = votersOf(all);
-    const quorum = quorumOf(voters);
+    const pending = members.filter(isPending).map(whoOf);
+    // No vote is counted on that has not been seen.
+    const voters = votersOf(all.map((member) => (isPending(member) ? { ...member, absent: 'missing' } : member)));
+    const quorum = quorumOf(voters, pending);
     const troubles = troublesOf(findings, this.#lasting);
-    const causes = troubles.filter((trouble) => !isEffect(trouble, troubles, voters.isEnough));
+    const lacking = voters.isEnough ? [] : members.filter(lacksAcceptors).map(whoOf);
+    // Those that are not ready may only wait for those that have not answered.
+    const causes = troubles.filter(
+      (trouble) => trouble.kind !== 'not-ready' || (pending.length === 0 && !isEffect(trouble, troubles, lacking)),
+    );
     const stateFor = (member: Member): MemberState => ({
       ...whoOf(member),
       ...(stateOf(whoOf(member), causes) ?? untroubled(member)),
@@ -47,7 +53,7 @@ export class Live {
     });
     return {
       atMs: nowMs,
-      verdict: verdictOf(decidingOf(all, notFound), quorum, causes),
+      verdict: pending.length > 0 ? pendingVerdict(pending) : verdictOf(decidingOf(all, notFound), quorum, causes),
       troubles: firstOf(causes, SHOWN.troubles),
       members: members.map(stateFor),
       quorum,
@@ -70,19 +76,25 @@ function isAway({ said }: Member): boolean {
   return typeof said === 'string' || (said.role === 'acceptor' && !said.status.speaks);
 }
 
-/** A member is not ready because of another trouble of its own, or because acceptors are missing. */
-function isEffect({ kind, member, detail }: Trouble, troubles: readonly Trouble[], hasQuorum: boolean): boolean {
-  if (kind !== 'not-ready' || member === undefined) return false;
-  const causes = troubles.filter((other) => other.kind !== 'not-ready');
-  if (causes.some((other) => isSame(other.member, member))) return true;
-  return !hasQuorum && causes.length > 0 && detail.en.startsWith('acceptors: ');
+function lacksAcceptors({ said }: Member): boolean {
+  return typeof said !== 'string' && failsCheck(said, 'acceptors');
 }
 
-function untroubled({ said }: Member): Pick<MemberState, 'health' | 'word'> {
+/** A member is not ready because of another trouble of its own, or because it is among those `lacking` a quorum. */
+function isEffect({ member }: Trouble, troubles: readonly Trouble[], lacking: readonly Who[]): boolean {
+  if (member === undefined) return false;
+  const causes = troubles.filter((other) => other.kind !== 'not-ready');
+  if (causes.some((other) => isSame(other.member, member))) return true;
+  return causes.length > 0 && lacking.some((each) => isSame(each, member));
+}
+
+function untroubled(member: Member): Pick<MemberState, 'health' | 'word'> {
+  const { said } = member;
+  if (isPending(member)) return { health: 'unknown', word: NO_ANSWER };
   if (typeof said === 'string') return { health: 'unknown', word: text('not known', '未知') };
   // It is not to blame, so it must not catch the eye.
   return (said.status.process?.notReady.length ?? 0) > 0
-    ? { health: 'unknown', word: text('waits', '等待中') }
+    ? { health: 'unknown', word: text('waiting', '等待中') }
     : { health: 'good', word: text('ready', '就绪') };
 }
 

@@ -10,11 +10,11 @@ import { keyOf } from '../../api/overview.ts';
 import type { LogLine, Wait, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
-import { LOGS_MAX } from './asker.ts';
+import { LOGS_MAX, isPending } from './asker.ts';
 import type { Finding } from './findings.ts';
 import { whoOf } from './hearings.ts';
 import type { Lasting } from './lasting.ts';
-import { NOTHING, about, logName, quoted } from './words.ts';
+import { NOTHING, NO_ANSWER, about, logName, quoted } from './words.ts';
 
 /** A learner lags if it lacks what was chosen this long ago. Milliseconds. */
 const LAG_MS = 3_000;
@@ -69,6 +69,8 @@ export class LogWatch {
     if (last !== undefined) this.#leaders.set(log, { last, before });
     const line = { log, ballot, chosen: chosenOf(row) };
     const proposer = members.find(({ place, id }) => place.role === 'proposer' && id === last);
+    if (proposer !== undefined && isPending(proposer))
+      return { ...line, health: 'unknown', leader: proposer.id, note: NO_ANSWER };
     const isAsked = proposer !== undefined && proposer.absent !== 'not asked';
     // Acceptors go on naming a leader that is gone.
     if (named !== undefined && (!isAsked || claims.some(({ leading }) => leading === Leading.LEADING_LEADS)))
@@ -153,7 +155,7 @@ function leaderless(orphans: readonly Orphan[]): Finding[] {
       length === 1
         ? text(`The log ${name} has`, `日志 ${name} `)
         : text(`The log ${name} and ${length - 1} more have`, `${name} 等 ${length} 个日志`);
-    const why = isLost ? about(member, 'was the last', '是上一任') : about(member, 'tries in vain', '竞选未果');
+    const why = isLost ? about(member, 'was the last', '是上一任') : about(member, 'cannot get elected', '竞选未果');
     const detail = isLost
       ? text('It does not answer, and no other proposer has taken over.', '它没有应答，也没有别的提议者接任。')
       : text(
@@ -208,7 +210,7 @@ function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Te
     .map(({ log, leading, watermark, inFlight, queued }) => ({
       log,
       at: `${leading === Leading.LEADING_LEADS} ${watermark}`,
-      what: text(countText(inFlight + queued, 'proposal'), `${inFlight + queued} 个提议`),
+      what: text(countText(inFlight + queued, 'proposal'), `${inFlight + queued} 个提案`),
       forWhat:
         leading !== Leading.LEADING_LEADS
           ? text('a leader', '领导者')

@@ -1,14 +1,16 @@
 /** The verdict of `synodctl status` as a headline, and the quorum in words. */
-import type { Deciding, Voters } from '../../../../shared/view/deciding.ts';
+import type { Deciding, DecidingCode, Voters } from '../../../../shared/view/deciding.ts';
+import { countText } from '../../../../shared/view/text.ts';
 import { bitCount } from '../../../../shared/paxos/quorum/quorum.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { Quorum, Trouble, Verdict } from '../../api/overview.ts';
+import type { Quorum, Trouble, Verdict, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import { nameOf, quoted } from './words.ts';
 
-/** By the words that begin a summary. */
-const REASONS: Readonly<Record<string, Text>> = {
+const REASONS: Readonly<Record<DecidingCode, Text | undefined>> = {
+  OK: undefined,
+  UNKNOWN: undefined,
   'NO QUORUM': text('no quorum', '达不到法定人数'),
   'NO ROOM': text('journals are full', 'journal 已写满'),
   'NO PROPOSER': text('no proposer', '没有提议者'),
@@ -21,9 +23,12 @@ const REASONS: Readonly<Record<string, Text>> = {
   'SAME ID': text('two members have the same id', '两个成员的 id 相同'),
 };
 
-export function verdictOf({ canDecide, summary }: Deciding, quorum: Quorum, troubles: readonly Trouble[]): Verdict {
-  const [, code = '', rest = summary] = /^([A-Z ]+): (.*)$/s.exec(summary) ?? [];
-  const reason = REASONS[code];
+export function verdictOf(
+  { canDecide, code, reason: rest }: Deciding,
+  quorum: Quorum,
+  troubles: readonly Trouble[],
+): Verdict {
+  const reason = code === 'OK' ? problemsText(troubles.length) : REASONS[code];
   const head =
     canDecide === null
       ? text('It is not known whether the cluster can decide', '不知道集群能否做出决定')
@@ -41,6 +46,21 @@ export function verdictOf({ canDecide, summary }: Deciding, quorum: Quorum, trou
   return { health, canDecide, title, why: text(why.en + look.en, why.zh + look.zh) };
 }
 
+/** The console has just begun to look, and these members have neither answered nor run out of time. */
+export function pendingVerdict(pending: readonly Who[]): Verdict {
+  const names = nameOf(...pending);
+  return {
+    health: 'unknown',
+    canDecide: null,
+    title: text('Checking whether the cluster can decide', '正在检查集群能否做出决定'),
+    why: text(`No answer yet from ${names.en}.`, `${names.zh} 尚未应答。`),
+  };
+}
+
+function problemsText(count: number): Text | undefined {
+  return count === 0 ? undefined : text(`has ${countText(count, 'problem')}`, `有 ${count} 个问题`);
+}
+
 /** Those with the first kind of trouble: the others are often its effects. */
 function lookAt(troubles: readonly Trouble[]): Text {
   const first = troubles.flatMap(({ kind, member }) => (kind === troubles[0]?.kind ? (member ?? []) : []));
@@ -49,11 +69,15 @@ function lookAt(troubles: readonly Trouble[]): Text {
   return text(` Look at ${names.en}.`, `请查看${names.zh}。`);
 }
 
-export function quorumOf({ ids, voting: { length: voting }, quorum, isEnough }: Voters): Quorum {
+/** `pending`: members that have not answered yet. */
+export function quorumOf(
+  { ids, voting: { length: voting }, quorum, isEnough }: Voters,
+  pending: readonly Who[],
+): Quorum {
   const acceptors = ids.length;
   const can = text(`${voting} of ${acceptors} acceptors can vote`, `${acceptors} 个接受者中有 ${voting} 个可以投票`);
   if (quorum === undefined) {
-    const words = text('The members do not tell one quorum system.', '成员没有给出一致的法定人数。');
+    const words = text('The members do not report one and the same quorum system.', '成员没有给出一致的法定人数。');
     return { health: 'unknown', acceptors, voting, needed: null, words };
   }
   const fewest = Math.min(...quorum.minimal('phase2').map(bitCount));
@@ -62,14 +86,15 @@ export function quorumOf({ ids, voting: { length: voting }, quorum, isEnough }: 
   const needs = isBySize
     ? text(`a value needs ${fewest}`, `选定一个值需要 ${fewest} 个`)
     : text(
-        `they are ${isEnough ? 'a' : 'no'} quorum (${quorum.name})`,
+        `they are ${isEnough ? 'a' : 'not a'} quorum (${quorum.name})`,
         `它们${isEnough ? '' : '不'}构成法定人数（${quorum.name}）`,
       );
+  const size = { acceptors, voting, needed: isBySize ? fewest : null };
+  const awaited = pending.filter(({ role }) => role === 'acceptor');
+  if (awaited.length > 0) return { health: 'unknown', ...size, words: pendingVerdict(awaited).why };
   return {
     health: isEnough ? (voting === acceptors ? 'good' : 'warn') : 'bad',
-    acceptors,
-    voting,
-    needed: isBySize ? fewest : null,
+    ...size,
     words: text(`${can.en}; ${needs.en}.`, `${can.zh}；${needs.zh}。`),
   };
 }

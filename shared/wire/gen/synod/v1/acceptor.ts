@@ -291,8 +291,8 @@ export interface SessionResponse {
     | Configuration
     | undefined;
   /**
-   * In a frame of its own, and only on a stream that has brought a pulse: that pulse, or 0 while no further one comes. So a cut in one
-   * direction can be told from a cut in both.
+   * Only on a stream that has brought a pulse: that pulse, or 0 while no further one comes. So a cut in one direction can be told from
+   * a cut in both. It may have a frame of its own, or share one.
    */
   pulse?: number | undefined;
 }
@@ -549,7 +549,7 @@ export interface JournalStatus {
   hasRoom: boolean;
   /** For people: what keeps the oldest segment from being deleted. */
   keptBecause: string;
-  /** How long a sync takes now, in microseconds: the median of the last three, or the age of one that is overdue. Absent: none yet. */
+  /** How long a sync takes now, in microseconds: the median of the last three, or the age of one that is overdue. Absent: too few yet. */
   syncUs?: number | undefined;
 }
 

@@ -226,7 +226,11 @@ export interface Link {
     | string
     | undefined;
   /** The last round trip, in microseconds. Absent: none was measured. Where it is present, a message is due about every second. */
-  roundTripUs?: number | undefined;
+  roundTripUs?:
+    | number
+    | undefined;
+  /** Between two proposers or two learners: how often a message is due by this member's settings, in milliseconds. */
+  intervalMs?: number | undefined;
 }
 
 function createBaseBallot(): Ballot {
@@ -939,6 +943,7 @@ function createBaseLink(): Link {
     queuedBytes: 0,
     doubt: undefined,
     roundTripUs: undefined,
+    intervalMs: undefined,
   };
 }
 
@@ -967,6 +972,9 @@ export const Link: MessageFns<Link> = {
     }
     if (message.roundTripUs !== undefined) {
       writer.uint32(64).uint64(message.roundTripUs);
+    }
+    if (message.intervalMs !== undefined) {
+      writer.uint32(72).uint64(message.intervalMs);
     }
     return writer;
   },
@@ -1046,6 +1054,14 @@ export const Link: MessageFns<Link> = {
             }
 
             message.roundTripUs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.intervalMs = longToNumber(reader.uint64());
             continue;
           }
         }

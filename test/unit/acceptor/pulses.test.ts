@@ -1,0 +1,99 @@
+/** Goal: pulses cost a stream little, and nothing else in a frame depends on them. Method: both ends alone, with a clock moved by hand. */
+import { EventEmitter } from 'node:events';
+import { describe, expect, test } from '@jest/globals';
+import { Echo } from '../../../services/acceptor/echo.ts';
+import { MemberStream } from '../../../shared/platform/member.ts';
+import type { Member, MemberPorts } from '../../../shared/platform/member.ts';
+import { encodePulse, pulseOf } from '../../../shared/wire/codec/pulse.ts';
+import {
+  FollowRequest,
+  FollowResponse,
+  SessionRequest,
+  SessionResponse,
+} from '../../../shared/wire/gen/synod/v1/acceptor.ts';
+import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { raw } from '../../../shared/wire/raw.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
+
+test('one encoding of a pulse serves all four kinds of frames', () => {
+  for (const frame of [SessionRequest, SessionResponse, FollowRequest, FollowResponse])
+    expect(frame.decode(encodePulse(7)).pulse).toBe(7);
+});
+
+describe('an echo', () => {
+  function rig({ isRead }: { readonly isRead: boolean }) {
+    const clock = new ManualClock();
+    const sent: (number | undefined)[] = [];
+    const unread: (() => void)[] = [];
+    const write = (frame: Buffer, done: () => void): void => {
+      sent.push(SessionResponse.decode(frame).pulse);
+      if (isRead) done();
+      else unread.push(done);
+    };
+    return { clock, sent, unread, echo: new Echo({ write }, clock) };
+  }
+
+  test('sends nothing to a peer that sent no pulse', () => {
+    const { clock, sent } = rig({ isRead: true });
+    clock.advance(60_000);
+    expect([sent, clock.waiting]).toEqual([[], 0]);
+  });
+
+  test('sends pulses back, its own while none comes, and nothing once it is stopped', () => {
+    const { clock, sent, echo } = rig({ isRead: true });
+    for (const pulse of [7, 8]) {
+      echo.answer(pulse);
+      clock.advance(1_000);
+    }
+    expect(sent).toEqual([7, 8]);
+    clock.advance(2_000);
+    echo.stop();
+    expect(clock.waiting).toBe(0);
+    clock.advance(60_000);
+    expect(sent).toEqual([7, 8, 0, 0]);
+  });
+
+  test('keeps one frame at most for a peer that does not read', () => {
+    const { clock, sent, unread, echo } = rig({ isRead: false });
+    for (const pulse of [7, 8]) echo.answer(pulse);
+    clock.advance(60_000);
+    expect([sent, clock.waiting]).toEqual([[7], 1]);
+    unread[0]!();
+    echo.answer(9);
+    expect(sent).toEqual([7, 9]);
+  });
+});
+
+test('a frame that has a pulse keeps its welcome, its messages and its configuration', () => {
+  type Frame = Parameters<typeof pulseOf>[0];
+  const nothing = (): void => undefined;
+  const call = Object.assign(new EventEmitter(), { write: () => true });
+  const [answered, passed]: [number[], Frame[]] = [[], []];
+  const member = {
+    ...{ role: 'acceptor', id: 1, connection: { bidi: () => call }, heard: nothing, works: nothing },
+    answered: (sentAt: number) => answered.push(sentAt),
+  };
+  const alone: Frame = { welcome: undefined, messages: [], pulse: 0 };
+  const shared: Frame[] = [
+    { ...alone, welcome: {} },
+    { ...alone, messages: ['a vote'], pulse: 5_000 },
+    { ...alone, position: 0 },
+    { ...alone, configuration: {} },
+  ];
+  const frames = [...shared, alone, { ...alone, position: -1, pulse: 6_000 }];
+  new MemberStream(member as unknown as Member, { clock: new ManualClock() } as unknown as MemberPorts, {
+    method: raw(AcceptorServiceService.session),
+    hello: () => Buffer.alloc(0),
+    frame: (messages: readonly Buffer[]) => Buffer.concat(messages),
+    bytesOf: () => 0,
+    queueBytesMax: 100,
+    onDown: nothing,
+    read: (bytes): Frame => frames[bytes[0]!]!,
+    pulse: pulseOf,
+    welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: 1 }),
+    onFrame: (frame) => passed.push(frame),
+  }).start();
+  for (const at of frames.keys()) call.emit('data', Buffer.of(at));
+  expect(passed).toEqual(shared);
+  expect(answered).toEqual([5, 6]);
+});
