@@ -70,9 +70,10 @@ export class Links {
     this.learners.close();
   }
 
-  /** For `Status.links`. */
-  rows(heartbeatMs: number): Link[] {
-    const peers = this.peers.links().map((link) => ({ ...link, intervalMs: Math.ceil(heartbeatMs) }));
+  /** For `Status.links`. `heartbeatMs`: the interval to report for other proposers. Default: none. */
+  rows(heartbeatMs?: number): Link[] {
+    const intervalMs = heartbeatMs === undefined ? undefined : Math.ceil(heartbeatMs);
+    const peers = this.peers.links().map((link) => ({ ...link, intervalMs }));
     return [...this.acceptors.links(), ...peers, ...this.learners.links()];
   }
 
