@@ -126,6 +126,12 @@ export interface Voters {
   readonly quorum: QuorumSystem | undefined;
   /** They are enough to choose a value. */
   readonly isEnough: boolean;
+  /** The same for each proposer that answers. */
+  readonly proposers: readonly {
+    readonly id: number;
+    readonly voting: readonly number[];
+    readonly isEnough: boolean;
+  }[];
 }
 
 /** Which acceptors can vote now. */
@@ -135,10 +141,14 @@ export function votersOf(all: readonly Member[]): Voters {
   const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
   const able = ids.filter((id) => acceptors.get(id) === true && !full.includes(id));
   const isEnough = (some: readonly number[]): boolean => quorum?.isPhase2(maskOf(ids, some)) ?? false;
-  const [voting = able] = reachedByProposers(members)
-    .map((reached) => able.filter((id) => reached.includes(id)))
+  const proposers = reachedByProposers(members).map(({ id, reached }) => {
+    const own = able.filter((each) => reached.includes(each));
+    return { id, voting: own, isEnough: isEnough(own) };
+  });
+  const [voting = able] = proposers
+    .map((each) => each.voting)
     .sort((a, b) => Number(isEnough(b)) - Number(isEnough(a)) || b.length - a.length);
-  return { ids, voting, quorum, isEnough: isEnough(voting) };
+  return { ids, voting, quorum, isEnough: isEnough(voting), proposers };
 }
 
 function judge(
@@ -176,8 +186,9 @@ function judge(
   )
     return answer(false, 'NO ROOM', `${countText(full.length, ids.length, 'acceptor', 'full')}; nothing can be chosen`);
   if (proposers.all) return answer(false, 'NO PROPOSER', `${proposers.text}; nothing can be proposed`);
-  const reached = reachedByProposers(members).map((some) => maskOf(ids, some));
-  if (reached.length > 0 && !reached.some((mask) => quorum.isPhase2(mask)))
+  const answering = reachedByProposers(members);
+  const connected = answering.filter(({ reached }) => quorum.isPhase2(maskOf(ids, reached)));
+  if (answering.length > 0 && connected.length === 0)
     return answer(false, 'NO QUORUM', 'no proposer is connected to enough acceptors; nothing can be chosen');
   if (!quorum.isPhase1(maskOf(ids, up)))
     return isLed
@@ -201,6 +212,9 @@ function judge(
       `no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
     );
   if (isNoneReady) return answer(null, 'NOT READY', 'no proposer is ready, so proposals may fail; their notes say why');
+  // Each of the checks above may have been passed by another proposer.
+  if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
+    return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
   return answer(true, 'OK', `values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
 }
@@ -262,16 +276,19 @@ function heardBy(said: Said): number[] {
 }
 
 /** For each proposer that answers, the acceptors that it hears and that do not say that they miss it. */
-function reachedByProposers(members: readonly Member[]): number[][] {
+function reachedByProposers(members: readonly Member[]): { id: number; reached: number[]; lacksLearner: boolean }[] {
   const misses = (acceptor: number, proposer: number): boolean =>
     members.some(({ id, said }) => {
       if (id !== acceptor || typeof said === 'string' || said.role !== 'acceptor') return false;
       const link = linkOf(said, 'proposer', proposer);
       return link !== undefined && !isHeard(said, link);
     });
-  return members.flatMap(({ id, said }) =>
-    typeof said !== 'string' && said.role === 'proposer' ? [heardBy(said).filter((each) => !misses(each, id))] : [],
-  );
+  return members.flatMap(({ id, said }) => {
+    if (typeof said === 'string' || said.role !== 'proposer') return [];
+    const learners = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
+    const lacksLearner = learners.length > 0 && !learners.some((link) => isHeard(said, link));
+    return [{ id, reached: heardBy(said).filter((each) => !misses(each, id)), lacksLearner }];
+  });
 }
 
 /** Positions in the list of all ids, as quorum systems take them. */

@@ -103,6 +103,15 @@ test('idle acceptors of a version without pulses are not taken for silent', () =
   expect(after({ silent: /a.>/, hasPulses: false }).verdict.health).toBe('good');
 });
 
+test('it does not suffice that one proposer reaches the acceptors, and another the learners', () => {
+  expect(decidingOf(cluster({ silent: /l.>p1|a.>p2/ }))).toMatchObject({ canDecide: null, code: 'NOT READY' });
+  expect(decidingOf(cluster({ silent: /l.>p2|a.>p2/ })).code).toBe('OK');
+});
+
+test('a proposer that reaches fewer acceptors than another is named', () => {
+  expect(after({ silent: /p1>a3/ }).quorum.words.en).toMatch(/^3 of 3 .* Proposer 1 reaches 2 of them\.$/);
+});
+
 test('an amber headline says that there are problems', () => {
   const title = { en: 'The cluster can decide, but has 1 problem' };
   expect(after({ silent: /p1>a3/ }).verdict).toMatchObject({ health: 'warn', title });
@@ -161,7 +170,7 @@ test('a learner that is always a moment behind does not lag; one that stands sti
   expect(titles(after(...seconds.map((n) => ({ applied: { l1: n, l2: 1 } }))))).toEqual(['learner 2 lags by 4 slots']);
 });
 
-test('a new leader is shown with the one before, and a leader that has not answered yet is not vouched for', () => {
+test('a new leader is shown with the one before; one without a quorum, or without an answer yet, is not green', () => {
   const live = new Live();
   const lineWith = (leader: number, world: World = {}): unknown => {
     const members = cluster(world).map((member) => {
@@ -175,6 +184,7 @@ test('a new leader is shown with the one before, and a leader that has not answe
   };
   expect(lineWith(1)).toMatchObject({ health: 'good', leader: 1, note: { en: '' } });
   expect(lineWith(2)).toMatchObject({ health: 'good', leader: 2, note: { en: 'took over from proposer 1' } });
+  expect(lineWith(2, { silent: /a.>p2/ })).toMatchObject({ health: 'bad', leader: 2, note: { en: 'no quorum' } });
   expect(lineWith(2, { pending: /p/, applied: { l1: 1 } })).toMatchObject({ health: 'unknown', leader: 2 });
 });
 

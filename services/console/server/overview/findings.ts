@@ -31,7 +31,8 @@ const KINDS: Readonly<Record<TroubleKind, Kind>> = {
   down: { health: 'bad', word: text('down', '无应答'), afterMs: 0 },
   full: { health: 'bad', word: text('full', '已写满'), afterMs: 0 },
   stopped: { health: 'bad', word: text('log stopped', '日志已停止'), afterMs: 0 },
-  cut: { health: 'bad', word: text('link cut', '链路中断'), afterMs: 2_000 },
+  // A member that hangs looks cut off until the console's request to it has run out of time.
+  cut: { health: 'bad', word: text('link cut', '链路中断'), afterMs: 4_000 },
   leaderless: { health: 'bad', word: text('no leader', '没有领导者'), afterMs: 1_500 },
   'slow-disk': { health: 'warn', word: text('slow disk', '磁盘慢'), afterMs: 1_000 },
   'slow-link': { health: 'warn', word: text('slow link', '链路慢'), afterMs: 2_000 },

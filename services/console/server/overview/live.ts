@@ -28,17 +28,22 @@ export class Live {
     this.#lasting.next(nowMs);
     const members = membersOf(all);
     const hearings = hearingsOf(members, nowMs);
-    const logs = this.#logs.look(members, nowMs);
+    const pending = members.filter(isPending).map(whoOf);
+    // Only acceptors that have answered count.
+    const voters = votersOf(all.map((member) => (isPending(member) ? { ...member, absent: 'missing' } : member)));
+    const quorum = quorumOf(voters, pending);
+    const powerless = quorum.health === 'unknown' ? [] : voters.proposers.filter(({ isEnough }) => !isEnough);
+    const logs = this.#logs.look(
+      members,
+      nowMs,
+      powerless.map(({ id }) => id),
+    );
     const away = members.filter(isAway).map(whoOf);
     const findings = [
       ...members.flatMap((member) => memberFindings(member, hearings, nowMs)),
       ...linkFindings(hearings, away, nowMs),
       ...logs.findings,
     ];
-    const pending = members.filter(isPending).map(whoOf);
-    // No vote is counted on that has not been seen.
-    const voters = votersOf(all.map((member) => (isPending(member) ? { ...member, absent: 'missing' } : member)));
-    const quorum = quorumOf(voters, pending);
     const troubles = troublesOf(findings, this.#lasting);
     const lacking = voters.isEnough ? [] : members.filter(lacksAcceptors).map(whoOf);
     // Those that are not ready may only wait for those that have not answered.
@@ -102,6 +107,8 @@ function factOf({ said }: Member, lag: number | undefined): Text {
   if (typeof said === 'string') return NOTHING;
   if (said.role === 'proposer')
     return text(`leads ${countText(said.status.led, 'log')}`, `领导 ${said.status.led} 个日志`);
+  if (said.role === 'learner' && lag === undefined && said.logs.length >= LOGS_MAX)
+    return text(`keeps up in the first ${LOGS_MAX} logs`, `前 ${LOGS_MAX} 个日志没有落后`);
   if (said.role === 'learner')
     return lag === undefined
       ? text('keeps up', '没有落后')

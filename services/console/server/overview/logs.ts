@@ -40,7 +40,8 @@ export class LogWatch {
   /** How far each log was chosen at earlier looks, the oldest first. */
   readonly #past: { readonly atMs: number; readonly chosen: ReadonlyMap<string, number> }[] = [];
 
-  look(members: readonly Member[], nowMs: number): Logs {
+  /** `powerless`: the ids of proposers that reach no quorum. */
+  look(members: readonly Member[], nowMs: number, powerless: readonly number[]): Logs {
     // Beyond these, a member's list may have ended.
     const rows = logRows(members)
       .slice(0, LOGS_MAX)
@@ -49,7 +50,11 @@ export class LogWatch {
     this.#leaders = new Map();
     const orphans: Orphan[] = [];
     const claims = claimsOf(members);
-    const lines = rows.map((row) => this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans));
+    const lines = rows.map((row): LogLine => {
+      const line = this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans);
+      const isStuck = line.leader !== null && powerless.includes(line.leader);
+      return isStuck ? { ...line, health: 'bad', note: text('no quorum', '达不到法定人数') } : line;
+    });
     const findings = leaderless(orphans);
     const lags = this.#lags(rows, members, nowMs, findings);
     return { lines: sortedLines(lines), findings, lags };

@@ -6,7 +6,7 @@ import { keyOf } from '../../api/overview.ts';
 import type { Quorum, Trouble, Verdict, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
-import { nameOf, quoted } from './words.ts';
+import { NOTHING, nameOf, quoted } from './words.ts';
 
 const REASONS: Readonly<Record<DecidingCode, Text | undefined>> = {
   OK: undefined,
@@ -71,7 +71,7 @@ function lookAt(troubles: readonly Trouble[]): Text {
 
 /** `pending`: members that have not answered yet. */
 export function quorumOf(
-  { ids, voting: { length: voting }, quorum, isEnough }: Voters,
+  { ids, voting: { length: voting }, quorum, isEnough, proposers }: Voters,
   pending: readonly Who[],
 ): Quorum {
   const acceptors = ids.length;
@@ -92,9 +92,19 @@ export function quorumOf(
   const size = { acceptors, voting, needed: isBySize ? fewest : null };
   const awaited = pending.filter(({ role }) => role === 'acceptor');
   if (awaited.length > 0) return { health: 'unknown', ...size, words: pendingVerdict(awaited).why };
+  const [least] = proposers
+    .filter((each) => each.voting.length < voting)
+    .sort((a, b) => a.voting.length - b.voting.length);
+  const fewer =
+    least === undefined
+      ? NOTHING
+      : text(
+          ` Proposer ${least.id} reaches ${least.voting.length} of them.`,
+          `提议者 ${least.id} 只能联系到其中 ${least.voting.length} 个。`,
+        );
   return {
     health: isEnough ? (voting === acceptors ? 'good' : 'warn') : 'bad',
     ...size,
-    words: text(`${can.en}; ${needs.en}.`, `${can.zh}；${needs.zh}。`),
+    words: text(`${can.en}; ${needs.en}.${fewer.en}`, `${can.zh}；${needs.zh}。${fewer.zh}`),
   };
 }
