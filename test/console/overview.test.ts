@@ -214,7 +214,8 @@ test('a full journal is named', async () => {
   // Acceptors drop only what two learners hold.
   await cluster.kill('learner-2');
   await tells('acceptor 3 has a full journal', async () => {
-    for (let i = 0; i < 40 && (await trouble('full journal').count()) === 0; i++)
+    // An acceptor that is slow for a moment may miss some of them.
+    for (let i = 0; i < 200 && (await trouble('full journal').count()) === 0; i++)
       await synod.propose(`large-${i % 4}`, Buffer.alloc(1_000_000));
   });
   await verdict('2 of 3 acceptors can vote').waitFor();

@@ -48,7 +48,9 @@ function Tile({ member, tools }: { readonly member: MemberState; readonly tools:
     <li class={`ov-tile ${member.health}`} data-member={keyOf(member)}>
       {isLive ? <a href={linkTo('members', { member: keyOf(member) })}>{name}</a> : name}
       <State health={member.health}>{said(member.word)}</State>
-      <span class="ov-fact">{said(member.fact)}</span>
+      <span class="ov-fact" title={said(member.fact)}>
+        {said(member.fact)}
+      </span>
       {tools !== undefined && <div class="row">{tools(member)}</div>}
     </li>
   );

@@ -74,9 +74,14 @@ export function memberFindings(each: Member, hearings: readonly Hearing[], nowMs
       member,
       forMs: heardAt.length === 0 ? undefined : nowMs - Math.max(...heardAt),
       title: about(member, 'does not answer', '没有应答'),
-      detail: text(quoted(said.includes(place.address) ? said : `${place.address}: ${said}`)),
+      detail: sentence(said.includes(place.address) ? said : `${place.address}: ${said}`),
     },
   ];
+}
+
+/** What a member said, with a full stop: a link follows it. */
+function sentence(said: string): Text {
+  return text(quoted(said).replace(/(?<![.…])$/, '.'));
 }
 
 function diskFindings(member: Who, { status: { journal } }: Said & { role: 'acceptor' }): Finding[] {
@@ -112,12 +117,12 @@ function stoppedFindings(member: Who, said: Said): Finding[] {
         : [];
   if (first === undefined) return [];
   const title = about(member, `has stopped the log ${logName(first.log)}`, `停止了日志 ${logName(first.log)}`);
-  return [{ kind: 'stopped', member, title, detail: text(quoted(first.reason)) }];
+  return [{ kind: 'stopped', member, title, detail: sentence(first.reason) }];
 }
 
 function readinessFindings(member: Who, said: Said): Finding[] {
   const silent = said.role === 'acceptor' && !said.status.speaks ? [said.status.silentBecause] : [];
   const [reason] = [...silent, ...(said.status.process?.notReady ?? [])];
   if (reason === undefined) return [];
-  return [{ kind: 'not-ready', member, title: about(member, 'is not ready', '未就绪'), detail: text(quoted(reason)) }];
+  return [{ kind: 'not-ready', member, title: about(member, 'is not ready', '未就绪'), detail: sentence(reason) }];
 }

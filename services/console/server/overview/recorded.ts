@@ -4,6 +4,7 @@ import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import type { Recording } from '../../../../shared/view/trace/recording.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Hearing, LogLine, MemberState, Overview, Quorum, Verdict, Who } from '../../api/overview.ts';
+import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import { stateOf, troublesOf } from './findings.ts';
 import { linkFindings, talk } from './hearings.ts';
@@ -56,12 +57,16 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
   const states = members.map((member): MemberState => {
     const seenAt = lastSeen.get(keyOf(member));
     const trouble = stateOf(member, troubles);
-    const ago = seenAt === undefined ? undefined : msText(atMs - seenAt);
+    const ago = seenAt === undefined ? undefined : agoText(atMs - seenAt);
     return {
       ...member,
       health: trouble?.health ?? (ago === undefined ? 'unknown' : 'good'),
-      word: trouble ? text('silent', '无声') : ago === undefined ? text('not seen', '未出现') : text('seen', '已出现'),
-      fact: ago === undefined ? NOTHING : text(`${ago} ago`, `${ago} 前`),
+      word: trouble
+        ? text('silent link', '链路无声')
+        : ago === undefined
+          ? text('not seen', '未出现')
+          : text('seen', '已出现'),
+      fact: ago ?? NOTHING,
       counts: member.role === 'acceptor' && ago !== undefined && trouble === undefined,
     };
   });
@@ -78,16 +83,20 @@ export function recordedOverview(recording: Recording, at = Infinity): Overview 
   };
 }
 
+function agoText(ms: number): Text {
+  return ms < 1 ? text('just now', '刚才') : text(`${msText(ms)} ago`, `${msText(ms)} 前`);
+}
+
 function verdictOf(events: readonly Event[], remark: string | undefined, atMs: number): Verdict {
   const chosen = events.findLast(({ kind }) => kind === 'chosen' || kind === 'learned');
-  const ago = msText(atMs - (chosen?.wallMs ?? 0));
+  const ago = agoText(atMs - (chosen?.wallMs ?? 0));
   return {
     health: 'unknown',
     canDecide: null,
     title:
       chosen === undefined
         ? text('No value has been chosen so far', '至此还没有值被选定')
-        : text(`The last value was chosen ${ago} before`, `最近一个值在 ${ago} 前被选定`),
+        : text(`At this moment, the last value was chosen ${ago.en}`, `在这一时刻，最近一个值选定于 ${ago.zh}`),
     why:
       remark === undefined
         ? text('A recording shows what happened, not what was possible.', '记录只说明发生了什么，不说明什么是可能的。')
