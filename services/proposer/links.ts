@@ -70,9 +70,11 @@ export class Links {
     this.learners.close();
   }
 
-  /** For `Status.links`. */
-  rows(): Link[] {
-    return [...this.acceptors.links(), ...this.peers.links(), ...this.learners.links()];
+  /** For `Status.links`. `heartbeatMs`: the interval to report for other proposers. Default: none. */
+  rows(heartbeatMs?: number): Link[] {
+    const intervalMs = heartbeatMs === undefined ? undefined : Math.ceil(heartbeatMs);
+    const peers = this.peers.links().map((link) => ({ ...link, intervalMs }));
+    return [...this.acceptors.links(), ...peers, ...this.learners.links()];
   }
 
   /** The other proposers, which should find this start; undefined while the directory has not been read yet. */

@@ -13,20 +13,41 @@ import type { Member, Said } from './member.ts';
 export interface Deciding {
   /** Null: the members that answer do not tell. */
   readonly canDecide: boolean | null;
+  readonly code: DecidingCode;
+  /** What follows the code in the summary. */
+  readonly reason: string;
   /** One line for a person. */
   readonly summary: string;
 }
+
+export type DecidingCode =
+  | 'OK'
+  | 'UNKNOWN'
+  | 'NO QUORUM'
+  | 'NO ROOM'
+  | 'NO PROPOSER'
+  | 'NO LEARNER'
+  | 'NO ELECTIONS'
+  | 'NOT READY'
+  | 'VALUES MISSING'
+  | 'QUORUMS DIFFER'
+  | 'CLUSTERS DIFFER'
+  | 'SAME ID';
 
 /** `notFound`: why the name of a role led to no member. */
 export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error> = new Map()): Deciding {
   const clusters = clustersOf(members);
   if (clusters.length > 1)
-    return no(`CLUSTERS DIFFER: ${clusters.join('; ')}. Check the endpoints, and --cluster of these members`);
+    return answer(
+      false,
+      'CLUSTERS DIFFER',
+      `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
+    );
   const verdict = verdictOf(members);
-  const { canDecide, summary } = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
+  const found = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
   const twice = sameIds(members).join(', ');
-  if (twice === '') return { canDecide, summary };
-  return { canDecide, summary: `SAME ID: ${twice}; stop the second, or give it its own --id. ${summary}` };
+  if (twice === '') return found;
+  return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
 }
 
 /** The cluster ids in the answers, each with the addresses that gave it. */
@@ -44,8 +65,8 @@ function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName,
   const why = (role: RoleName): string | undefined =>
     members.some(({ place }) => place.role === role) ? undefined : notFound.get(role)?.message;
   const [proposers, learners] = [why('proposer'), why('learner')];
-  if (proposers !== undefined) return no(`NO PROPOSER: ${proposers}`);
-  return learners === undefined ? undefined : { canDecide: null, summary: `NO LEARNER: ${learners}` };
+  if (proposers !== undefined) return answer(false, 'NO PROPOSER', proposers);
+  return learners === undefined ? undefined : answer(null, 'NO LEARNER', learners);
 }
 
 /** Ids under which several processes answer. One process that answers at two addresses counts once. */
@@ -71,13 +92,12 @@ function identityOf(said: Said): Uint8Array | undefined {
 }
 
 function verdictOf(all: readonly Member[]): Deciding {
-  if (all.every((member) => typeof member.said === 'string'))
-    return { canDecide: null, summary: 'UNKNOWN: no member answers' };
+  if (all.every((member) => typeof member.said === 'string')) return answer(null, 'UNKNOWN', 'no member answers');
   const { members, said, settings, acceptors, quorum } = inForce(all);
   if (settings.size > 1)
-    return no('QUORUMS DIFFER: members with different quorum systems refuse one another; see below');
+    return answer(false, 'QUORUMS DIFFER', 'members with different quorum systems refuse one another; see below');
   if (quorum === undefined)
-    return { canDecide: null, summary: 'UNKNOWN: the members that answer do not tell whether there is a quorum' };
+    return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
   return judge(quorum, acceptors, members, said);
 }
 
@@ -106,6 +126,12 @@ export interface Voters {
   readonly quorum: QuorumSystem | undefined;
   /** They are enough to choose a value. */
   readonly isEnough: boolean;
+  /** The same for each proposer that answers. */
+  readonly proposers: readonly {
+    readonly id: number;
+    readonly voting: readonly number[];
+    readonly isEnough: boolean;
+  }[];
 }
 
 /** Which acceptors can vote now. */
@@ -115,10 +141,14 @@ export function votersOf(all: readonly Member[]): Voters {
   const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
   const able = ids.filter((id) => acceptors.get(id) === true && !full.includes(id));
   const isEnough = (some: readonly number[]): boolean => quorum?.isPhase2(maskOf(ids, some)) ?? false;
-  const [voting = able] = reachedByProposers(members)
-    .map((reached) => able.filter((id) => reached.includes(id)))
+  const proposers = reachedByProposers(members).map(({ id, reached }) => {
+    const own = able.filter((each) => reached.includes(each));
+    return { id, voting: own, isEnough: isEnough(own) };
+  });
+  const [voting = able] = proposers
+    .map((each) => each.voting)
     .sort((a, b) => Number(isEnough(b)) - Number(isEnough(a)) || b.length - a.length);
-  return { ids, voting, quorum, isEnough: isEnough(voting) };
+  return { ids, voting, quorum, isEnough: isEnough(voting), proposers };
 }
 
 function judge(
@@ -144,7 +174,7 @@ function judge(
   const learners = awayOf('learner', members, (each) => quorum.isPhase1(maskOf(ids, heardBy(each))));
   // A log that is led goes on where nobody can be elected.
   const isLed = said.some((each) => each.role === 'proposer' && each.status.led > 0);
-  if (!quorum.isPhase2(maskOf(ids, up))) return no(`NO QUORUM: ${silent}; nothing can be chosen`);
+  if (!quorum.isPhase2(maskOf(ids, up))) return answer(false, 'NO QUORUM', `${silent}; nothing can be chosen`);
   const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
   if (
     !quorum.isPhase2(
@@ -154,35 +184,39 @@ function judge(
       ),
     )
   )
-    return no(`NO ROOM: ${countText(full.length, ids.length, 'acceptor', 'full')}; nothing can be chosen`);
-  if (proposers.all) return no(`NO PROPOSER: ${proposers.text}; nothing can be proposed`);
-  const reached = reachedByProposers(members).map((some) => maskOf(ids, some));
-  if (reached.length > 0 && !reached.some((mask) => quorum.isPhase2(mask)))
-    return no('NO QUORUM: no proposer is connected to enough acceptors; nothing can be chosen');
+    return answer(false, 'NO ROOM', `${countText(full.length, ids.length, 'acceptor', 'full')}; nothing can be chosen`);
+  if (proposers.all) return answer(false, 'NO PROPOSER', `${proposers.text}; nothing can be proposed`);
+  const answering = reachedByProposers(members);
+  const connected = answering.filter(({ reached }) => quorum.isPhase2(maskOf(ids, reached)));
+  if (answering.length > 0 && connected.length === 0)
+    return answer(false, 'NO QUORUM', 'no proposer is connected to enough acceptors; nothing can be chosen');
   if (!quorum.isPhase1(maskOf(ids, up)))
     return isLed
-      ? yes(`NO ELECTIONS: ${silent}; logs with a leader go on, and no other leader can be elected`)
-      : no(`NO QUORUM: ${silent}, and no log has a leader; nothing can be chosen`);
+      ? answer(true, 'NO ELECTIONS', `${silent}; logs with a leader go on, and no other leader can be elected`)
+      : answer(false, 'NO QUORUM', `${silent}, and no log has a leader; nothing can be chosen`);
   // Pulses may get through while votes do not, and earlier versions send none. A proposer finds that out with its probes.
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
-    return no('NO QUORUM: no proposer gets answers from enough acceptors; nothing can be chosen');
+    return answer(false, 'NO QUORUM', 'no proposer gets answers from enough acceptors; nothing can be chosen');
   if (learners.all) {
     const why = learners.text === '' ? 'none is connected to enough acceptors' : learners.text;
-    return (isLed ? yes : no)(`NO LEARNER: ${why}; nothing can be read, and no new leader can begin`);
+    return answer(isLed, 'NO LEARNER', `${why}; nothing can be read, and no new leader can begin`);
   }
   // One that lacks learners, or is not found yet, may still choose values.
   const isNoneReady = awayOf('proposer', members, isReady).all;
   const lost = lostLogs(members);
   if (lost.length > 0)
-    return {
+    return answer(
       // Other logs go on.
-      canDecide: isNoneReady ? null : true,
-      summary: `VALUES MISSING: no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
-    };
-  if (isNoneReady)
-    return { canDecide: null, summary: 'NOT READY: no proposer is ready, so proposals may fail; their notes say why' };
+      isNoneReady ? null : true,
+      'VALUES MISSING',
+      `no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
+    );
+  if (isNoneReady) return answer(null, 'NOT READY', 'no proposer is ready, so proposals may fail; their notes say why');
+  // Each of the checks above may have been passed by another proposer.
+  if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
+    return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
-  return yes(`OK: values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
+  return answer(true, 'OK', `values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
 }
 
 /** Logs of which a learner lacks what no other one could give it, where all learners answer. */
@@ -202,12 +236,8 @@ function settingOf({ status: { process } }: Said): string {
   return process.quorumSetting === '' && process.quorum.startsWith('majority:') ? 'majority' : process.quorumSetting;
 }
 
-function yes(summary: string): Deciding {
-  return { canDecide: true, summary };
-}
-
-function no(summary: string): Deciding {
-  return { canDecide: false, summary };
+function answer(canDecide: boolean | null, code: DecidingCode, reason: string): Deciding {
+  return { canDecide, code, reason, summary: `${code}: ${reason}` };
 }
 
 /** All acceptors, in order of their ids, and whether each takes part. */
@@ -246,16 +276,19 @@ function heardBy(said: Said): number[] {
 }
 
 /** For each proposer that answers, the acceptors that it hears and that do not say that they miss it. */
-function reachedByProposers(members: readonly Member[]): number[][] {
+function reachedByProposers(members: readonly Member[]): { id: number; reached: number[]; lacksLearner: boolean }[] {
   const misses = (acceptor: number, proposer: number): boolean =>
     members.some(({ id, said }) => {
       if (id !== acceptor || typeof said === 'string' || said.role !== 'acceptor') return false;
       const link = linkOf(said, 'proposer', proposer);
       return link !== undefined && !isHeard(said, link);
     });
-  return members.flatMap(({ id, said }) =>
-    typeof said !== 'string' && said.role === 'proposer' ? [heardBy(said).filter((each) => !misses(each, id))] : [],
-  );
+  return members.flatMap(({ id, said }) => {
+    if (typeof said === 'string' || said.role !== 'proposer') return [];
+    const learners = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
+    const lacksLearner = learners.length > 0 && !learners.some((link) => isHeard(said, link));
+    return [{ id, reached: heardBy(said).filter((each) => !misses(each, id)), lacksLearner }];
+  });
 }
 
 /** Positions in the list of all ids, as quorum systems take them. */
@@ -297,7 +330,7 @@ function isReady(said: Said | string): boolean {
 }
 
 /** A reason for not being ready begins with the name of its check. */
-function failsCheck({ status: { process } }: Said, check: string): boolean {
+export function failsCheck({ status: { process } }: Said, check: string): boolean {
   return process?.notReady.some((reason) => reason.startsWith(`${check}: `)) ?? false;
 }
 

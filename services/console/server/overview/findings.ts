@@ -15,7 +15,7 @@ export interface Finding extends Pick<Trouble, 'kind' | 'log' | 'title' | 'detai
   readonly forMs?: number | undefined;
 }
 
-/** A sync from which a disk is slow. Milliseconds. */
+/** A disk counts as slow if a sync takes this long. Milliseconds. */
 const SLOW_SYNC_MS = 100;
 
 interface Kind {
@@ -31,7 +31,8 @@ const KINDS: Readonly<Record<TroubleKind, Kind>> = {
   down: { health: 'bad', word: text('down', '无应答'), afterMs: 0 },
   full: { health: 'bad', word: text('full', '已写满'), afterMs: 0 },
   stopped: { health: 'bad', word: text('log stopped', '日志已停止'), afterMs: 0 },
-  cut: { health: 'bad', word: text('link cut', '链路中断'), afterMs: 2_000 },
+  // A member that hangs looks cut off until the console's request to it has run out of time.
+  cut: { health: 'bad', word: text('link cut', '链路中断'), afterMs: 4_000 },
   leaderless: { health: 'bad', word: text('no leader', '没有领导者'), afterMs: 1_500 },
   'slow-disk': { health: 'warn', word: text('slow disk', '磁盘慢'), afterMs: 1_000 },
   'slow-link': { health: 'warn', word: text('slow link', '链路慢'), afterMs: 2_000 },
@@ -73,9 +74,14 @@ export function memberFindings(each: Member, hearings: readonly Hearing[], nowMs
       member,
       forMs: heardAt.length === 0 ? undefined : nowMs - Math.max(...heardAt),
       title: about(member, 'does not answer', '没有应答'),
-      detail: text(quoted(said.includes(place.address) ? said : `${place.address}: ${said}`)),
+      detail: sentence(said.includes(place.address) ? said : `${place.address}: ${said}`),
     },
   ];
+}
+
+/** What a member said, with a full stop: a link follows it. */
+function sentence(said: string): Text {
+  return text(quoted(said).replace(/(?<![.…])$/, '.'));
 }
 
 function diskFindings(member: Who, { status: { journal } }: Said & { role: 'acceptor' }): Finding[] {
@@ -111,12 +117,12 @@ function stoppedFindings(member: Who, said: Said): Finding[] {
         : [];
   if (first === undefined) return [];
   const title = about(member, `has stopped the log ${logName(first.log)}`, `停止了日志 ${logName(first.log)}`);
-  return [{ kind: 'stopped', member, title, detail: text(quoted(first.reason)) }];
+  return [{ kind: 'stopped', member, title, detail: sentence(first.reason) }];
 }
 
 function readinessFindings(member: Who, said: Said): Finding[] {
   const silent = said.role === 'acceptor' && !said.status.speaks ? [said.status.silentBecause] : [];
   const [reason] = [...silent, ...(said.status.process?.notReady ?? [])];
   if (reason === undefined) return [];
-  return [{ kind: 'not-ready', member, title: about(member, 'is not ready', '未就绪'), detail: text(quoted(reason)) }];
+  return [{ kind: 'not-ready', member, title: about(member, 'is not ready', '未就绪'), detail: sentence(reason) }];
 }

@@ -10,11 +10,11 @@ import { keyOf } from '../../api/overview.ts';
 import type { LogLine, Wait, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
-import { LOGS_MAX } from './asker.ts';
+import { LOGS_MAX, isPending } from './asker.ts';
 import type { Finding } from './findings.ts';
 import { whoOf } from './hearings.ts';
 import type { Lasting } from './lasting.ts';
-import { NOTHING, about, logName, quoted } from './words.ts';
+import { NOTHING, NO_ANSWER, about, logName, quoted } from './words.ts';
 
 /** A learner lags if it lacks what was chosen this long ago. Milliseconds. */
 const LAG_MS = 3_000;
@@ -40,7 +40,8 @@ export class LogWatch {
   /** How far each log was chosen at earlier looks, the oldest first. */
   readonly #past: { readonly atMs: number; readonly chosen: ReadonlyMap<string, number> }[] = [];
 
-  look(members: readonly Member[], nowMs: number): Logs {
+  /** `powerless`: the ids of proposers that reach no quorum. */
+  look(members: readonly Member[], nowMs: number, powerless: readonly number[]): Logs {
     // Beyond these, a member's list may have ended.
     const rows = logRows(members)
       .slice(0, LOGS_MAX)
@@ -49,7 +50,11 @@ export class LogWatch {
     this.#leaders = new Map();
     const orphans: Orphan[] = [];
     const claims = claimsOf(members);
-    const lines = rows.map((row) => this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans));
+    const lines = rows.map((row): LogLine => {
+      const line = this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans);
+      const isStuck = line.leader !== null && powerless.includes(line.leader);
+      return isStuck ? { ...line, health: 'bad', note: text('no quorum', '达不到法定人数') } : line;
+    });
     const findings = leaderless(orphans);
     const lags = this.#lags(rows, members, nowMs, findings);
     return { lines: sortedLines(lines), findings, lags };
@@ -69,6 +74,8 @@ export class LogWatch {
     if (last !== undefined) this.#leaders.set(log, { last, before });
     const line = { log, ballot, chosen: chosenOf(row) };
     const proposer = members.find(({ place, id }) => place.role === 'proposer' && id === last);
+    if (proposer !== undefined && isPending(proposer))
+      return { ...line, health: 'unknown', leader: proposer.id, note: NO_ANSWER };
     const isAsked = proposer !== undefined && proposer.absent !== 'not asked';
     // Acceptors go on naming a leader that is gone.
     if (named !== undefined && (!isAsked || claims.some(({ leading }) => leading === Leading.LEADING_LEADS)))
@@ -153,7 +160,7 @@ function leaderless(orphans: readonly Orphan[]): Finding[] {
       length === 1
         ? text(`The log ${name} has`, `日志 ${name} `)
         : text(`The log ${name} and ${length - 1} more have`, `${name} 等 ${length} 个日志`);
-    const why = isLost ? about(member, 'was the last', '是上一任') : about(member, 'tries in vain', '竞选未果');
+    const why = isLost ? about(member, 'was the last', '是上一任') : about(member, 'cannot get elected', '竞选未果');
     const detail = isLost
       ? text('It does not answer, and no other proposer has taken over.', '它没有应答，也没有别的提议者接任。')
       : text(
@@ -208,7 +215,7 @@ function waiting(said: Said): { log: string; at: string; what: Text; forWhat: Te
     .map(({ log, leading, watermark, inFlight, queued }) => ({
       log,
       at: `${leading === Leading.LEADING_LEADS} ${watermark}`,
-      what: text(countText(inFlight + queued, 'proposal'), `${inFlight + queued} 个提议`),
+      what: text(countText(inFlight + queued, 'proposal'), `${inFlight + queued} 个提案`),
       forWhat:
         leading !== Leading.LEADING_LEADS
           ? text('a leader', '领导者')
