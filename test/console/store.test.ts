@@ -3,17 +3,19 @@
  * cluster. SYNOD_CONSOLE_KEYS sets the number of keys, and has the times of a page and a search printed.
  */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
-import type { Browser, BrowserContextOptions, Locator, Page } from 'playwright-core';
+import type { Browser, BrowserContextOptions, Locator, Page, Route } from 'playwright-core';
 import type { RunningConsole } from '../../services/console/server/console.ts';
 import { SEARCH_KEYS, listKeys, seekOf } from '../../services/console/server/store/tree.ts';
 import type { Seek } from '../../services/console/server/store/tree.ts';
 import { startTestCluster } from '../../services/embedded/testing.ts';
 import type { TestCluster } from '../../services/embedded/testing.ts';
+import { SynodError } from '../../shared/base/errors.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { storeOf } from '../../shared/client/store/store.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
 import { AuthService, AuthUserAddRequest, KVService, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { eventually, scratch } from '../e2e/cluster.ts';
 import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
 import type { Tab } from './browser.ts';
 import { POD } from './pod.ts';
@@ -23,9 +25,11 @@ const KEYS = Number(WANTED ?? 20_000);
 /** With so many keys, each folder has more than a page. */
 const [FOLDERS, FEW] = [60, 3_600];
 const [TRANSACTION_KEYS, WRITERS] = [128, 8];
-const PATIENT_MS = 120_000;
+const PATIENT_MS = 240_000;
+const WIDE: BrowserContextOptions = { viewport: { width: 2_560, height: 1_200 } };
 const SMALL: BrowserContextOptions = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' };
 
+const data = scratch();
 let cluster: TestCluster;
 let synod: SynodClient;
 let raw: StoreClient;
@@ -34,7 +38,13 @@ let served: RunningConsole;
 const tabs: Tab[] = [];
 
 beforeAll(async () => {
-  [cluster, browser] = await Promise.all([startTestCluster({ clock: 'virtual' }), launchBrowser()]);
+  // Times are taken on disk, as in production: rows in memory are counted in no time, and each new one takes longer to insert.
+  const starting = startTestCluster({
+    clock: 'virtual',
+    data: WANTED === undefined ? undefined : data.path,
+    learners: 1,
+  });
+  [cluster, browser] = await Promise.all([starting, launchBrowser()]);
   synod = cluster.connect({ timeoutMs: PATIENT_MS });
   raw = new StoreClient({ addresses: cluster.stores, tls: undefined, user: undefined, timeoutMs: PATIENT_MS });
   served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
@@ -51,6 +61,7 @@ afterAll(async () => {
   await browser.close();
   await served.close();
   await cluster.close();
+  data.remove();
 });
 
 async function open(query: string, options: BrowserContextOptions = {}, { url } = served): Promise<Page> {
@@ -76,17 +87,42 @@ const textOf = async (key: string | Uint8Array): Promise<string | undefined> => 
 const keyOf = (at: number): string =>
   `many/team-${String(at % FOLDERS).padStart(2, '0')}/item-${String(at).padStart(7, '0')}`;
 
-async function fill(first: number, end: number): Promise<void> {
+/** The store gives a write up after 7 s, whatever its caller allows. */
+function written<T>(write: () => Promise<T>): Promise<T> {
+  const ifLate = (error: unknown): undefined => {
+    if (!(error instanceof SynodError) || error.outcome !== 'unknown') throw error;
+    return undefined;
+  };
+  return eventually('a write', () => write().then((value) => ({ value }), ifLate)).then(({ value }) => value);
+}
+
+const put: SynodClient['store']['put'] = (...wish) => written(() => synod.store.put(...wish));
+
+async function fill(first: number, end: number, nameOf = keyOf): Promise<void> {
   let next = first;
   const write = async (): Promise<void> => {
     while (next < end) {
       const [start, length] = [next, Math.min(TRANSACTION_KEYS, end - next)];
       next += length;
-      const then = Array.from({ length }, (_, at) => ({ put: keyOf(start + at), value: 'x' }));
-      await synod.store.transaction({ then });
+      const then = Array.from({ length }, (_, at) => ({ put: nameOf(start + at), value: 'x' }));
+      await written(() => synod.store.transaction({ then }));
     }
   };
   await Promise.all(Array.from({ length: WRITERS }, write));
+}
+
+/** Saves, and closes the question. The page gets the answer only through the function that is returned. */
+async function savedLate(page: Page): Promise<() => Promise<void>> {
+  const caught = new Promise<Route>((resolve, reject) => {
+    page
+      .route('**/api/store.put', resolve, { times: 1 })
+      .then(() => press(page, 'Save'))
+      .catch(reject);
+  });
+  const route = await caught;
+  const response = await route.fetch({ timeout: 0 });
+  await press(page, 'Close; it continues');
+  return () => route.fulfill({ response });
 }
 
 /** What the first page of a folder asks of the store. */
@@ -114,10 +150,10 @@ test('keys come and go as they are written, also one that is no UTF-8, and a Pod
   const odd = Buffer.from('live/\xff<b>', 'latin1');
   const page = await open('in=live/');
   await page.getByText('0 changes since').waitFor();
-  await synod.store.put(odd, 'odd');
-  await synod.store.put('live/pod', POD);
+  await put(odd, 'odd');
+  await put('live/pod', POD);
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor();
-  await synod.store.delete(odd);
+  await written(() => synod.store.delete(odd));
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor({ state: 'detached' });
   await page.getByRole('listitem').filter({ hasText: 'deleted' }).getByRole('link').click();
   await press(page, 'Restore this value');
@@ -132,17 +168,19 @@ test('keys come and go as they are written, also one that is no UTF-8, and a Pod
 
 test('an edit does not replace what somebody else wrote until the user says so, and the key keeps its lease', async () => {
   const lease = await synod.lease({ ttlMs: 600_000 });
-  await synod.store.put('app/colour', 'red', { lease });
+  await put('app/colour', 'red', { lease });
   const page = await open('key=app/colour');
   await press(page, 'Edit');
   await page.getByLabel('New value').fill('mine');
   await press(page, 'Review and save');
+  await page.getByRole('dialog').waitFor();
   expect(await page.getByRole('dialog').locator('del, ins').allTextContents()).toEqual(['− red', '+ mine']);
-  const { revision } = await synod.store.put('app/colour', 'theirs', { lease });
+  const { revision } = await put('app/colour', 'theirs', { lease });
   await press(page, 'Save');
   await page.getByText(`somebody else wrote the key at revision ${String(revision)}`).waitFor();
   expect(await textOf('app/colour')).toBe('theirs');
   await press(page, 'Cancel');
+  await page.getByText('+ theirs').waitFor();
   await press(page, 'Let my draft replace it');
   await press(page, 'Review and save');
   await press(page, 'Save');
@@ -153,6 +191,51 @@ test('an edit does not replace what somebody else wrote until the user says so, 
   await lease.release();
 });
 
+test('a draft outlasts a look elsewhere, can replace a value of another form, and a late answer leaves the user where they are', async () => {
+  await put('late/key', 'start');
+  const page = await open('key=late/key');
+  await press(page, 'Edit');
+  await page.getByLabel('New value').fill('mine');
+  await page.getByRole('link', { name: 'Close' }).click();
+  await page.getByRole('heading', { name: 'Live changes' }).waitFor();
+  await put('late/key', Uint8Array.of(0xff));
+  await rowsOf(page).click();
+  await page.getByText('The values cannot be compared').waitFor();
+  await press(page, 'Let my draft replace it');
+  await press(page, 'Review and save');
+  let answer = await savedLate(page);
+  await page.getByText('has the value that you saved').waitFor();
+  expect([await textOf('late/key'), await page.getByText('Somebody else').count()]).toEqual(['mine', 0]);
+  await answer();
+  await page.locator('h2:focus').getByText('late/key').waitFor();
+  await press(page, 'New key');
+  await page.getByRole('textbox', { name: 'Key', exact: true }).fill('late/new');
+  await press(page, 'Review and save');
+  answer = await savedLate(page);
+  await page.getByRole('link', { name: 'All keys' }).click();
+  await rowsOf(page).filter({ hasText: 'late/' }).waitFor();
+  await answer();
+  await page.getByRole('button', { name: 'Pause' }).click();
+  await page.waitForURL(/paused/);
+  expect(page.url()).toBe(`${served.url}#/store?paused=1`);
+});
+
+test('the value that the question shows is restored, also if the address has changed behind it', async () => {
+  for (const value of ['one', 'two', 'three']) await put('back/key', value);
+  const page = await open('key=back/key');
+  for (const name of ['version 1', 'version 2']) {
+    await page.getByRole('link', { name }).click();
+    await page.locator('[aria-current]').getByText(name).waitFor();
+  }
+  await press(page, 'Restore this value');
+  await page.getByRole('dialog').getByText('+ two').waitFor();
+  await page.goBack();
+  await page.locator('[aria-current]').getByText('version 1').waitFor();
+  await press(page, 'Restore');
+  await page.getByRole('dialog').waitFor({ state: 'detached' });
+  expect(await textOf('back/key')).toBe('two');
+});
+
 test('a key is created and deleted, and history that is compacted is said to be', async () => {
   const page = await open('in=old/');
   await press(page, 'New key');
@@ -161,12 +244,12 @@ test('a key is created and deleted, and history that is compacted is said to be'
   await press(page, 'Review and save');
   await press(page, 'Save');
   await page.getByText('The key was created at revision').waitFor();
-  const { revision } = await synod.store.put('old/key', 'second');
+  const { revision } = await put('old/key', 'second');
   await raw.call(KVService.compact, { revision: BigInt(revision), physical: true });
   await page.goto(`${served.url}#/store?key=old/key&rev=${String(revision - 1)}`);
   await page.getByText(`Revision ${String(revision - 1)} is compacted`).waitFor();
   await page.getByText('Older values are compacted').waitFor();
-  await page.getByRole('link', { name: 'present' }).click();
+  await page.getByRole('link', { name: 'current' }).click();
   await page.getByText('second', { exact: true }).waitFor();
   await press(page, 'Delete');
   await press(page.getByRole('dialog'), 'Delete');
@@ -176,11 +259,12 @@ test('a key is created and deleted, and history that is compacted is said to be'
 
 test('a lease counts down, and is shown with its key', async () => {
   await raw.call(LeaseService.leaseGrant, { ID: 1n, TTL: 3_600n });
-  await synod.store.put('visitor', 'here', { lease: '1' });
-  const page = await open('tab=leases');
-  await page.getByRole('timer').filter({ hasText: /^5\d:/ }).waitFor();
+  await put('visitor', 'here', { lease: '1' });
+  const page = await open('tab=leases&from=1', WIDE);
+  const timer = page.getByRole('listitem').filter({ hasText: 'visitor' }).getByRole('timer');
+  await timer.filter({ hasText: /^(60|5\d):/ }).waitFor();
   await cluster.clock.advance(25 * 60_000);
-  await page.getByRole('timer').filter({ hasText: /^3\d:/ }).waitFor();
+  await timer.filter({ hasText: /^3\d:/ }).waitFor();
   await expectReproduced(page, 'visitor');
 });
 
@@ -188,6 +272,8 @@ test('an election shows who leads and who waits, and when the lease of the leade
   const election = synod.election('scheduler', { ttlMs: 3_600_000 });
   await election.campaign('worker-1');
   const waiting = election.campaign('worker-2');
+  // If the test fails before it awaits this, the end of the cluster rejects it.
+  waiting.catch(() => undefined);
   const lock = await synod.lock('nightly', { ttlMs: 3_600_000 });
   const page = await open('tab=locks');
   const place = (text: string): Locator => page.getByRole('listitem').filter({ hasText: text });
@@ -212,7 +298,7 @@ test('a page takes as many requests and keys with many keys as with few, and a s
   const page = await open('in=none/');
   const shows = (text: string): Promise<void> => rowsOf(page).filter({ hasText: text }).waitFor();
   const go = (query: string, text: string) => () => page.goto(`${served.url}#/store?${query}`).then(() => shows(text));
-  await page.getByText('No key begins like this.').waitFor();
+  await page.getByText('No key has this prefix.').waitFor();
   await timed('a page of folders', go('in=many/', 'team-49/'));
   await page.getByText(`${KEYS.toLocaleString('en')} keys`).waitFor();
   expect(await rowsOf(page).count()).toBe(50);
@@ -228,40 +314,38 @@ test('a page takes as many requests and keys with many keys as with few, and a s
     await page.getByRole('searchbox').fill(name);
     for (let left = KEYS; left > SEARCH_KEYS; left -= SEARCH_KEYS) {
       await page.getByText(`in 250,000 of ${left.toLocaleString('en')} keys`).waitFor();
-      await page.getByRole('link', { name: 'Search on' }).click();
+      await page.getByRole('link', { name: 'Continue' }).click();
     }
     await shows(name);
   });
-  await expectReproduced(page, '1 found in');
-  await synod.store.delete(last);
+  await expectReproduced(page, '1 match in');
+  await written(() => synod.store.delete(last));
   await rowsOf(page).waitFor({ state: 'detached' });
-}, 3_600_000);
+});
 
 test('a watch that cannot follow says how much it has skipped', async () => {
-  const page = await open('in=many/');
+  await fill(0, 3_000, (at) => `burst/${at < 100 ? 'few' : 'many'}/${String(at)}`);
+  const page = await open('in=burst/');
   await page.getByText('0 changes since').waitFor();
-  await synod.store.transaction({
-    then: [
-      { delete: 'many/team-00/item-000', prefix: true },
-      { delete: 'many/team-01/item-000', prefix: true },
-    ],
-  });
+  await written(() => synod.store.transaction({ then: [{ delete: 'burst/few/', prefix: true }] }));
   await page.getByText('These are the latest 50.').waitFor();
   expect(await page.getByText('the console skipped').count()).toBe(0);
-  const folders = Array.from({ length: 30 }, (_, at) => `many/team-${String(10 + at)}/item-000`);
-  await synod.store.transaction({ then: folders.map((each) => ({ delete: each, prefix: true })) });
+  await written(() => synod.store.transaction({ then: [{ delete: 'burst/many/', prefix: true }] }));
   await page.getByText('the console skipped').waitFor();
 });
 
 test('another store has keys of its own', async () => {
+  await put('first/key', 'x');
   await synod.execute('stores', encodeJson({ create: 'orders' }));
   const page = await open('');
-  await rowsOf(page).filter({ hasText: 'live/' }).waitFor();
+  await rowsOf(page).filter({ hasText: 'first/' }).waitFor();
   await page.getByLabel('Which store').selectOption('orders');
   await page.getByText('The store is empty.').waitFor();
 });
 
+// The last, because it leaves no store.
 test('a store that wants a login, refuses a user or does not answer is said to', async () => {
+  await put('guarded/key', 'x');
   for (const name of ['root', 'ann'])
     await raw.call(AuthService.userAdd, AuthUserAddRequest.fromPartial({ name, password: 'secret' }));
   await raw.call(AuthService.roleAdd, { name: 'root' });
@@ -271,7 +355,7 @@ test('a store that wants a login, refuses a user or does not answer is said to',
   const logins = [
     ['root:wrong', 'the store refuses the login'],
     ['ann:secret', 'The console’s user may not read all of this.'],
-    ['root:secret', 'live/'],
+    ['root:secret', 'guarded/'],
   ] as const;
   for (const [user, words] of logins) {
     const other = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints, SYNOD_USER: user });

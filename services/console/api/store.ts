@@ -4,6 +4,8 @@
  */
 import type { Act, Feed, Nothing, Query } from './protocol.ts';
 
+export const DEFAULT_STORE = 'default';
+
 export const FORMS = ['kubernetes', 'json', 'text', 'hex'] as const;
 export type Form = (typeof FORMS)[number];
 
@@ -69,7 +71,7 @@ export interface Version {
 }
 
 export interface History {
-  /** The newest first. `at` is a revision at which it can be read, which its own may no longer be; 0 is the present. */
+  /** The newest first. `at` is a revision at which it can be read, which its own may no longer be; 0 is the current one. */
   readonly rows: readonly { readonly revision: number; readonly version: number; readonly at: number }[];
   /** What comes before the last row. `unknown`: the key is absent, and was not deleted lately. */
   readonly before: 'more' | 'creation' | 'compacted' | 'unknown';
@@ -128,8 +130,11 @@ export interface Line {
     readonly preview: string;
     readonly created: number;
     readonly lease?: string | undefined;
+    /** It holds the lock, or leads. */
+    readonly hasTurn: boolean;
   }[];
   readonly length: number;
+  readonly waiting: number;
 }
 
 export interface Lines {
@@ -153,7 +158,7 @@ export interface KeyWish extends InStore {
   readonly key: string;
   /** An earlier revision to show; 0: none. */
   readonly at: number;
-  /** Where the history begins; 0: at the present. */
+  /** Where the history begins; 0: at the current revision. */
   readonly older: number;
   readonly form?: Form | undefined;
 }

@@ -6,6 +6,7 @@ import type { Call, Routes, Setting } from './route.ts';
 import { deleteKey, putKey, restoreKey, revokeLease } from './store/acts.ts';
 import { followChanges } from './store/changes.ts';
 import { followKey } from './store/key.ts';
+import { LeaseIds } from './store/lease-ids.ts';
 import { followLeases, followLines } from './store/leases.ts';
 import { Stores, explained } from './store/stores.ts';
 import { followKeys, followSearch } from './store/tree.ts';
@@ -21,6 +22,7 @@ const guarded = z.strictObject({ store, key, seen: revision });
 
 export function storeRoutes(setting: Setting): Routes<StoreApi> {
   const stores = new Stores(setting);
+  const ids = new LeaseIds();
 
   const feed = <Input extends InStore, Output>(
     input: z.ZodType<Input>,
@@ -65,11 +67,11 @@ export function storeRoutes(setting: Setting): Routes<StoreApi> {
     'store.search': feed(finding, followSearch),
     'store.key': feed(
       z.strictObject({ store, key, at: revision, older: revision, form: z.enum(FORMS).optional() }),
-      followKey,
+      (client, wish, signal) => followKey(client, wish, signal, setting.patienceMs),
     ),
     'store.changes': feed(z.strictObject({ store, prefix: part }), followChanges),
-    'store.leases': feed(fromLease, followLeases),
-    'store.lines': feed(fromLease, followLines),
+    'store.leases': feed(fromLease, (client, wish, signal) => followLeases(client, wish, signal, ids)),
+    'store.lines': feed(fromLease, (client, wish, signal) => followLines(client, wish, signal, ids)),
     'store.put': act(guarded.extend({ form: z.enum(['text', 'hex']), text: z.string().max(DRAFT_MAX) }), putKey),
     'store.restore': act(guarded.extend({ at: revision.min(1) }), restoreKey),
     'store.delete': act(guarded, deleteKey),

@@ -1,10 +1,13 @@
 /** Goal: the view "store" loses no key and misreads no value. Method: a sorted list in the place of a store, and values made by hand. */
 import { expect, test } from '@jest/globals';
+import { DEFAULT_STORE } from '../../../services/console/api/store.ts';
 import type { Form, Search, Version } from '../../../services/console/api/store.ts';
 import { keyBytes, keyText } from '../../../services/console/server/store/bytes.ts';
+import { LeaseIds } from '../../../services/console/server/store/lease-ids.ts';
 import { PAGE_ROWS, SEARCH_KEYS, listKeys, searchKeys } from '../../../services/console/server/store/tree.ts';
 import type { Seek } from '../../../services/console/server/store/tree.ts';
 import { versionOf } from '../../../services/console/server/store/value.ts';
+import { DEFAULT_STORE as FIRST_STORE } from '../../../shared/machine/stores.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { POD, enveloped, message } from '../../console/pod.ts';
 
@@ -69,7 +72,7 @@ test('a page of fifty folders makes the store count its keys a few times, and no
   expect(work.counted).toBeLessThan(4 * keys.length);
 });
 
-test('a search goes on after its last find, and does not look into the name of the folder', async () => {
+test('a search goes on after its last match, and does not look into the name of the folder', async () => {
   const keys = Array.from({ length: 1_000 }, (_, at) => `7/${String(at)}`).sort();
   const { seek } = storeWith(keys);
   const found: string[] = [];
@@ -93,6 +96,25 @@ test('a search that finds nothing stops at its limit, and says where it can go o
   let last: Search | undefined;
   for await (const step of searchKeys(seek, { folder: '', find: 'b', from: '' })) last = step;
   expect(last).toEqual({ rows: [], examined: SEARCH_KEYS, total: 1_000_000, isRunning: false, next: 'a\\x00' });
+});
+
+test('pages share a list of leases, but not that of another store, nor the failure of a page that has gone', async () => {
+  const all = new LeaseIds();
+  let asked = 0;
+  const ask = (): Promise<{ ID: bigint }[]> => {
+    asked++;
+    return Promise.resolve([{ ID: -1n }, { ID: 2n }]);
+  };
+  const gone = all.of('a', () => Promise.reject(new Error('gone')));
+  const lists = Promise.all([all.of('a', ask), all.of('a', ask), all.of('b', ask)]);
+  await expect(gone).rejects.toThrow('gone');
+  await lists;
+  expect([...(await all.of('a', ask))]).toEqual([2n, 2n ** 64n - 1n]);
+  expect(asked).toBe(2);
+});
+
+test('the page knows the default store by its name', () => {
+  expect(DEFAULT_STORE).toBe(FIRST_STORE.name);
 });
 
 test('a Pod has its envelope and metadata by name, and the rest by number', () => {

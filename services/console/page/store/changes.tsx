@@ -1,5 +1,5 @@
 import type { VNode } from 'preact';
-import { useState } from 'preact/hooks';
+import { useRef } from 'preact/hooks';
 import type { Changes as Watched } from '../../api/store.ts';
 import { t } from '../language.ts';
 import { Card } from '../parts/card.tsx';
@@ -10,16 +10,18 @@ import { linkIn, usePlace } from './place.ts';
 
 /** What is written below the folder, while no key is open. */
 export function Changes(): VNode {
-  const { store, folder, find, params } = usePlace();
+  const { store, folder, find, params, set } = usePlace();
   const prefix = params['match'] === 'part' ? folder : folder + find;
   const loaded = useFeed('store.changes', { store, prefix });
-  const [held, setHeld] = useState<{ readonly prefix: string; readonly value: Watched | undefined }>();
-  const isPaused = held?.prefix === prefix;
+  const isPaused = params['paused'] !== undefined;
+  const held = useRef<{ readonly prefix?: string; readonly value?: Watched | undefined }>({});
+  if (!isPaused || held.current.prefix !== prefix || held.current.value === undefined)
+    held.current = { prefix, value: loaded.value };
   const pause = (
     <button
       type="button"
       aria-pressed={isPaused}
-      onClick={() => setHeld(isPaused ? undefined : { prefix, value: loaded.value })}
+      onClick={() => set({ paused: isPaused ? undefined : '1' }, { replace: true })}
     >
       {t('Pause', '暂停')}
     </button>
@@ -27,7 +29,7 @@ export function Changes(): VNode {
   const types = { created: t('created', '创建'), changed: t('changed', '修改'), deleted: t('deleted', '删除') };
   return (
     <Card title={t('Live changes', '实时变更')} tools={pause}>
-      <Answer loaded={isPaused ? held : loaded}>
+      <Answer loaded={isPaused ? { ...loaded, value: held.current.value } : loaded}>
         {({ rows, since, seen, skipped }) => (
           <>
             <p class="hint">

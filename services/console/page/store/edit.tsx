@@ -1,24 +1,27 @@
-/** Writing a key. What is typed stays out of the address: it may be a secret. */
+/** Writing a key. */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useRef, useState } from 'preact/hooks';
 import { DRAFT_MAX } from '../../api/store.ts';
-import type { Draft, Version } from '../../api/store.ts';
+import type { Version } from '../../api/store.ts';
 import { t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { State } from '../parts/state.tsx';
 import { request } from '../requests.ts';
+import { useEdit } from './drafts.ts';
+import type { Edit, Editing } from './drafts.ts';
+import { guarded } from './parts.tsx';
 import { linkBeside, linkIn, usePlace } from './place.ts';
 import { Diff } from './value.tsx';
 
 export function NewKey(): VNode {
   const place = usePlace();
-  const [key, setKey] = useState(place.folder);
-  const [form, setForm] = useState<Draft['form']>('text');
+  const editing = useEdit(place.store, '');
+  const { edit = { key: place.folder, seen: 0, form: 'text', text: '', before: '' }, setEdit } = editing;
   const field = useRef<HTMLInputElement>(null);
   useLayoutEffect(() => field.current?.focus(), []);
   const close = (isSaved: boolean): void =>
-    location.assign(isSaved ? linkIn(place.params, { key }) : linkBeside(place, {}));
+    location.assign(isSaved ? linkIn(place.params, { key: edit.key }) : linkBeside(place, {}));
   return (
     <Card title={t('New key', '新建键')}>
       <div class="stack">
@@ -28,34 +31,37 @@ export function NewKey(): VNode {
             ref={field}
             class="mono"
             spellcheck={false}
-            value={key}
-            onInput={(event) => setKey(event.currentTarget.value)}
+            value={edit.key}
+            onInput={(event) => setEdit({ ...edit, key: event.currentTarget.value })}
           />
         </label>
         <label>
-          <input type="checkbox" onChange={(event) => setForm(event.currentTarget.checked ? 'hex' : 'text')} />
-          {t('I give the value in hex', '以十六进制输入值')}
+          <input
+            type="checkbox"
+            checked={edit.form === 'hex'}
+            onChange={(event) => setEdit({ ...edit, form: event.currentTarget.checked ? 'hex' : 'text' })}
+          />
+          {t('Enter the value in hex', '以十六进制输入值')}
         </label>
-        <Writer name={key} seen={0} before={{ form, text: '' }} onClose={close} />
+        <Writer {...editing} edit={edit} onClose={close} />
       </div>
     </Card>
   );
 }
 
-interface EditorProps {
-  readonly name: string;
-  /** The key when the edit began. */
-  readonly start: { readonly revision: number; readonly draft: Draft };
-  readonly present: Version | undefined;
-  readonly onClose: () => void;
-}
+type Begun = Editing & { readonly edit: Edit };
 
 /** If somebody else writes meanwhile, the draft stays, and can be saved only once the user has accepted to replace that. */
-export function Editor({ name, start, present, onClose }: EditorProps): VNode {
-  const [base, setBase] = useState(start);
-  const { form } = start.draft;
+export function Editor({ present, ...editing }: Begun & { readonly present: Version | undefined }): VNode {
+  const { edit, setEdit } = editing;
   const revision = present?.revision ?? 0;
-  const theirs = present === undefined ? { form, text: '' } : present.draft;
+  const stored = present === undefined ? '' : present.draft?.form === edit.form ? present.draft.text : undefined;
+  const replacing = { ...edit, seen: revision, before: stored };
+  const plain = (text: string | undefined): string | undefined =>
+    edit.form === 'hex' ? text?.replaceAll(/\s/g, '').toLowerCase() : text;
+  const isChanged = revision !== edit.seen;
+  // The feed can show a write before its answer comes, and one whose outcome was unknown.
+  const isOwn = isChanged && revision > 0 && stored !== undefined && plain(stored) === plain(edit.sent);
   const what =
     present === undefined
       ? t('Somebody else deleted this key while you were editing.', '在你编辑期间，有人删除了这个键。')
@@ -65,51 +71,69 @@ export function Editor({ name, start, present, onClose }: EditorProps): VNode {
         );
   return (
     <>
-      <Writer name={name} seen={base.revision} before={base.draft} onClose={onClose} />
-      {revision !== base.revision && (
+      <Writer {...editing} edit={isOwn ? replacing : edit} />
+      {isOwn && (
+        <p class="store-note" role="status">
+          {t(`Revision ${revision} has the value that you saved.`, `修订号 ${revision} 就是你保存的值。`)}
+        </p>
+      )}
+      {isChanged && !isOwn && (
         <div class="stack store-conflict" role="alert">
           <State health="warn">{what}</State>
-          {theirs?.form === form && (
-            <>
-              <Diff
-                before={base.draft.text}
-                after={theirs.text}
-                names={[t('what you started from', '你开始编辑时的值'), t('their value', '对方的值')]}
-              />
-              <div>
-                <button type="button" onClick={() => setBase({ revision, draft: theirs })}>
-                  {t('Let my draft replace it', '用我的草稿替换它')}
-                </button>
-              </div>
-            </>
-          )}
+          <Compared
+            before={edit.before}
+            after={stored}
+            names={[t('what you started from', '你开始编辑时的值'), t('their value', '对方的值')]}
+          />
+          <div>
+            <button type="button" onClick={() => setEdit(replacing)}>
+              {t('Let my draft replace it', '用我的草稿替换它')}
+            </button>
+          </div>
         </div>
       )}
     </>
   );
 }
 
-interface WriterProps {
-  readonly name: string;
-  readonly seen: number;
-  readonly before: Draft;
-  readonly onClose: (isSaved: boolean) => void;
+interface ComparedProps {
+  readonly before: string | undefined;
+  readonly after: string | undefined;
+  readonly names: readonly [string, string];
 }
 
-function Writer({ name, seen, before, onClose }: WriterProps): VNode {
+function Compared({ before, after, names }: ComparedProps): VNode {
+  if (before !== undefined && after !== undefined) return <Diff before={before} after={after} names={names} />;
+  return (
+    <p>
+      {t(
+        'The values cannot be compared here: one is too large, or only one of them is text.',
+        '无法在此比较这两个值：其中一个太大，或者只有一个是文本。',
+      )}
+    </p>
+  );
+}
+
+/** `onClose` is not called once the user has gone elsewhere. */
+function Writer({ edit, setEdit, endIf, onClose }: Begun & { readonly onClose?: (isSaved: boolean) => void }): VNode {
+  const { key, seen, form, text, before } = edit;
   const { store } = usePlace();
-  const [text, setText] = useState(before.text);
   const [isAsked, setIsAsked] = useState(false);
   const field = useRef<HTMLTextAreaElement>(null);
   useLayoutEffect(() => {
     if (seen > 0) field.current?.focus();
   }, []);
   const save = async (): Promise<void> => {
-    await request('store.put', { store, key: name, seen, form: before.form, text });
-    onClose(true);
+    setEdit({ ...edit, sent: text });
+    await guarded(request('store.put', { store, key, seen, form, text }));
+    if (endIf(text) && field.current !== null) onClose?.(true);
+  };
+  const discard = (): void => {
+    setEdit(undefined);
+    onClose?.(false);
   };
   const obstacle =
-    name === ''
+    key === ''
       ? t('The key needs a name.', '键需要一个名字。')
       : text.length > DRAFT_MAX
         ? t('The value is too long for the console: use synodctl kv put.', '值太长：请使用 synodctl kv put。')
@@ -121,21 +145,21 @@ function Writer({ name, seen, before, onClose }: WriterProps): VNode {
   return (
     <>
       <label class="store-label">
-        {before.form === 'hex' ? t('New value, in hex', '新值（十六进制）') : t('New value', '新值')}
+        {form === 'hex' ? t('New value, in hex', '新值（十六进制）') : t('New value', '新值')}
         <textarea
           ref={field}
           class="mono"
           rows={12}
           spellcheck={false}
           value={text}
-          onInput={(event) => setText(event.currentTarget.value)}
+          onInput={(event) => setEdit({ ...edit, text: event.currentTarget.value })}
         />
       </label>
       <div class="row">
         <ActButton right="write" class="primary" onClick={() => setIsAsked(true)}>
           {t('Review and save', '检查并保存')}
         </ActButton>
-        <button type="button" onClick={() => onClose(false)}>
+        <button type="button" onClick={discard}>
           {t('Discard', '放弃')}
         </button>
       </div>
@@ -146,8 +170,8 @@ function Writer({ name, seen, before, onClose }: WriterProps): VNode {
           run={obstacle === undefined ? save : undefined}
           onClose={() => setIsAsked(false)}
         >
-          <code class="store-name">{name}</code>
-          <Diff before={before.text} after={text} names={[t('stored', '已保存的值'), t('your draft', '你的草稿')]} />
+          <code class="store-name">{key}</code>
+          <Compared before={before} after={text} names={[t('stored', '已保存的值'), t('your draft', '你的草稿')]} />
           <p>{obstacle ?? condition}</p>
         </Confirm>
       )}

@@ -2,24 +2,25 @@
 import type { VNode } from 'preact';
 import { useRef, useState } from 'preact/hooks';
 import { FORMS } from '../../api/store.ts';
-import type { Draft, History, KeyFacts, Version } from '../../api/store.ts';
+import type { History, KeyFacts, Version } from '../../api/store.ts';
 import { linkTo } from '../address.ts';
 import { t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
-import { request, useFeed } from '../requests.ts';
+import { request, useFeed, useKept } from '../requests.ts';
 import { count, size } from '../units.ts';
+import { useEdit } from './drafts.ts';
+import type { Edit } from './drafts.ts';
 import { Editor } from './edit.tsx';
-import { Answer } from './parts.tsx';
+import { Answer, guarded } from './parts.tsx';
 import { linkBeside, linkIn, revisionIn, usePlace } from './place.ts';
 import type { Place } from './place.ts';
 import { Diff, Value } from './value.tsx';
 
-/** Each holds the key as the user saw it when the button was pressed. */
+/** Each holds the key as the user saw it when the button was pressed. `at`: a revision at which `earlier` can be read. */
 type Doing =
-  | { readonly what: 'edit'; readonly revision: number; readonly draft: Draft }
   | { readonly what: 'delete'; readonly present: Version }
-  | { readonly what: 'restore'; readonly present: Version | undefined; readonly earlier: Version };
+  | { readonly what: 'restore'; readonly present: Version | undefined; readonly earlier: Version; readonly at: number };
 
 interface Shown {
   readonly facts: KeyFacts;
@@ -33,22 +34,24 @@ export function KeyCard(): VNode {
   const form = FORMS.find((each) => each === params['as']);
   const { value, failure } = useFeed('store.key', { store, key, at, older, form });
   // The card stays while another form or revision is on its way, and with it the focus and a draft.
-  const last = useRef(value);
-  last.current = value ?? last.current;
+  const kept = useKept(value);
+  const { edit, ...editing } = useEdit(store, key);
   const [doing, setDoing] = useState<Doing>();
   const done = (): void => setDoing(undefined);
   const tools = (
     <>
-      {value !== undefined && doing?.what !== 'edit' && <Tools facts={value} onDo={setDoing} />}
+      {value !== undefined && edit === undefined && (
+        <Tools facts={value} place={place} onDo={setDoing} onEdit={editing.setEdit} />
+      )}
       <a href={linkBeside(place, {})}>{t('Close', '关闭')}</a>
     </>
   );
   return (
     <Card title={key} tools={tools} class="store-key">
-      <Answer loaded={{ value: last.current, failure }}>
+      <Answer loaded={{ value: kept, failure }}>
         {(facts) =>
-          doing?.what === 'edit' ? (
-            <Editor name={key} start={doing} present={facts.present} onClose={done} />
+          edit !== undefined ? (
+            <Editor {...editing} edit={edit} present={facts.present} />
           ) : (
             <>
               <Revisions facts={facts} place={place} />
@@ -63,11 +66,19 @@ export function KeyCard(): VNode {
   );
 }
 
-function Tools({ facts, onDo }: { readonly facts: KeyFacts; readonly onDo: (doing: Doing) => void }): VNode | null {
+interface ToolsProps extends Shown {
+  readonly onDo: (doing: Doing) => void;
+  readonly onEdit: (edit: Edit) => void;
+}
+
+function Tools({ facts, place: { key, params }, onDo, onEdit }: ToolsProps): VNode | null {
   const { present, earlier } = facts;
   if (typeof earlier === 'object' && earlier.revision !== present?.revision)
     return (
-      <ActButton right="write" onClick={() => onDo({ what: 'restore', present, earlier })}>
+      <ActButton
+        right="write"
+        onClick={() => onDo({ what: 'restore', present, earlier, at: revisionIn(params['rev']) })}
+      >
         {t('Restore this value', '恢复这个值')}
       </ActButton>
     );
@@ -78,7 +89,7 @@ function Tools({ facts, onDo }: { readonly facts: KeyFacts; readonly onDo: (doin
       {draft === undefined ? (
         <span class="hint">{t('Too large to edit here', '太大，无法在此编辑')}</span>
       ) : (
-        <ActButton right="write" onClick={() => onDo({ what: 'edit', revision, draft })}>
+        <ActButton right="write" onClick={() => onEdit({ ...draft, key, seen: revision, before: draft.text })}>
           {t('Edit', '编辑')}
         </ActButton>
       )}
@@ -89,7 +100,7 @@ function Tools({ facts, onDo }: { readonly facts: KeyFacts; readonly onDo: (doin
   );
 }
 
-/** What stands in the way of showing the key, or sets it apart from the present one. */
+/** What stands in the way of showing the key, or sets it apart from the current one. */
 function noteOf({ present, earlier, deletedAt }: KeyFacts, at: number): string | undefined {
   if (typeof earlier === 'string')
     return {
@@ -102,7 +113,7 @@ function noteOf({ present, earlier, deletedAt }: KeyFacts, at: number): string |
   if (present === undefined) return t('There is no such key.', '没有这个键。');
   if (earlier === undefined || earlier.revision === present.revision) return undefined;
   return t(
-    `This is an earlier value. The present one has revision ${present.revision}.`,
+    `This is an earlier value. The current one has revision ${present.revision}.`,
     `这是较早的值。当前值的修订号是 ${present.revision}。`,
   );
 }
@@ -197,7 +208,7 @@ function Revisions({ facts: { history, present, earlier = present }, place: { pa
               aria-current={revision === shown ? 'true' : undefined}
             >
               <b>{t(`rev. ${revision}`, `修订号 ${revision}`)}</b>{' '}
-              <span class="hint">{at === 0 ? t('present', '当前') : t(`version ${version}`, `版本 ${version}`)}</span>
+              <span class="hint">{at === 0 ? t('current', '当前') : t(`version ${version}`, `版本 ${version}`)}</span>
             </a>
           </li>
         ))}
@@ -223,7 +234,7 @@ function Delete({ place: { store, key }, present, onClose }: Asking & { readonly
     <Confirm
       title={t('Delete this key?', '删除这个键？')}
       label={t('Delete', '删除')}
-      run={() => request('store.delete', { store, key, seen })}
+      run={() => guarded(request('store.delete', { store, key, seen }))}
       onClose={onClose}
     >
       <code class="store-name">{key}</code>
@@ -237,11 +248,13 @@ function Delete({ place: { store, key }, present, onClose }: Asking & { readonly
   );
 }
 
-function Restore({ place, present, earlier, onClose }: Asking & Extract<Doing, { what: 'restore' }>): VNode {
-  const { store, key, params, set } = place;
+function Restore({ place, present, earlier, at, onClose }: Asking & Extract<Doing, { what: 'restore' }>): VNode {
+  const { store, key, set } = place;
+  const name = useRef<HTMLElement>(null);
   const restore = async (): Promise<void> => {
-    await request('store.restore', { store, key, seen: present?.revision ?? 0, at: revisionIn(params['rev']) });
-    set({ rev: undefined, older: undefined });
+    await guarded(request('store.restore', { store, key, seen: present?.revision ?? 0, at }));
+    // Once the dialog is gone, the address may be that of another key or view.
+    if (name.current !== null) set({ rev: undefined, older: undefined });
   };
   return (
     <Confirm
@@ -250,7 +263,9 @@ function Restore({ place, present, earlier, onClose }: Asking & Extract<Doing, {
       run={restore}
       onClose={onClose}
     >
-      <code class="store-name">{key}</code>
+      <code ref={name} class="store-name">
+        {key}
+      </code>
       <Between from={present} to={earlier} />
       <p>
         {t(

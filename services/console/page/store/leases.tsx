@@ -7,14 +7,13 @@ import { t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Card } from '../parts/card.tsx';
 import { request, useFeed } from '../requests.ts';
-import { count, duration } from '../units.ts';
+import { andMore, count, duration, minutes } from '../units.ts';
 import { Answer, Pager, counted } from './parts.tsx';
 import { linkIn, usePlace } from './place.ts';
 
 /** `0:09`, `59:59`, `5 h` */
 function clockOf(seconds: number): string {
-  if (seconds >= 7_200) return duration(seconds * 1_000);
-  return `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
+  return seconds < 7_200 ? minutes(seconds) : duration(seconds * 1_000);
 }
 
 export function Leases(): VNode {
@@ -91,7 +90,7 @@ function LeaseKeys({ lease, params }: { readonly lease: LeaseRow; readonly param
           {key}
         </a>
       ))}
-      {more > 0 && <span class="muted">{t(`and ${count(more)} more`, `另有 ${count(more)} 个`)}</span>}
+      {more > 0 && <span class="muted">{andMore(more)}</span>}
     </div>
   );
 }
@@ -135,26 +134,25 @@ export function Lines(): VNode {
 }
 
 function Queue({ line, params }: { readonly line: Line; readonly params: Params }): VNode {
-  const { name, kind, places, length } = line;
+  const { name, kind, places, length, waiting } = line;
   const kinds = {
     lock: t('lock', '锁'),
     election: t('election', '选举'),
     crowded: t('too many keys to put in order', '键太多，无法排序'),
   };
   const first = kind === 'lock' ? t('holds', '持有') : t('leads', '领导');
-  const more = count(length - places.length);
   return (
     <div class="store-line">
       <div class="row">
         <h3 class="mono store-name">{name || '/'}</h3>
         <span class="hint">
-          {kinds[kind]} · {t(`${count(length - 1)} waiting`, `${count(length - 1)} 个在等待`)}
+          {kinds[kind]} · {t(`${count(waiting)} waiting`, `${count(waiting)} 个在等待`)}
         </span>
       </div>
       <ol>
-        {places.map(({ key, preview, created, lease }, at) => (
+        {places.map(({ key, preview, created, lease, hasTurn }) => (
           <li key={key}>
-            <span class={at === 0 ? 'store-tag store-turn' : 'store-tag'}>{at === 0 ? first : t('waits', '等待')}</span>
+            <span class={hasTurn ? 'store-tag store-turn' : 'store-tag'}>{hasTurn ? first : t('waits', '等待')}</span>
             <a class="mono store-name" href={linkIn(params, { key })}>
               {preview || key.slice(name.length + 1) || key}
             </a>
@@ -170,7 +168,7 @@ function Queue({ line, params }: { readonly line: Line; readonly params: Params 
           </li>
         ))}
       </ol>
-      {length > places.length && <p class="hint">{t(`and ${more} more`, `另有 ${more} 个`)}</p>}
+      {length > places.length && <p class="hint">{andMore(length - places.length)}</p>}
     </div>
   );
 }

@@ -4,6 +4,7 @@ import { linkTo, useAddress } from '../address.ts';
 import { t } from '../language.ts';
 import { Await } from '../parts/card.tsx';
 import { State } from '../parts/state.tsx';
+import { RequestError, failureOf } from '../requests.ts';
 import type { Loaded } from '../requests.ts';
 import { count } from '../units.ts';
 
@@ -16,7 +17,9 @@ export function Answer<T>({
   readonly children: (value: T) => ComponentChildren;
 }): VNode {
   const { value, failure } = loaded;
-  if (value !== undefined || failure === undefined) return <Await loaded={loaded}>{children}</Await>;
+  // The silence of the console's own server says nothing about the store.
+  if (value !== undefined || failure === undefined || failure.message === failureOf(undefined).message)
+    return <Await loaded={loaded}>{children}</Await>;
   const isSilent = ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(failure.code);
   const refusals: Readonly<Record<string, string>> = {
     UNAUTHENTICATED: t('The store wants a valid login.', '存储要求有效的登录。'),
@@ -29,7 +32,9 @@ export function Answer<T>({
   return (
     <p class="failed" role="alert">
       <State health="bad">{refusals[failure.code] ?? other}</State>
-      <span class="store-wrap">{failure.message}</span>
+      <span class="store-wrap" lang="en">
+        {failure.message}
+      </span>
       {isSilent && (
         <span>
           {t('Trying again. ', '正在重试。')}
@@ -38,6 +43,16 @@ export function Answer<T>({
       )}
     </p>
   );
+}
+
+/** For a write that the server makes only if the key is unchanged. It rejects with the conflict in the user's language. */
+export function guarded(write: Promise<unknown>): Promise<unknown> {
+  return write.catch((error: unknown) => {
+    const failure = failureOf(error);
+    if (failure.code !== 'ABORTED' || failure.outcome !== 'none') throw error;
+    const message = t(failure.message, '这个键已被他人创建、修改或删除，请重新查看。');
+    throw new RequestError({ ...failure, message });
+  });
 }
 
 interface PagerProps {

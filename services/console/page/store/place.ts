@@ -1,8 +1,7 @@
 /** What the address says in this view. docs/console/store.md lists its parameters. */
+import { DEFAULT_STORE } from '../../api/store.ts';
 import { linkTo, useAddress } from '../address.ts';
 import type { Address, Params } from '../address.ts';
-
-export const DEFAULT_STORE = 'default';
 
 export interface Place extends Address {
   readonly store: string;

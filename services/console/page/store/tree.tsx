@@ -96,7 +96,7 @@ function Listed({ page, place }: { readonly page: KeyPage; readonly place: Place
   const none =
     folder + find + from === ''
       ? t('The store is empty. Try: synodctl kv put greeting hello', '存储是空的。试试：synodctl kv put greeting hello')
-      : t('No key begins like this.', '没有这样开头的键。');
+      : t('No key has this prefix.', '没有键具有此前缀。');
   return (
     <>
       <Pager next={page.next}>
@@ -118,9 +118,9 @@ function Found({ search, place }: { readonly search: Search; readonly place: Pla
       : t('None so far.', '目前还没有找到。');
   return (
     <>
-      <Pager next={isRunning ? undefined : next} label={t('Search on', '继续搜索')}>
+      <Pager next={isRunning ? undefined : next} label={t('Continue', '继续搜索')}>
         {t(
-          `${rows.length} found in ${count(examined)} of ${count(total)} keys`,
+          `${rows.length} ${rows.length === 1 ? 'match' : 'matches'} in ${count(examined)} of ${count(total)} keys`,
           `已查 ${keys} 个键，找到 ${rows.length} 个`,
         )}
         {rest}

@@ -1,16 +1,19 @@
 import type { VNode } from 'preact';
+import { DEFAULT_STORE } from '../../api/store.ts';
 import { useAddress } from '../address.ts';
 import { t } from '../language.ts';
 import { useQuery } from '../requests.ts';
 import { Changes } from './changes.tsx';
 import { NewKey } from './edit.tsx';
+import { useFocus } from './focus.ts';
 import { KeyCard } from './key.tsx';
 import { Leases, Lines } from './leases.tsx';
-import { DEFAULT_STORE, linkIn, usePlace } from './place.ts';
+import { linkIn, usePlace } from './place.ts';
 import { Tree } from './tree.tsx';
 
 export function StoreView(): VNode {
-  const { store, tab, params } = usePlace();
+  const { store, tab, key, params } = usePlace();
+  useFocus(key);
   const tabs = [
     ['keys', t('Keys', '键')],
     ['leases', t('Leases', '租约')],
@@ -33,7 +36,7 @@ export function StoreView(): VNode {
           ))}
         </nav>
       </div>
-      {tab === 'leases' ? <Leases /> : tab === 'locks' ? <Lines /> : <Keys key={store} />}
+      {tab === 'leases' ? <Leases key={store} /> : tab === 'locks' ? <Lines /> : <Keys key={store} />}
     </>
   );
 }

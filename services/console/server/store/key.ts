@@ -13,9 +13,8 @@ import { live } from './live.ts';
 import { versionOf } from './value.ts';
 
 const HISTORY_ROWS = 10;
-/** How far back the deletion of an absent key is looked for, and for how long. The store reads all changes of these revisions. */
+/** How far back the deletion of an absent key is looked for. The store reads all changes of these revisions. */
 const DELETION_REVISIONS = 1_000;
-const DELETION_MS = 10_000;
 
 type Missing = 'absent' | 'compacted' | 'future';
 
@@ -33,14 +32,21 @@ export async function keyAt(
   }
 }
 
-export function followKey(client: StoreClient, wish: KeyWish, signal: AbortSignal): AsyncIterable<KeyFacts> {
+/** `patienceMs`: how long the deletion of an absent key is looked for. */
+export function followKey(
+  client: StoreClient,
+  wish: KeyWish,
+  signal: AbortSignal,
+  patienceMs: number,
+): AsyncIterable<KeyFacts> {
   const key = keyBytes(wish.key);
   const stamp = async (): Promise<number> =>
     Number((await read(client, { key, keysOnly: true }, { signal })).kvs[0]?.modRevision ?? 0);
+  const limited = (): AbortSignal => AbortSignal.any([signal, AbortSignal.timeout(patienceMs)]);
   const look = async (): Promise<KeyFacts> => {
     const { kvs, header } = await read(client, { key }, { signal });
     const [kv, now] = [kvs[0], Number(header?.revision)];
-    const deletedAt = kv === undefined ? await deletionOf(client, key, now, signal) : undefined;
+    const deletedAt = kv === undefined ? await deletionOf(client, key, now, limited()) : undefined;
     const then = wish.at === 0 ? undefined : await keyAt(client, { key }, wish.at);
     const earlier = typeof then === 'object' ? versionOf(then, wish.form) : then;
     // Two versions are compared in one form.
@@ -70,9 +76,8 @@ async function deletionOf(
   client: StoreClient,
   key: Uint8Array,
   now: number,
-  gone: AbortSignal,
+  signal: AbortSignal,
 ): Promise<number | undefined> {
-  const signal = AbortSignal.any([gone, AbortSignal.timeout(DELETION_MS)]);
   let deletedAt: number | undefined;
   for (let from = Math.max(1, now - DELETION_REVISIONS); from <= now;) {
     try {

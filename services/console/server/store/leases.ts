@@ -1,12 +1,14 @@
-/** Leases, and the locks and elections that hang on them. The API of etcd lists all leases, and all keys of one, only in one piece. */
+/** Leases, and the locks and elections that hang on them. The API of etcd lists all keys of a lease only in one piece. */
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { firstOf, lineOf } from '../../../../shared/client/store/line.ts';
 import { read } from '../../../../shared/client/store/store.ts';
 import { leaseText, readLease } from '../../../../shared/view/store/lease.ts';
+import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { LeaseTimeToLiveResponse } from '../../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { Leases, Line, Lines } from '../../api/store.ts';
+import type { InStore, Leases, Line, Lines } from '../../api/store.ts';
 import { keyBytes, keyText, previewOf } from './bytes.ts';
+import type { LeaseIds } from './lease-ids.ts';
 import { live } from './live.ts';
 
 const LEASE_ROWS = 25;
@@ -18,13 +20,32 @@ const PLACES_SHOWN = 8;
 /** The store sorts all keys of a line to find the first. */
 const SORTED_MAX = 10_000;
 
-interface Paged {
+interface Paged extends InStore {
   readonly from: string;
 }
 
-export function followLeases(client: StoreClient, { from }: Paged, signal: AbortSignal): AsyncIterable<Leases> {
+/** The ids from which a page is made, and how many leases the store has. */
+interface Listed {
+  readonly ids: readonly bigint[];
+  readonly total: number;
+}
+
+/** A line as it was read last. `mark` changes with its first keys, and with its length. */
+interface Known {
+  readonly line: Line;
+  readonly mark: string;
+}
+
+export function followLeases(
+  client: StoreClient,
+  wish: Paged,
+  signal: AbortSignal,
+  all: LeaseIds,
+): AsyncIterable<Leases> {
   const look = async (): Promise<Leases> => {
-    const { ids, total } = await idsFrom(client, from, signal);
+    const { ids: listed, total } = await idsFrom(client, wish, signal, all);
+    // A link may name a lease that is newer than the list.
+    const ids = wish.from === '' ? listed : [...new Set([BigInt.asIntN(64, readLease(wish.from)), ...listed])];
     const rows = (await leasesOf(client, ids.slice(0, LEASE_ROWS), signal)).map(({ ID, TTL, grantedTTL, keys }) => ({
       id: leaseText(ID),
       left: Number(TTL),
@@ -37,33 +58,42 @@ export function followLeases(client: StoreClient, { from }: Paged, signal: Abort
   return live({ stamp: () => Promise.resolve(performance.now()), look, everyMs: 1_000 }, signal);
 }
 
-export function followLines(client: StoreClient, { from }: Paged, signal: AbortSignal): AsyncIterable<Lines> {
-  // A read of a key would need the right to that key.
-  const stamp = async (): Promise<number> => {
+export function followLines(
+  client: StoreClient,
+  wish: Paged,
+  signal: AbortSignal,
+  all: LeaseIds,
+): AsyncIterable<Lines> {
+  let listed: Listed;
+  let known = new Map<string, Known>();
+  const stamp = async (): Promise<string> => {
+    // A read of a key would need the right to that key.
     const request = { ID: 0n, keys: false };
     const { header } = await client.ask(LeaseService.leaseTimeToLive, request, { effect: 'none', signal });
-    return Number(header?.revision);
+    listed = await idsFrom(client, wish, signal, all);
+    return [header?.revision, listed.total, ...listed.ids].join();
   };
   const look = async (): Promise<Lines> => {
-    const { ids, total } = await idsFrom(client, from, signal);
+    const { ids, total } = listed;
     const { names, examined } = await namesAmong(client, ids.slice(0, LINE_LEASES), signal);
-    const lines = await Promise.all(names.map((name) => lineNamed(client, name, signal)));
-    return { rows: lines.filter(({ length }) => length > 0), examined, leases: total, next: textAt(ids, examined) };
+    const lines = await Promise.all(names.map((name) => lineNamed(client, name, signal, known.get(name))));
+    known = new Map(lines.map((each) => [each.line.name, each]));
+    const rows = lines.map(({ line }) => line).filter(({ length }) => length > 0);
+    return { rows, examined, leases: total, next: textAt(ids, examined) };
   };
   return live({ stamp, look, everyMs: 1_000 }, signal);
 }
 
 /** In the order of the ids, in which rows stay where they are while leases are renewed. */
-async function idsFrom(
-  client: StoreClient,
-  from: string,
-  signal: AbortSignal,
-): Promise<{ readonly ids: bigint[]; readonly total: number }> {
-  const { leases } = await client.ask(LeaseService.leaseLeases, {}, { effect: 'none', signal });
-  const all = BigUint64Array.from(leases, ({ ID }) => ID).sort();
-  const first = BigInt.asUintN(64, readLease(from || '0'));
-  const ids = all.filter((id) => id >= first).subarray(0, LINE_LEASES + 1);
-  return { ids: [...ids].map((id) => BigInt.asIntN(64, id)), total: all.length };
+async function idsFrom(client: StoreClient, wish: Paged, signal: AbortSignal, all: LeaseIds): Promise<Listed> {
+  const sorted = await all.of(
+    wish.store,
+    async () => (await client.ask(LeaseService.leaseLeases, {}, { effect: 'none', signal })).leases,
+  );
+  const first = BigInt.asUintN(64, readLease(wish.from || '0'));
+  const at = sorted.findIndex((id) => id >= first);
+  const ids = at < 0 ? [] : [...sorted.subarray(at, at + LINE_LEASES + 1)];
+  return { ids: ids.map((id) => BigInt.asIntN(64, id)), total: sorted.length };
 }
 
 function textAt(ids: readonly bigint[], at: number): string | undefined {
@@ -101,17 +131,29 @@ async function namesAmong(
   return upTo(ids.length);
 }
 
-async function lineNamed(client: StoreClient, name: string, signal: AbortSignal): Promise<Line> {
+/** The store gives values only whole, so they are read only when the line has changed. */
+async function lineNamed(client: StoreClient, name: string, signal: AbortSignal, known?: Known): Promise<Known> {
   const bytes = keyBytes(name);
   const length = Number((await read(client, { ...lineOf(bytes), countOnly: true }, { signal })).count);
-  if (length > SORTED_MAX) return { name, kind: 'crowded', places: [], length };
-  const { kvs, count } = await read(client, { ...firstOf(bytes), limit: BigInt(PLACES_SHOWN) }, { signal });
-  const places = kvs.map(({ key, value, createRevision, lease }) => ({
+  if (length > SORTED_MAX) return { line: { ...lineWith(name, [], length), kind: 'crowded' }, mark: '' };
+  const first = async (keysOnly: boolean): Promise<Known> => {
+    const { kvs, count } = await read(client, { ...firstOf(bytes), limit: BigInt(PLACES_SHOWN), keysOnly }, { signal });
+    const marks = kvs.map(({ key, modRevision }) => [keyText(key), Number(modRevision)]);
+    return { line: lineWith(name, kvs, Number(count)), mark: JSON.stringify([Number(count), marks]) };
+  };
+  if (known === undefined) return first(false);
+  return (await first(true)).mark === known.mark ? known : first(false);
+}
+
+function lineWith(name: string, kvs: readonly KeyValue[], length: number): Line {
+  const places = kvs.map(({ key, value, createRevision, lease }, at) => ({
     key: keyText(key),
     preview: previewOf(value),
     created: Number(createRevision),
     lease: lease === 0n ? undefined : leaseText(lease),
+    hasTurn: at === 0,
   }));
   // The two differ only in that candidates say who they are.
-  return { name, kind: kvs.some(({ value }) => value.length > 0) ? 'election' : 'lock', places, length: Number(count) };
+  const kind = kvs.some(({ value }) => value.length > 0) ? 'election' : 'lock';
+  return { name, kind, places, length, waiting: Math.max(0, length - 1) };
 }

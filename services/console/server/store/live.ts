@@ -11,7 +11,7 @@ const REST_MS_MAX = 10_000;
 
 export interface Looking<T> {
   /** Cheap, and different whenever `look` may be. It also finds out that the store no longer answers. */
-  readonly stamp: () => Promise<number>;
+  readonly stamp: () => Promise<number | string>;
   readonly look: () => Promise<T>;
   /** Default `LOOK_MS`. */
   readonly everyMs?: number;
@@ -19,7 +19,8 @@ export interface Looking<T> {
 
 /** Looks whenever the stamp has changed, and yields what differs from the look before. */
 export async function* live<T>({ stamp, look, everyMs = LOOK_MS }: Looking<T>, signal: AbortSignal): AsyncGenerator<T> {
-  for (let [stamped, sent] = [NaN, '']; !signal.aborted;) {
+  let stamped: number | string | undefined;
+  for (let sent = ''; !signal.aborted;) {
     const start = performance.now();
     const now = await stamp();
     const value = now === stamped ? undefined : await look();
@@ -31,7 +32,7 @@ export async function* live<T>({ stamp, look, everyMs = LOOK_MS }: Looking<T>, s
   }
 }
 
-/** The present revision, by a read that whoever may read the prefix may make. */
+/** The current revision, by a read that whoever may read the prefix may make. */
 export async function revisionAt(client: StoreClient, prefix: Uint8Array, signal: AbortSignal): Promise<number> {
   const { header } = await read(client, { key: spanOf(prefix, true).key, countOnly: true }, { signal });
   return Number(header?.revision);

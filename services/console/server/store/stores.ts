@@ -10,15 +10,12 @@ import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.t
 import { findStore, parseStore, parseUser } from '../../../../shared/view/store/place.ts';
 import { askLearners, placesOf } from '../../../../shared/view/store/served.ts';
 import { UsageError } from '../../../../shared/view/usage.ts';
-import { shared } from '../polled.ts';
 import type { Setting } from '../route.ts';
 
-const TIMEOUT_MS = 7_000;
 const LOGIN = 'start the console with SYNOD_USER=NAME and SYNOD_PASSWORD';
 
 export class Stores {
   readonly #setting: Setting;
-  readonly #created = shared(1_000, () => this.#askCreated());
 
   constructor(setting: Setting) {
     this.#setting = setting;
@@ -30,10 +27,10 @@ export class Stores {
 
   /** The caller closes it. No client is kept, because the port of a deleted store goes to the next new one. */
   async open(name: string): Promise<StoreClient> {
-    const { env } = this.#setting;
+    const { env, patienceMs: timeoutMs } = this.#setting;
     try {
       const user = parseUser(env['SYNOD_USER'] === '' ? undefined : env['SYNOD_USER'], 'SYNOD_USER', env);
-      const limits = { failFast: true, timeoutMs: TIMEOUT_MS, timeoutName: 'the limit of the console' };
+      const limits = { failFast: true, timeoutMs, timeoutName: 'the limit of the console' };
       return new StoreClient({ ...(await this.#find(name)), ...limits, user, userAdvice: LOGIN });
     } catch (error) {
       if (!(error instanceof UsageError)) throw error;
@@ -54,11 +51,11 @@ export class Stores {
     throw new SynodError('UNAVAILABLE', [`no learner that answers serves store ${name}`, ...notServed].join('; '));
   }
 
-  async #askCreated(): Promise<readonly StoreEntry[]> {
+  async #created(): Promise<readonly StoreEntry[]> {
     const { endpoints, tls } = await this.#setting.reach();
     if (!endpoints.roles.includes('learner')) return [];
     const learners = endpoints.reachable('learner');
-    const client = connect({ learners, timeoutMs: TIMEOUT_MS, ...(tls === undefined ? {} : { tls }) });
+    const client = connect({ learners, timeoutMs: this.#setting.patienceMs, ...(tls === undefined ? {} : { tls }) });
     try {
       return (decodeJson(await client.ask('stores', encodeJson({}))) as StoresList).stores;
     } finally {
