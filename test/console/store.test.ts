@@ -39,12 +39,11 @@ const tabs: Tab[] = [];
 
 beforeAll(async () => {
   // Times are taken on disk, as in production: rows in memory are counted in no time, and each new one takes longer to insert.
-  const starting = startTestCluster({
-    clock: 'virtual',
-    data: WANTED === undefined ? undefined : data.path,
-    learners: 1,
-  });
-  [cluster, browser] = await Promise.all([starting, launchBrowser()]);
+  const folder = WANTED === undefined ? undefined : data.path;
+  const start = (): Promise<TestCluster> =>
+    startTestCluster({ clock: 'virtual', data: folder, proposers: 1, learners: 1 });
+  cluster = await patiently(start);
+  browser = await launchBrowser();
   synod = cluster.connect({ timeoutMs: PATIENT_MS });
   raw = new StoreClient({ addresses: cluster.stores, tls: undefined, user: undefined, timeoutMs: PATIENT_MS });
   served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
@@ -87,16 +86,17 @@ const textOf = async (key: string | Uint8Array): Promise<string | undefined> => 
 const keyOf = (at: number): string =>
   `many/team-${String(at % FOLDERS).padStart(2, '0')}/item-${String(at).padStart(7, '0')}`;
 
-/** The store gives a write up after 7 s, whatever its caller allows. */
-function written<T>(write: () => Promise<T>): Promise<T> {
+/** The store gives a write up after 7 s, and the cluster its start after 60 s, whatever the caller allows. */
+async function patiently<T>(work: () => Promise<T>): Promise<T> {
   const ifLate = (error: unknown): undefined => {
-    if (!(error instanceof SynodError) || error.outcome !== 'unknown') throw error;
-    return undefined;
+    if (error instanceof SynodError && (error.outcome === 'unknown' || error.code === 'DEADLINE_EXCEEDED'))
+      return undefined;
+    throw error;
   };
-  return eventually('a write', () => write().then((value) => ({ value }), ifLate)).then(({ value }) => value);
+  return (await eventually('the cluster is in time', () => work().then((value) => ({ value }), ifLate))).value;
 }
 
-const put: SynodClient['store']['put'] = (...wish) => written(() => synod.store.put(...wish));
+const put: SynodClient['store']['put'] = (...wish) => patiently(() => synod.store.put(...wish));
 
 async function fill(first: number, end: number, nameOf = keyOf): Promise<void> {
   let next = first;
@@ -105,7 +105,7 @@ async function fill(first: number, end: number, nameOf = keyOf): Promise<void> {
       const [start, length] = [next, Math.min(TRANSACTION_KEYS, end - next)];
       next += length;
       const then = Array.from({ length }, (_, at) => ({ put: nameOf(start + at), value: 'x' }));
-      await written(() => synod.store.transaction({ then }));
+      await patiently(() => synod.store.transaction({ then }));
     }
   };
   await Promise.all(Array.from({ length: WRITERS }, write));
@@ -153,7 +153,7 @@ test('keys come and go as they are written, also one that is no UTF-8, and a Pod
   await put(odd, 'odd');
   await put('live/pod', POD);
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor();
-  await written(() => synod.store.delete(odd));
+  await patiently(() => synod.store.delete(odd));
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor({ state: 'detached' });
   await page.getByRole('listitem').filter({ hasText: 'deleted' }).getByRole('link').click();
   await press(page, 'Restore this value');
@@ -319,7 +319,7 @@ test('a page takes as many requests and keys with many keys as with few, and a s
     await shows(name);
   });
   await expectReproduced(page, '1 match in');
-  await written(() => synod.store.delete(last));
+  await patiently(() => synod.store.delete(last));
   await rowsOf(page).waitFor({ state: 'detached' });
 });
 
@@ -327,10 +327,10 @@ test('a watch that cannot follow says how much it has skipped', async () => {
   await fill(0, 3_000, (at) => `burst/${at < 100 ? 'few' : 'many'}/${String(at)}`);
   const page = await open('in=burst/');
   await page.getByText('0 changes since').waitFor();
-  await written(() => synod.store.transaction({ then: [{ delete: 'burst/few/', prefix: true }] }));
+  await patiently(() => synod.store.transaction({ then: [{ delete: 'burst/few/', prefix: true }] }));
   await page.getByText('These are the latest 50.').waitFor();
   expect(await page.getByText('the console skipped').count()).toBe(0);
-  await written(() => synod.store.transaction({ then: [{ delete: 'burst/many/', prefix: true }] }));
+  await patiently(() => synod.store.transaction({ then: [{ delete: 'burst/many/', prefix: true }] }));
   await page.getByText('the console skipped').waitFor();
 });
 

@@ -58,6 +58,8 @@ export interface Version {
   readonly version: number;
   readonly lease?: string | undefined;
   readonly bytes: number;
+  /** Of the value. Two values can differ and yet have the same `text`. */
+  readonly digest: string;
   /** Those that suit the value, the best first. */
   readonly forms: readonly Form[];
   readonly form: Form;

@@ -127,6 +127,13 @@ test('a Pod has its envelope and metadata by name, and the rest by number', () =
   expect(shown('{"apiVersion":"v1","kind":"Thing","spec":{"size":3}}').text).toContain('spec: \n  size: 3');
 });
 
+test('values that differ are told apart, also where they look alike', () => {
+  const { text } = shown('{"apiVersion":"v1","kind":"X","a":"false","b":false,"c":"80","d":80,"e":9007199254740993}');
+  expect(text).toContain('a: "false"\nb: false\nc: "80"\nd: 80\ne: ≈ 9007199254740992\n');
+  const [broken, mark] = [shown(Uint8Array.of(0xff), 'text'), shown('\ufffd', 'text')];
+  expect([broken.text === mark.text, broken.digest === mark.digest]).toEqual([true, false]);
+});
+
 test('values that are cut off, too deep or too long are shown in part, and say so', () => {
   for (let length = 0; length < POD.length - 4; length++) expect(shown(POD.subarray(0, length)).bytes).toBe(length);
   let deep = message([1, 1]);

@@ -141,7 +141,12 @@ function Contents({ facts, place }: Shown): VNode {
               </button>
             ))}
           </div>
-          {present !== undefined && present.revision !== earlier.revision && <Between from={earlier} to={present} />}
+          {present !== undefined && present.revision !== earlier.revision && (
+            <>
+              <Between from={earlier} to={present} />
+              <p class="hint">{t(`The value of revision ${earlier.revision}:`, `修订号 ${earlier.revision} 的值：`)}</p>
+            </>
+          )}
           <Value version={earlier} />
         </>
       )}
@@ -153,14 +158,22 @@ function Between({ from, to }: { readonly from: Version | undefined; readonly to
   const name = (version: Version | undefined): string =>
     version === undefined ? t('absent', '不存在') : t(`revision ${version.revision}`, `修订号 ${version.revision}`);
   const isCut = to.isCut || from?.isCut === true;
-  return <Diff before={from?.text ?? ''} after={to.text} names={[name(from), name(to)]} isCut={isCut} />;
+  return (
+    <Diff
+      before={from?.text ?? ''}
+      after={to.text}
+      names={[name(from), name(to)]}
+      isCut={isCut}
+      differ={from?.digest !== to.digest}
+    />
+  );
 }
 
 function About({ version, place }: { readonly version: Version; readonly place: Place }): VNode {
   const { lease } = version;
   const facts = [
     [t('Revision', '修订号'), version.revision],
-    [t('Created at', '创建于'), version.created],
+    [t('Created at revision', '创建时的修订号'), version.created],
     [t('Version', '版本'), count(version.version)],
     [t('Size', '大小'), size(version.bytes)],
     [

@@ -76,9 +76,11 @@ interface DiffProps {
   readonly names: readonly [string, string];
   /** They are only the beginnings of the values. */
   readonly isCut?: boolean;
+  /** The values differ, whatever these texts say. */
+  readonly differ?: boolean;
 }
 
-export function Diff({ before, after, names, isCut = false }: DiffProps): VNode {
+export function Diff({ before, after, names, isCut = false, differ = false }: DiffProps): VNode {
   const lines = useMemo(() => linesOf(before, after), [before, after]);
   const left = count(lines.length - DIFF_LINES);
   return (
@@ -89,7 +91,16 @@ export function Diff({ before, after, names, isCut = false }: DiffProps): VNode 
         {isCut && <span>{t('Only a part of the values is compared.', '只比较了值的一部分。')}</span>}
       </figcaption>
       <div class="store-value" role="group" aria-label={t('Difference', '差异')} tabIndex={0}>
-        {lines.length === 0 && <p class="muted">{t('No difference.', '没有差异。')}</p>}
+        {lines.length === 0 && (
+          <p class="muted">
+            {differ
+              ? t(
+                  'The values differ, but not in this form. Try another one.',
+                  '两个值不同，但在此显示方式下看不出来。请换一种方式。',
+                )
+              : t('No difference.', '没有差异。')}
+          </p>
+        )}
         {lines.slice(0, DIFF_LINES).map((line, at) => {
           const rest = line.slice(1);
           if (line.startsWith('-')) return <del key={at}>− {rest}</del>;

@@ -64,6 +64,14 @@ export function kubernetesOf(value: Buffer, json: unknown): KubernetesObject | u
   return fields && { fields, isCut: tree.isCut };
 }
 
+/** A text has quotes where it would look like something else, and a number says so where parsing may have rounded it. */
+function scalarOf(value: unknown): string {
+  if (typeof value === 'string' && !/^(?:true|false|null|\{\}|\[\]|-?\d+(?:\.\d+)?(?:e[+-]\d+)?)$|^["≈]/.test(value))
+    return value;
+  if (typeof value === 'number' && Math.abs(value) > Number.MAX_SAFE_INTEGER) return `≈ ${String(value)}`;
+  return JSON.stringify(value);
+}
+
 /** Makes fields until there are too many. */
 class Tree {
   isCut = false;
@@ -87,7 +95,7 @@ class Tree {
       if (!this.#hasRoom(depth)) break;
       if (isObject(value) && Object.keys(value).length > 0)
         fields.push({ name: this.#short(name), fields: this.ofJson(value, depth + 1) });
-      else fields.push(this.#leaf(name, typeof value === 'string' ? value : JSON.stringify(value)));
+      else fields.push(this.#leaf(name, scalarOf(value)));
     }
     return fields;
   }

@@ -1,5 +1,6 @@
 /** A value in the forms that suit it. */
 import { isUtf8 } from 'node:buffer';
+import { createHash } from 'node:crypto';
 import { leaseText } from '../../../../shared/view/store/lease.ts';
 import { showLine } from '../../../../shared/view/text.ts';
 import type { KeyValue } from '../../../../shared/wire/gen-store/etcd/kv.ts';
@@ -36,6 +37,7 @@ export function versionOf(kv: KeyValue, wanted: Form | undefined): Version {
     version: Number(kv.version),
     lease: kv.lease === 0n ? undefined : leaseText(kv.lease),
     bytes: value.length,
+    digest: createHash('sha256').update(value).digest('base64'),
     forms,
     form,
     ...shown,
