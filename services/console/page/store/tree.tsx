@@ -13,6 +13,8 @@ import type { Place } from './place.ts';
 
 /** A search begins once typing has paused for so long. */
 const TYPING_MS = 200;
+/** Folders of a path that get a link. Each link holds all before it, and an address can have thousands. */
+const PATH_LINKS = 20;
 const FOLDER = 'M1.5 3.5h4.5l1.5 2h7v7.5h-13Z';
 const KEY = 'M3.5 1.5h6l3 3v10h-9ZM6 8h4M6 11h4';
 
@@ -44,7 +46,8 @@ export function Tree(): VNode {
 }
 
 function Path({ place: { folder, params } }: { readonly place: Place }): VNode {
-  const names = folder.match(/[^/]*\/|[^/]+/g) ?? [];
+  const all = folder.match(/[^/]*\/|[^/]+/g) ?? [];
+  const names = all.length > PATH_LINKS ? [all.slice(0, -PATH_LINKS).join(''), ...all.slice(-PATH_LINKS)] : all;
   return (
     <nav class="store-path" aria-label={t('Folder', '目录')}>
       <a href={linkIn(params, {})}>{t('All keys', '所有键')}</a>
