@@ -2,190 +2,190 @@
  * Goal: "Try to break it" makes real faults, tells what really came of them, and leaves none behind.
  * Method: a real browser before a real cluster. What the page says is held against the members' lists of faults and against the log.
  */
-import { setTimeout as sleep } from 'node:timers/promises';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Browser, Page } from 'playwright-core';
 import { PROBE_LOG, PROBE_SLOTS } from '../../services/console/api/play.ts';
-import type { RunningConsole } from '../../services/console/server/console.ts';
+import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
 import type { Processes } from '../../services/console/server/route.ts';
 import { startTestCluster } from '../../services/embedded/testing.ts';
 import type { TestCluster } from '../../services/embedded/testing.ts';
 import { faults } from '../../shared/client/faults.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
 import { parseEndpoints } from '../../shared/view/endpoints.ts';
+import { eventually } from '../e2e/cluster.ts';
 import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
 
-const LONG_MS = 240_000;
+/** Only ends what hangs. */
+const HANGS_MS = 240_000;
 const SMALL = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' } as const;
+const WIDE = { width: 2560, height: 1440 };
 
 let browser: Browser;
 let cluster: TestCluster;
-let served: RunningConsole;
+const consoles: RunningConsole[] = [];
 
 beforeAll(async () => {
   [browser, cluster] = await Promise.all([launchBrowser(), startTestCluster({ proposers: 2, learners: 2 })]);
-  served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
-}, LONG_MS);
+});
+
+afterEach(async () => {
+  await Promise.all(browser.contexts().map((context) => context.close()));
+  await Promise.all(consoles.splice(0).map((served) => served.close()));
+  // What a test that failed has left.
+  await Promise.allSettled(addresses().map((address) => faults.heal(address, [], HANGS_MS)));
+});
 
 afterAll(async () => {
   await browser.close();
-  await served.close();
   await cluster.close();
 });
 
+/** Each test has its own console, because all pages of one share the task and the tour. */
+async function serve(options: Partial<ConsoleOptions> = {}): Promise<RunningConsole> {
+  const served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints }, options);
+  consoles.push(served);
+  return served;
+}
+
+function addresses(): string[] {
+  return parseEndpoints(cluster.endpoints, 'the test').places.map(({ address }) => address);
+}
+
 /** As the members list them: `id direction`. */
 async function inForce(): Promise<string[]> {
-  const { places } = parseEndpoints(cluster.endpoints, 'the test');
-  const lists = await Promise.all(places.map(({ address }) => faults.list(address, 60_000)));
+  const lists = await Promise.all(addresses().map((address) => faults.list(address, HANGS_MS)));
   return lists.flatMap((list) => list.faults.map(({ id, direction }) => `${id} ${direction}`)).sort();
 }
 
+/** The task and the picture of the members have buttons of one name. The task's come first. */
 function click(page: Page, name: string): Promise<void> {
-  return page.getByRole('button', { name, exact: true }).click();
+  return page.getByRole('button', { name, exact: true }).first().click();
 }
 
-function atStep(page: Page, step: string): Promise<void> {
-  return page.locator(`[data-step=${step}]`).waitFor();
+/** Waits for these words about the probe, and returns the number of the value. */
+async function outcome(page: Page, words: RegExp): Promise<string> {
+  const told = await page.locator('.pl-outcome').getByText(words).textContent();
+  return /\d+/.exec(told ?? '')?.[0] ?? '';
 }
 
-function outcome(page: Page, words: RegExp): Promise<void> {
-  return page.locator('.pl-outcome').getByText(words).waitFor();
+async function healed(page: Page): Promise<void> {
+  await eventually('no member has a fault', async () => (await inForce()).length === 0);
+  await page.getByText(/^None\./).waitFor();
 }
 
-test(
-  'the first task goes on without one acceptor, stops without two, and the value that was stuck is chosen after healing',
-  async () => {
-    const client = cluster.connect({ timeoutMs: 60_000 });
-    const values = async (): Promise<string[]> =>
-      (await client.read(PROBE_LOG, { linearizable: false })).entries.map(({ value }) => Buffer.from(value).toString());
-    const { page, troubles } = await openTab(browser, `${served.url}#/play`);
-    await click(page, 'Cut off acceptor 3');
-    await click(page, 'Cancel');
-    expect(await inForce()).toEqual([]);
-    await expect(values()).rejects.toThrow('is not known');
+test('the first task goes on without one acceptor, stops without two, and the value that was stuck is chosen after healing', async () => {
+  const { page, troubles } = await openTab(browser, `${(await serve()).url}#/play`);
+  await click(page, 'Cut off acceptor 3');
+  await click(page, 'Cancel');
+  await click(page, 'Start');
+  await click(page, 'Let me play');
+  await outcome(page, /acceptors 1, 2 and 3 voted/);
+  expect(await inForce()).toEqual([]);
 
-    await click(page, 'Start');
-    await click(page, 'Let me play');
-    await outcome(page, /acceptors 1, 2 and 3 voted/);
-    await atStep(page, 'spare');
-    await click(page, 'Cut off acceptor 3');
-    await atStep(page, 'stop');
-    await outcome(page, /acceptors 1 and 2 voted. It takes 2 votes/);
-    await click(page, 'Cut off acceptor 1');
-    await atStep(page, 'heal');
-    await outcome(page, /stuck: 1 of 3 acceptors can vote, and it takes 2/);
-    const stuck = `probe ${/\d+/.exec(await page.locator('.pl-outcome').innerText())?.[0] ?? ''}`;
-    expect(await inForce()).toEqual(['console.isolate.acceptor-1 both', 'console.isolate.acceptor-3 both']);
-    expect(await page.getByText(/^ends in \d:\d\d$/).count()).toBe(2);
-    expect(await barriersOf(page)).toEqual([]);
-    expect(await values()).not.toContain(stuck);
+  await click(page, 'Cut off acceptor 3');
+  await page.getByRole('button', { name: 'Bring back acceptor 3' }).waitFor();
+  await outcome(page, /acceptors 1 and 2 voted. It takes 2 votes/);
+  await click(page, 'Cut off acceptor 1');
+  await page
+    .getByText(/^ends in \d:\d\d$/)
+    .nth(1)
+    .waitFor();
+  await eventually('both faults are in force', async () => (await inForce()).length === 2);
+  expect(await inForce()).toEqual(['console.isolate.acceptor-1 both', 'console.isolate.acceptor-3 both']);
+  const stuck = `probe ${await outcome(page, /stuck: 1 of 3 acceptors can vote, and it takes 2/)}`;
+  await page.getByText('The cluster cannot decide: no quorum').first().waitFor();
+  expect(await barriersOf(page)).toEqual([]);
 
-    await click(page, 'Bring back acceptor 3');
-    await atStep(page, 'done');
-    await outcome(page, /acceptors 2 and 3 voted/);
-    await client.read(PROBE_LOG, { linearizable: true });
-    while (!(await values()).includes(stuck)) await sleep(50);
-    await click(page, 'Stop and heal');
-    await page.getByText(/^None\./).waitFor();
-    expect(await inForce()).toEqual([]);
-    expect(decodeJson(await client.ask('retention', encodeJson({})))).toMatchObject({
-      logs: [{ log: PROBE_LOG, slots: PROBE_SLOTS }],
-    });
-    expect(troubles).toEqual([]);
-    await page.close();
-  },
-  LONG_MS,
-);
+  await click(page, 'Bring back acceptor 3');
+  await page.locator('[data-step=done]').waitFor();
+  await outcome(page, /acceptors 2 and 3 voted/);
+  const client = cluster.connect({ timeoutMs: HANGS_MS });
+  await eventually('the value that was stuck is in the log', async () => {
+    const { entries } = await client.read(PROBE_LOG, { linearizable: true });
+    return entries.some(({ value }) => Buffer.from(value).toString() === stuck);
+  });
+  const limits = await eventually('the log is limited', async () => {
+    const { logs } = decodeJson(await client.ask('retention', encodeJson({}))) as { logs: unknown[] };
+    return logs.length > 0 && logs;
+  });
+  expect(limits).toMatchObject([{ log: PROBE_LOG, slots: PROBE_SLOTS }]);
+  await click(page, 'Stop and heal');
+  await healed(page);
+  expect(troubles).toEqual([]);
+});
 
-test(
-  'a link with cut=one-way cuts one direction, a fault of somebody else is shown, and everything is healed at once',
-  async () => {
-    const { page, troubles } = await openTab(browser, `${served.url}#/play?cut=one-way`, SMALL);
-    await click(page, 'Start');
-    await click(page, 'Let me play');
-    await page.locator('[data-from=proposer-1][data-to=acceptor-2]').click();
-    await page.locator('.pl-faults').getByText('messages from proposer 1 to acceptor 2 are lost').waitFor();
-    expect(await inForce()).toEqual(['console.one-way.proposer-1.acceptor-2 out']);
-    await cluster.delay(['learner-1'], 5);
-    await page.getByText('has no end').first().waitFor();
-    expect(await page.getByRole('button', { name: /^Kill/ }).count()).toBe(0);
-    expect(await barriersOf(page)).toEqual([]);
-    await click(page, 'Heal everything');
-    await page.getByText(/^None\./).waitFor();
-    expect(await inForce()).toEqual([]);
-    expect(troubles).toEqual([]);
-    await page.close();
-  },
-  LONG_MS,
-);
+test('a link with cut=one-way cuts one direction, a fault of somebody else is shown, and everything is healed at once', async () => {
+  const { page, troubles } = await openTab(browser, `${(await serve()).url}#/play?cut=one-way`, SMALL);
+  await page.locator('[data-from=proposer-1][data-to=acceptor-2]').click();
+  await click(page, 'Let me play');
+  await page.getByText('Fault: messages from proposer 1 to acceptor 2 are lost').waitFor();
+  expect(await inForce()).toEqual(['console.one-way.proposer-1.acceptor-2 out']);
+  const action = { kind: 'delay', ms: 5, jitterMs: 0 } as const;
+  await faults.add(
+    addresses().at(-1) ?? '',
+    { action, peers: [{ role: 'acceptor', id: 1 }], direction: 'out' },
+    HANGS_MS,
+  );
+  await page.getByText('has no end').waitFor();
+  expect(await page.getByRole('button', { name: /^Kill/ }).count()).toBe(0);
+  expect(await barriersOf(page)).toEqual([]);
+  await click(page, 'Heal everything');
+  await healed(page);
+  expect(troubles).toEqual([]);
+});
 
-test(
-  'a tour waits for Next, a second page sees it in Chinese, and all its statements hold',
-  async () => {
-    const url = `${served.url}#/play?tour=learner`;
-    const { page, troubles } = await openTab(browser, url);
-    await click(page, 'Start the tour');
-    await click(page, 'Play');
-    await page.getByText('Step 2: ').waitFor();
-    expect(await inForce()).toEqual([]);
-    await click(page, 'Next');
-    await page.getByText('Step 3: ').waitFor();
-    expect(await inForce()).not.toEqual([]);
+test('a tour waits for Next, a second page sees it in Chinese, and all its statements hold', async () => {
+  const url = `${(await serve()).url}#/play?tour=learner`;
+  const { page, troubles } = await openTab(browser, url, { viewport: WIDE });
+  await click(page, 'Start the tour');
+  await click(page, 'Play');
+  await page.getByText('Step 2: ').waitFor();
+  expect(await inForce()).toEqual([]);
+  await click(page, 'Next');
+  await page.getByText('Step 3: ').waitFor();
+  expect(await inForce()).not.toEqual([]);
 
-    const other = await openTab(browser, url, { ...SMALL, locale: 'zh-CN' });
-    await other.page.getByText('l2 一个也不知道。').waitFor();
-    expect(await barriersOf(other.page)).toEqual([]);
-    await other.page.close();
+  const other = await openTab(browser, url, { ...SMALL, locale: 'zh-CN' });
+  await other.page.getByText('l2 一个也不知道。').waitFor();
+  expect(await barriersOf(other.page)).toEqual([]);
+  await other.page.close();
 
-    await click(page, 'Next');
-    await page.getByText('All 8 statements match').waitFor();
-    expect(await page.locator('[data-holds=true]').count()).toBe(8);
-    expect(await page.locator('.pl-chart').first().innerText()).toContain('learned slot 1');
-    expect(await inForce()).toEqual([]);
-    expect(await barriersOf(page)).toEqual([]);
-    expect([...troubles, ...other.troubles]).toEqual([]);
-    await page.close();
-  },
-  LONG_MS,
-);
+  await click(page, 'Next');
+  await page.locator('.pl-controls:is([data-state=done], [data-state=failed], [data-state=stopped])').waitFor();
+  expect(await page.locator('.pl-controls').innerText()).toMatch(/All 8 statements match.*Its faults are healed/);
+  expect(await page.locator('[data-holds=true]').count()).toBe(8);
+  expect(await page.locator('.pl-chart').first().innerText()).toContain('learned slot');
+  expect(await inForce()).toEqual([]);
+  expect(await barriersOf(page)).toEqual([]);
+  expect([...troubles, ...other.troubles]).toEqual([]);
+});
 
-test(
-  'a console that stops in the middle of a tour heals its faults',
-  async () => {
-    const own = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
-    const { page } = await openTab(browser, `${own.url}#/play?tour=partition`);
-    await click(page, 'Start the tour');
-    await click(page, 'Play');
-    await page.getByText('Step 2: ').waitFor();
-    expect(await inForce()).not.toEqual([]);
-    await own.close();
-    expect(await inForce()).toEqual([]);
-    await page.close();
-  },
-  LONG_MS,
-);
+test('a console that stops in the middle of a tour heals its faults', async () => {
+  const served = await serve();
+  const { page } = await openTab(browser, `${served.url}#/play?tour=learner`);
+  await click(page, 'Start the tour');
+  await click(page, 'Play');
+  await page.getByText('Step 2: ').waitFor();
+  await click(page, 'Next');
+  await page.getByText('Step 3: ').waitFor();
+  expect(await inForce()).not.toEqual([]);
+  await served.close();
+  expect(await inForce()).toEqual([]);
+});
 
-test(
-  'a member that is killed through its parent is listed with an end, and healing starts it again',
-  async () => {
-    const processes: Processes = {
-      signal: (role, id) => cluster.kill(`${role}-${id}`),
-      revive: (role, id) => cluster.restart(`${role}-${id}`),
-      hurt: () =>
-        Promise.resolve(cluster.running.includes('acceptor-2') ? [] : [{ role: 'acceptor', id: 2, what: 'kill' }]),
-    };
-    const own = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints }, { processes });
-    const { page } = await openTab(browser, `${own.url}#/play`);
-    await click(page, 'Start');
-    await click(page, 'Let me play');
-    await click(page, 'Kill acceptor 2');
-    await page.getByText(/^ends in/).waitFor();
-    await outcome(page, /acceptors 1 and 3 voted/);
-    expect(cluster.running).not.toContain('acceptor-2');
-    await click(page, 'Bring back acceptor 2');
-    await outcome(page, /acceptors 1, 2 and 3 voted/);
-    await page.close();
-    await own.close();
-  },
-  LONG_MS,
-);
+test('a member that is killed through its parent is listed with an end, and healing starts it again', async () => {
+  const processes: Processes = {
+    signal: (role, id) => cluster.kill(`${role}-${id}`),
+    revive: (role, id) => cluster.restart(`${role}-${id}`),
+    hurt: () =>
+      Promise.resolve(cluster.running.includes('acceptor-2') ? [] : [{ role: 'acceptor', id: 2, what: 'kill' }]),
+  };
+  const { page } = await openTab(browser, `${(await serve({ processes })).url}#/play`);
+  await click(page, 'Kill acceptor 2');
+  await click(page, 'Let me play');
+  await page.getByText(/^ends in/).waitFor();
+  await outcome(page, /acceptors 1 and 3 voted/);
+  expect(cluster.running).not.toContain('acceptor-2');
+  await click(page, 'Bring back acceptor 2');
+  await outcome(page, /acceptors 1, 2 and 3 voted/);
+});

@@ -2,6 +2,7 @@
 import { writeFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { sleep } from '../../../shared/client/retry.ts';
+import { memberName } from '../../../shared/client/trace.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
 import { checkCluster, DEMOS, playDemo } from '../../../shared/view/demo/demos.ts';
 import { DemoError } from '../../../shared/view/demo/stage.ts';
@@ -38,8 +39,13 @@ export async function demo(name: string, options: DemoOptions, given: Context, k
       signal: io.signal,
       teller: ({ lanes }) => new TerminalTeller(io, { demo: name, json, fast, lanes, wait }),
       onAgain: (why) => io.err(`${why}; once more, with another log`),
-      // Also if it failed: the picture then shows how far it came.
       onClosed: (stage) => {
+        // A cluster that was started for the demonstration ends with it.
+        if (kill === undefined && stage.unhealed.length > 0)
+          io.err(
+            `no answer from ${stage.unhealed.map(memberName).join(', ')}: faults there may last up to ${String(stage.faultMs / 60_000)} minutes; end them with synodctl fault heal`,
+          );
+        // Also if it failed: the picture then shows how far it came.
         if (svg !== undefined) writePicture(svg, found.caption ?? found.about.en, stage);
       },
     });

@@ -1,5 +1,5 @@
 /** "Try to break it": faults by hand, a probe that shows what comes of them, and the guided tours. */
-import type { Who } from './overview.ts';
+import type { Overview, Who } from './overview.ts';
 import type { Act, Feed, Health, Nothing, Query, Text } from './protocol.ts';
 
 /** Faults of the console end by themselves after this time, and so does a tour that waits for its reader. */
@@ -24,9 +24,11 @@ export type Hurt =
 export interface FaultLine {
   /** What `play.heal` takes. */
   readonly id: string;
-  /** Null: somebody else made it, with synodctl or in a tour. */
+  /** Null: somebody else injected it, with synodctl or in a tour. */
   readonly hurt: Hurt | null;
   readonly text: Text;
+  /** The directions of a link that it cuts. */
+  readonly cuts: readonly { readonly from: Who; readonly to: Who }[];
   /** Null: it has no end. */
   readonly secondsLeft: number | null;
 }
@@ -54,14 +56,18 @@ export interface Told {
 }
 
 export interface Playground {
-  /** Why faults cannot be made here now, if so. */
+  /** It comes with this feed, because a browser has few connections for all its windows. */
+  readonly overview: Overview;
+  /** Why faults cannot be injected here now, if so. */
   readonly refusal: Text | null;
   /** Members can be paused and killed. */
   readonly hasProcesses: boolean;
   readonly faults: readonly FaultLine[];
   /** Faults beyond those. */
   readonly faultsOmitted: number;
-  /** `isAway`: silent, isolated, paused or killed. */
+  /** Names the members whose faults are not known, if any. */
+  readonly faultsUnknown: Text | null;
+  /** `isAway`: it cannot vote. */
   readonly acceptors: readonly { readonly id: number; readonly isAway: boolean }[];
   readonly isProbing: boolean;
   /** Oldest first. */
@@ -80,7 +86,7 @@ export type TourName = (typeof TOURS)[number];
 export interface TourOffer {
   readonly name: TourName;
   readonly about: Text;
-  /** Why this cluster cannot show it. */
+  /** Why this cluster could not show it when it was asked, in English. */
   readonly refusal: string | null;
 }
 
@@ -107,7 +113,7 @@ export interface TourScene {
 
 export interface Tour {
   readonly name: TourName;
-  /** `stopped` and `failed` have a `note`. In the last three, its faults are healed. */
+  /** The last three have an `end`. */
   readonly state: 'playing' | 'waiting' | 'done' | 'stopped' | 'failed';
   readonly title: Text;
   readonly log: string;
@@ -115,17 +121,20 @@ export interface Tour {
   readonly scenes: readonly TourScene[];
   /** The scene that waits for `tour.next`. */
   readonly next: Text | null;
+  /** Why it began again. */
   readonly note: Text | null;
+  /** How it ended, and whether its faults are healed. `cause`: of a failure, in English. */
+  readonly end: (Told & { readonly cause: string | null }) | null;
 }
 
 export interface PlayApi {
   readonly play: Feed<Nothing, Playground>;
   /** Starts the probe, and the first task from its first step. The probe stops when no page has followed `play` for a while. */
   readonly 'play.start': Act<Nothing, Nothing>;
-  /** Stops the probe, and heals what the console has hurt. */
+  /** Stops the probe, and heals the faults that the console injected. */
   readonly 'play.stop': Act<Nothing, Nothing>;
   readonly 'play.hurt': Act<Hurt, Nothing>;
-  /** Without an id: all faults, whoever made them. */
+  /** Without an id: all faults, whoever injected them. Outcome unknown if a member does not answer. */
   readonly 'play.heal': Act<{ readonly id?: string | undefined }, Nothing>;
   readonly tours: Query<Nothing, readonly TourOffer[]>;
   /** The tour that runs, or the last one. It stops when no page has followed it for a while. */
@@ -133,6 +142,6 @@ export interface PlayApi {
   readonly 'tour.start': Act<{ readonly name: TourName }, Nothing>;
   /** `played`: the number of scenes that the page has seen, so that two clicks do not play two. */
   readonly 'tour.next': Act<{ readonly played: number }, Nothing>;
-  /** Resolves when its faults are healed. */
+  /** Resolves when the tour has its `end`. */
   readonly 'tour.stop': Act<Nothing, Nothing>;
 }

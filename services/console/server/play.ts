@@ -1,4 +1,4 @@
-/** "Try to break it". The playground and the tours take turns: a tour's statements only hold on a cluster that nobody else hurts. */
+/** "Try to break it". The playground and the tours take turns: a tour's statements only hold on a cluster that nobody else disrupts. */
 import { z } from 'zod';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { checkCluster, DEMOS } from '../../../shared/view/demo/demos.ts';
@@ -30,13 +30,12 @@ const HURT = z.union([
 ]);
 const FAULT_ID = z.string().regex(/^[\w.-]{1,64}$/);
 
-/** `graceMs`: for tests. */
-export function playRoutes(setting: Setting, graceMs = GRACE_MS): Routes<PlayApi> {
+export function playRoutes(setting: Setting): Routes<PlayApi> {
   const ground = new Ground(setting);
   let tour: RunningTour | undefined;
-  const players = new Audience(graceMs, () => ground.stopProbe());
+  const players = new Audience(GRACE_MS, () => ground.stopProbe());
   const tourists = new Audience(
-    graceMs,
+    GRACE_MS,
     () => void tour?.stop(text('No page showed it any more.', '已经没有页面在显示它。')),
   );
   const { act, idle } = inTurns(setting.stopping);
@@ -75,12 +74,7 @@ export function playRoutes(setting: Setting, graceMs = GRACE_MS): Routes<PlayApi
     tour: follow(tourists, () => Promise.resolve({ tour: tour?.shown ?? null })),
     'tour.start': act(z.strictObject({ name: z.enum(TOURS) }), async ({ name }) => {
       requireNoTour();
-      const [fault] = await ground.faults();
-      if (fault !== undefined)
-        throw new SynodError(
-          'FAILED_PRECONDITION',
-          `a fault is in force (${fault.text.en}): heal all faults before a tour`,
-        );
+      await ground.requireNoFault();
       const reach = await stageOf(setting);
       await checkCluster(name, DEMOS[name] as Demo, reach);
       ground.stopProbe();
@@ -108,7 +102,7 @@ function inTurns(stopping: AbortSignal) {
     input,
     run: async (given: Input): Promise<Nothing> => {
       if (waiting >= WAITING_MAX)
-        throw new SynodError('RESOURCE_EXHAUSTED', `${WAITING_MAX} acts wait for their turn already: try again soon`);
+        throw new SynodError('RESOURCE_EXHAUSTED', `${WAITING_MAX} actions are waiting already: try again soon`);
       waiting++;
       const done = last.then(() => {
         if (stopping.aborted) throw new SynodError('UNAVAILABLE', 'the console is stopping');
@@ -122,9 +116,9 @@ function inTurns(stopping: AbortSignal) {
   return { act, idle: () => last };
 }
 
-/** With the patience of synodctl: a member that is slow must not fail a tour. */
+/** A member that is slow must not fail a tour. */
 async function stageOf(setting: Setting) {
-  return withPresentAcceptors({ ...(await setting.reach()), timeoutMs: 5_000 }, { spares: false });
+  return withPresentAcceptors({ ...(await setting.reach()), timeoutMs: setting.patienceMs }, { spares: false });
 }
 
 async function offersOf(setting: Setting): Promise<TourOffer[]> {

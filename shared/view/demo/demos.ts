@@ -90,7 +90,7 @@ const TRIES_MAX = 4;
 export interface PlayOptions extends Omit<StageOptions, 'drawn' | 'omitted'> {
   /** The machine was too busy, and the demonstration begins again with another log. */
   readonly onAgain: (why: string) => void;
-  /** A try is over, however it went, and its faults are healed. */
+  /** A try is over, however it went, and its faults are healed, but for those of `stage.unhealed`. */
   readonly onClosed?: (stage: Stage) => void;
 }
 

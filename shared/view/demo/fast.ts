@@ -40,14 +40,14 @@ const START: Place = { slot: 0, ballot: BALLOT_ZERO };
 export async function fast(stage: Stage): Promise<void> {
   const system = majority(stage.acceptors.map((name) => Number(name.slice(1))));
   const sizes = { acceptors: system.size, fast: Math.min(...system.minimal('fast').map(bitCount)) };
-  const before = await stage.members();
+  const before = await counters(stage);
   stage.title({
     en: 'Fast Paxos: straight to the acceptors, without a leader',
     zh: 'Fast Paxos：不经领导者，直接找接受者',
   });
   await twoDelays(stage, sizes);
   await stage.newLog();
-  await collided(stage, sizes);
+  const recovered = await collided(stage, sizes);
   await stage.newLog();
   await coordinated(stage, sizes);
   await stage.newLog();
@@ -56,11 +56,19 @@ export async function fast(stage: Stage): Promise<void> {
   stage.claim(
     { en: "The proposers' metrics confirm it.", zh: '提议者的指标证实了这些。' },
     // Which way the others went can depend on what a proposer learned in time.
-    isCounted(countedSince(before, await stage.members()), {
-      ...{ 'way.fast': 1, 'way.coordinated': 0, 'way.recovered': 1, 'way.fallback': 2 },
+    isCounted(countedSince(before, await counters(stage)), {
+      ...{ 'way.fast': 1, 'way.coordinated': 0, 'way.recovered': recovered, 'way.fallback': 2 },
       ...{ collisions: 1, recoveries: 1 },
     }),
   );
+}
+
+/** The members with their metrics. A proposer that is missing from one of two looks would make their difference wrong. */
+async function counters(stage: Stage): ReturnType<Stage['members']> {
+  const members = await stage.members();
+  if (members.some(({ place, said }) => place.role === 'proposer' && place.listening && typeof said === 'string'))
+    throw new TooLateError('a proposer did not report its metrics in time');
+  return members;
 }
 
 async function twoDelays(stage: Stage, { acceptors, fast: quorum }: Sizes): Promise<void> {
@@ -108,7 +116,11 @@ async function twoDelays(stage: Stage, { acceptors, fast: quorum }: Sizes): Prom
   );
 }
 
-async function collided(stage: Stage, sizes: Sizes): Promise<void> {
+/**
+ * Returns how many clients heard of the path `recovered`. That can be none: a proposer whose timer comes before the refusal counts a
+ * fallback, and one that gets the chosen value from a learner counts no path.
+ */
+async function collided(stage: Stage, sizes: Sizes): Promise<number> {
   const [p1 = '', p2 = ''] = stage.proposers;
   const order = await cross(stage, p1, p2);
   await stage.scene(
@@ -168,6 +180,7 @@ async function collided(stage: Stage, sizes: Sizes): Promise<void> {
     },
     verdict(first === second && own === 1, `${String(first)} and ${String(second)}; own: ${String(own)} of 2`),
   );
+  return decided.filter(({ path }) => path === 'recovered').length;
 }
 
 async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {

@@ -1,7 +1,7 @@
 /** What a demonstration is played on: a running cluster, the events of its members, and faults that are healed at the end. */
 import { randomBytes } from 'node:crypto';
 import { faults } from '../../client/faults.ts';
-import { connect } from '../../client/index.ts';
+import { ClientError, connect } from '../../client/index.ts';
 import { memberShort, mergeTraces } from '../../client/trace.ts';
 import type { FaultAction, FaultDirection } from '../../client/faults.ts';
 import type { SynodClient } from '../../client/index.ts';
@@ -82,7 +82,8 @@ export class Stage {
   readonly #places: readonly Place[];
   readonly #teller: Teller;
   readonly #clients: SynodClient[] = [];
-  readonly #faults = new Set<string>();
+  /** Where each fault is that is not known to be healed, by its id. */
+  readonly #faults = new Map<string, Place>();
   readonly #began = performance.now();
   /** The sending of each received message. */
   readonly #sendings = new Map<Traced, Traced>();
@@ -118,6 +119,16 @@ export class Stage {
   /** The number of acceptors in a majority. */
   get quorum(): number {
     return Math.floor(this.acceptors.length / 2) + 1;
+  }
+
+  /** The time after which a fault ends by itself. Milliseconds. */
+  get faultMs(): number {
+    return FAULT_MS + (this.#options.heldMsMax ?? 0);
+  }
+
+  /** After `close`: the members that did not answer when their faults were to be healed. */
+  get unhealed(): Place[] {
+    return [...new Set(this.#faults.values())];
   }
 
   /** Begins with a log that nobody has used, and forgets the events of the one before. */
@@ -284,15 +295,22 @@ export class Stage {
     await this.#make({ kind: 'delay', ms, jitterMs: 0 }, left, right, 'out');
   }
 
-  /** Ends these faults, by default all of this demonstration. */
-  async heal(ids: readonly string[] = [...this.#faults]): Promise<void> {
+  /** Ends these faults, by default all of this demonstration. Those of a member that does not answer are tried again at the end. */
+  async heal(ids: readonly string[] = [...this.#faults.keys()]): Promise<void> {
     if (ids.length === 0) return;
     this.picture.heal(ids, Date.now());
-    // A member that is down has no faults any more.
-    await Promise.allSettled(
-      this.#places.map(({ address }) => faults.heal(address, ids, this.#reach.timeoutMs, this.#reach.tls)),
+    await Promise.all(
+      this.#places.map(async (place) => {
+        const own = ids.filter((id) => this.#faults.get(id) === place);
+        if (own.length === 0) return;
+        const isHealed = await faults.heal(place.address, own, this.#reach.timeoutMs, this.#reach.tls).then(
+          () => true,
+          // A member that is down has no faults any more.
+          (error: unknown) => error instanceof ClientError && error.refused,
+        );
+        if (isHealed) for (const id of own) this.#faults.delete(id);
+      }),
     );
-    for (const id of ids) this.#faults.delete(id);
   }
 
   /** Removes a proposer: kills its process if possible, otherwise isolates it. Says which. */
@@ -333,12 +351,12 @@ export class Stage {
       this.#places.filter((each) => names.includes(memberShort(each)));
     const peers = placesOf(others).map(({ role, id }) => ({ role, id }));
     return Promise.all(
-      placesOf(at).map(async ({ address }) => {
+      placesOf(at).map(async (place) => {
         const id = `demo-${randomBytes(3).toString('hex')}`;
-        this.#faults.add(id);
+        this.#faults.set(id, place);
         await faults.add(
-          address,
-          { id, action, peers, direction, forMs: FAULT_MS + (this.#options.heldMsMax ?? 0) },
+          place.address,
+          { id, action, peers, direction, forMs: this.faultMs },
           this.#reach.timeoutMs,
           this.#reach.tls,
         );

@@ -1,15 +1,47 @@
-/** Goal: the first task moves on by events alone, and nothing goes on without a page. Method: beats and seats made by hand. */
-import { describe, expect, jest, test } from '@jest/globals';
+/**
+ * Goal: the first task moves on by events alone, nothing is called healed that may not be, and nothing goes on without a page.
+ * Method: beats and overviews made by hand, and members whose answers are played.
+ */
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { Beat, Hurt } from '../../../services/console/api/play.ts';
 import { Audience } from '../../../services/console/server/play/audience.ts';
-import { hintOf, outcomeOf, stepAfter } from '../../../services/console/server/play/task.ts';
+import { Hurts } from '../../../services/console/server/play/hurts.ts';
+import { hintOf, outcomeOf, seatsOf, stepAfter } from '../../../services/console/server/play/task.ts';
 import type { Seats } from '../../../services/console/server/play/task.ts';
-import { hurtOf, idOf } from '../../../services/console/server/play/words.ts';
+import { withHealing } from '../../../services/console/server/play/tour.ts';
+import { hurtOf, idOf, lineOfHurt } from '../../../services/console/server/play/words.ts';
+import { text } from '../../../services/console/server/route.ts';
+import type { Setting } from '../../../services/console/server/route.ts';
+import { faults } from '../../../shared/client/faults.ts';
+import type { Fault } from '../../../shared/client/faults.ts';
+import { ClientError } from '../../../shared/client/index.ts';
+import { Stage } from '../../../shared/view/demo/stage.ts';
+import type { Teller } from '../../../shared/view/demo/teller.ts';
+import { parseEndpoints } from '../../../shared/view/endpoints.ts';
+import type { Said } from '../../../shared/view/member.ts';
 
-function seats(away: readonly number[], all = 3): Seats {
-  const acceptors = Array.from({ length: all }, (_, at) => ({ id: at + 1, isAway: away.includes(at + 1) }));
-  const needed = (all + 1) / 2;
-  return { acceptors, needed, hasQuorum: all - away.length >= needed };
+const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
+
+/** `away`: those that the overview does not count. `isolated`: those in the list of faults. */
+function seats(away: readonly number[], all = 3, isolated = away, needed = (all + 1) / 2): Seats {
+  const words = text('');
+  const members = Array.from({ length: all }, (_, at) => ({
+    ...acceptor(at + 1),
+    health: 'good' as const,
+    word: words,
+    fact: words,
+    counts: !away.includes(at + 1),
+  }));
+  const voting = all - away.length;
+  const health = voting >= needed ? 'good' : 'bad';
+  return seatsOf(
+    {
+      members,
+      quorum: { health, acceptors: all, voting, needed, words },
+      verdict: { health, canDecide: voting >= needed, title: words, why: words },
+    },
+    isolated.map((id) => lineOfHurt({ kind: 'isolate', member: acceptor(id) }, 1)),
+  );
 }
 
 const chosen = (...voters: number[]): Beat => ({ atMs: 0, value: 7, slot: 9, voters, waitedMs: 3 });
@@ -36,13 +68,102 @@ describe('the first task', () => {
   });
 
   test('promises that one click stops the cluster only where it does', () => {
-    expect(hintOf('stop', seats([3])).en).toContain('One more click');
-    expect(hintOf('stop', seats([3], 5)).en).not.toContain('One more click');
-    expect(hintOf('stop', seats([3, 4], 5)).en).toContain('One more click');
+    expect(hintOf('stop', seats([3])).en).toContain('with one click');
+    expect(hintOf('stop', seats([3], 5)).en).not.toContain('with one click');
+    expect(hintOf('stop', seats([3, 4], 5)).en).toContain('with one click');
+    expect(hintOf('stop', seats([3], 3, [])).en).not.toContain('with one click');
+  });
+
+  test('takes the quorum from the overview, which also knows of cut links and full journals', () => {
+    const linksCut = seats([2, 3], 3, []);
+    expect(stepAfter('stop', STUCK, linksCut)).toBe('heal');
+    expect(outcomeOf(STUCK, linksCut).text.en).toContain('1 of 3 acceptors can vote');
+    expect(outcomeOf(STUCK, seats([], 3, [2, 3])).health).toBe('warn');
+  });
+
+  test('says that two quorums share an acceptor only where they do', () => {
+    expect(hintOf('done', seats([], 5)).en).toContain('always share');
+    expect(hintOf('done', seats([], 5, [], 2)).en).not.toContain('always share');
   });
 
   test('names no voters where fewer than a quorum were seen', () => {
     expect(outcomeOf(chosen(1), seats([])).text.en).toBe('Value 7 was chosen.');
+  });
+});
+
+describe('healing', () => {
+  const reach = {
+    endpoints: parseEndpoints('acceptor=one:1,acceptor=two:1', 'the test'),
+    timeoutMs: 1,
+    tls: undefined,
+  };
+  const SILENT = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { silent: true });
+  const REFUSED = new ClientError('UNAVAILABLE', 'refused', 'none', { unreachable: true });
+  const ISOLATE: Hurt = { kind: 'isolate', member: acceptor(1) };
+
+  /** Two acceptors. Calls to the first fail with `first.error`, once that is set. */
+  function played() {
+    const first: { error?: ClientError | undefined } = {};
+    const answer = <T>(address: string, value: T): Promise<T> =>
+      address === 'one:1' && first.error !== undefined ? Promise.reject(first.error) : Promise.resolve(value);
+    jest.spyOn(faults, 'add').mockImplementation((address, fault) => answer(address, fault as Fault));
+    jest
+      .spyOn(faults, 'list')
+      .mockImplementation((address) => answer(address, { faults: [], messagesDropped: 0, messagesDelayed: 0 }));
+    const heal = jest.spyOn(faults, 'heal').mockImplementation((address) => answer<Fault[]>(address, []));
+    const setting = { reach: () => Promise.resolve(reach), patienceMs: 1 } as unknown as Setting;
+    const said = { role: 'acceptor', status: { links: [] }, logs: [] } as unknown as Said;
+    const hurts = new Hurts(setting, async (place) => ({
+      place,
+      id: place.id,
+      said: await answer(place.address, said).catch(() => 'silent'),
+    }));
+    return { first, heal, hurts };
+  }
+
+  afterEach(() => {
+    jest.restoreAllMocks();
+  });
+
+  test('has an unknown outcome at a silent member, whose fault stays listed and is undone later', async () => {
+    const { first, heal, hurts } = played();
+    await hurts.make(ISOLATE);
+    first.error = SILENT;
+    await expect(hurts.heal()).rejects.toMatchObject({ outcome: 'unknown' });
+    await expect(hurts.heal([idOf(ISOLATE)])).rejects.toThrow('acceptor 1');
+    expect(await hurts.look()).toMatchObject({ faults: [{ id: idOf(ISOLATE) }], silent: [acceptor(1)] });
+    first.error = undefined;
+    heal.mockClear();
+    await hurts.undo();
+    expect(heal.mock.calls.map((call) => call.slice(0, 2))).toEqual([['one:1', [idOf(ISOLATE)]]]);
+  });
+
+  test('is done at a member that refuses the connection', async () => {
+    const { first, hurts } = played();
+    await hurts.make(ISOLATE);
+    first.error = REFUSED;
+    expect(await hurts.look()).toMatchObject({ faults: [], silent: [] });
+    expect(await hurts.heal()).toBe(false);
+  });
+
+  test('is not reported for what was never in force, and no link is cut to a stranger', async () => {
+    const { hurts } = played();
+    expect(await hurts.heal(['console.kill.acceptor-9'])).toBe(false);
+    await expect(hurts.make({ kind: 'cut', member: acceptor(1), to: acceptor(9) })).rejects.toThrow('not a member');
+  });
+
+  test.each([
+    [SILENT, 'No answer from acceptor 1: its faults there may last up to 3 minutes'],
+    [REFUSED, 'Its faults are healed'],
+  ])('at the end of a tour is reported as it went (%s)', async (error, words) => {
+    const { first } = played();
+    const { signal } = new AbortController();
+    const teller = () => ({}) as Teller;
+    const stage = new Stage(reach, { demo: 'x', teller, signal, drawn: ['acceptor'], omitted: [], kill: undefined });
+    await stage.cut(['a1'], ['a2']);
+    first.error = error;
+    await stage.close();
+    expect(withHealing({ health: 'good', text: text('') }, stage.unhealed, stage.faultMs).text.en).toContain(words);
   });
 });
 

@@ -11,7 +11,7 @@ const ROLES: Readonly<Record<string, string>> = { p: 'proposer', a: 'acceptor', 
 
 export function Chart({ lanes, scene }: { readonly lanes: readonly string[]; readonly scene: TourScene }): VNode {
   return (
-    <figure class="pl-chart" style={{ '--lanes': `${lanes.length * LANE}px`, '--lane': `${LANE}px` }}>
+    <figure class="pl-chart" aria-live="off" style={{ '--lanes': `${lanes.length * LANE}px`, '--lane': `${LANE}px` }}>
       <div class="pl-heads" aria-hidden="true">
         {lanes.map((lane) => (
           <span key={lane} class={`member ${ROLES[lane.charAt(0)] ?? ''}`}>

@@ -2,7 +2,7 @@
 import type { VNode } from 'preact';
 import { useState } from 'preact/hooks';
 import { keyOf } from '../../api/overview.ts';
-import type { Overview, Who } from '../../api/overview.ts';
+import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES, MEMBER_HURTS, PROBE_LOG, PROBE_SLOTS } from '../../api/play.ts';
 import type { FaultLine, Hurt, MemberHurt, Playground } from '../../api/play.ts';
 import { useAddress } from '../address.ts';
@@ -12,11 +12,11 @@ import { MembersPicture } from '../overview/picture.tsx';
 import { VerdictBanner } from '../overview/verdict.tsx';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Await, Card } from '../parts/card.tsx';
+import { attempt } from '../parts/notice.tsx';
 import { State, roleName } from '../parts/state.tsx';
 import { request, useFeed } from '../requests.ts';
 import { useSession } from '../session.ts';
-import { clock } from '../units.ts';
-import { useActs } from './acts.tsx';
+import { andMore, clock, minutes } from '../units.ts';
 import { Task } from './task.tsx';
 import { Tours } from './tour.tsx';
 
@@ -40,12 +40,11 @@ export function PlaygroundView(): VNode {
 }
 
 function Ground({ play }: { readonly play: Playground }): VNode {
-  const overview = useFeed('overview', {});
-  const [isAsking, setIsAsking] = useState(false);
-  const { run, notice } = useActs();
-  const heal = (id?: string): void => run(request('play.heal', { id }));
-  const hurt = (what: Hurt): void => (isArmed ? run(request('play.hurt', what)) : setIsAsking(true));
-  const start = (): void => (isArmed ? run(request('play.start', {})) : setIsAsking(true));
+  /** The click that waits for the user's yes. */
+  const [asked, setAsked] = useState<Hurt | 'start'>();
+  const heal = (id?: string): void => attempt(request('play.heal', { id }));
+  const hurt = (what: Hurt): void => (isArmed ? attempt(request('play.hurt', what)) : setAsked(what));
+  const start = (): void => (isArmed ? attempt(request('play.start', {})) : setAsked('start'));
   const hands = { play, hurt, heal };
   const tools = (
     <>
@@ -53,7 +52,7 @@ function Ground({ play }: { readonly play: Playground }): VNode {
         {play.isProbing ? t('Start over', '重新开始') : t('Start', '开始')}
       </ActButton>
       {play.isProbing && (
-        <ActButton right="faults" onClick={() => run(request('play.stop', {}))}>
+        <ActButton right="faults" onClick={() => attempt(request('play.stop', {}))}>
           {t('Stop and heal', '停止并修复')}
         </ActButton>
       )}
@@ -73,37 +72,44 @@ function Ground({ play }: { readonly play: Playground }): VNode {
       <Card title={t('Your first task: what is a quorum?', '第一个任务：什么是法定人数？')} tools={tools}>
         <Task play={play} switchOf={(member) => <AcceptorSwitch hands={hands} member={member} />} />
       </Card>
-      <Await loaded={overview}>{(value) => <Cluster hands={hands} overview={value} />}</Await>
+      <Cluster hands={hands} />
       <div class="columns">
         <Faults hands={hands} />
         <Story story={play.story} />
       </div>
       <Tours version={play.faults.length} />
-      {notice}
-      {isAsking && <Arm isProbing={play.isProbing} onClose={() => setIsAsking(false)} />}
+      {asked !== undefined && <Arm asked={asked} isProbing={play.isProbing} onClose={() => setAsked(undefined)} />}
     </>
   );
 }
 
-function Arm({ isProbing, onClose }: { readonly isProbing: boolean; readonly onClose: () => void }): VNode {
+interface ArmProps {
+  readonly asked: Hurt | 'start';
+  readonly isProbing: boolean;
+  readonly onClose: () => void;
+}
+
+function Arm({ asked, isProbing, onClose }: ArmProps): VNode {
   const { name } = useSession();
   const arm = async (): Promise<void> => {
     // Somebody else may be in the middle of the task.
     if (!isProbing) await request('play.start', {});
     isArmed = true;
+    if (asked !== 'start') await request('play.hurt', asked);
   };
   return (
     <Confirm
-      title={t('Hurt this cluster on purpose?', '要故意弄坏这个集群吗？')}
+      title={t('Disrupt this cluster on purpose?', '要故意弄坏这个集群吗？')}
       label={t('Let me play', '让我试试')}
       run={arm}
       onClose={onClose}
     >
       <p>
         {t(
-          `From now on a click here makes a real fault in ${name}, without another question. All its clients will feel it. Each fault ends by itself after ${FAULT_MINUTES} minutes.`,
+          `From now on a click here injects a real fault into ${name}, without another question. All its clients will feel it. Each fault ends by itself after ${FAULT_MINUTES} minutes.`,
           `从现在起，这里的每次点击都会在 ${name} 上制造真实的故障，不再询问。它的所有客户端都会受影响。每个故障在 ${FAULT_MINUTES} 分钟后自行结束。`,
         )}
+        {asked !== 'start' && t(' The fault that you just clicked is the first.', '你刚才点的故障是第一个。')}
       </p>
       <p>
         {t(
@@ -141,7 +147,7 @@ function AcceptorSwitch({
 
 function MemberTools({ hands: { play, hurt, heal }, member }: { readonly hands: Hands; readonly member: Who }): VNode {
   const words = {
-    isolate: t('Isolate', '隔离'),
+    isolate: t('Cut off', '切断'),
     delay: t('Delay', '延迟'),
     pause: t('Pause', '暂停'),
     kill: t('Kill', '杀死'),
@@ -167,16 +173,13 @@ function MemberTools({ hands: { play, hurt, heal }, member }: { readonly hands: 
   );
 }
 
-function Cluster({ hands, overview }: { readonly hands: Hands; readonly overview: Overview }): VNode {
+function Cluster({ hands }: { readonly hands: Hands }): VNode {
   const { params, set } = useAddress();
   const { play } = hands;
+  const { overview } = play;
   const kind = params['cut'] === 'one-way' ? 'one-way' : 'cut';
   const cutOf = (from: Who, to: Who): FaultLine | undefined =>
-    play.faults.find(({ hurt }) => {
-      if (hurt === null || !('to' in hurt)) return false;
-      const isLink = (a: Who, b: Who): boolean => keyOf(a) === keyOf(hurt.member) && keyOf(b) === keyOf(hurt.to);
-      return isLink(from, to) || (hurt.kind === 'cut' && isLink(to, from));
-    });
+    play.faults.find(({ cuts }) => cuts.some((cut) => keyOf(cut.from) === keyOf(from) && keyOf(cut.to) === keyOf(to)));
   const onCell = (member: Who, to: Who): void => {
     const fault = cutOf(member, to);
     if (fault === undefined) hands.hurt({ kind, member, to });
@@ -193,15 +196,15 @@ function Cluster({ hands, overview }: { readonly hands: Hands; readonly overview
     </>
   );
   const noProcesses = t(
-    ' Only the console of npm start can pause and kill: this one did not start the members. To the others, an isolated member looks much the same.',
-    '只有 npm start 的控制台能暂停和杀死成员：这些成员不是本控制台启动的。在其他成员看来，被隔离的成员也差不多。',
+    ' Only the console of npm start can pause and kill: this one did not start the members. To the others, a member that is cut off looks much the same.',
+    '只有 npm start 的控制台能暂停和杀死成员：这些成员不是本控制台启动的。在其他成员看来，被切断的成员也差不多。',
   );
   return (
     <>
       <VerdictBanner verdict={overview.verdict} />
       <div class="columns">
         <Card
-          title={t('Hurt a member', '弄坏一个成员')}
+          title={t('Disrupt a member', '弄坏一个成员')}
           hint={t('A second click heals.', '再点一次即可修复。') + (play.hasProcesses ? '' : noProcesses)}
         >
           <MembersPicture
@@ -234,25 +237,26 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
   return (
     <Card title={title} tools={all}>
       <div class="pl-list" role="group" aria-label={title} tabIndex={0}>
-        {play.faults.length === 0 && (
+        {play.faultsUnknown !== null && <State health="warn">{said(play.faultsUnknown)}</State>}
+        {play.faults.length === 0 && play.faultsUnknown === null && (
           <p class="empty">
             {t(
-              `None. Those that you make end by themselves after ${FAULT_MINUTES} minutes.`,
+              `None. Those that you inject end by themselves after ${FAULT_MINUTES} minutes.`,
               `没有。你制造的故障会在 ${FAULT_MINUTES} 分钟后自行结束。`,
             )}
           </p>
         )}
         <ul class="pl-faults">
-          {play.faults.map(({ id, text, secondsLeft }) => (
+          {play.faults.map(({ id, hurt, text, secondsLeft }) => (
             <li key={id}>
-              <span>{said(text)}</span>
+              <span lang={hurt === null ? 'en' : undefined}>{said(text)}</span>
               <span class="hint">{leftText(secondsLeft)}</span>
               <ActButton right="faults" label={`${t('Heal', '修复')}: ${said(text)}`} onClick={() => heal(id)}>
                 {t('Heal', '修复')}
               </ActButton>
             </li>
           ))}
-          {play.faultsOmitted > 0 && <li>{t(`and ${play.faultsOmitted} more`, `另有 ${play.faultsOmitted} 个`)}</li>}
+          {play.faultsOmitted > 0 && <li>{andMore(play.faultsOmitted)}</li>}
         </ul>
       </div>
     </Card>
@@ -261,7 +265,7 @@ function Faults({ hands: { play, heal } }: { readonly hands: Hands }): VNode {
 
 function leftText(seconds: number | null): string {
   if (seconds === null) return t('has no end', '不会自行结束');
-  const left = `${Math.floor(seconds / 60)}:${String(seconds % 60).padStart(2, '0')}`;
+  const left = minutes(seconds);
   return t(`ends in ${left}`, `${left} 后结束`);
 }
 
@@ -269,13 +273,13 @@ function Story({ story }: Pick<Playground, 'story'>): VNode {
   const title = t('What came of it', '结果如何');
   return (
     <Card title={title}>
-      <div class="pl-list" role="log" aria-label={title} tabIndex={0}>
+      <div class="pl-list" role="group" aria-label={title} tabIndex={0}>
         {story.length === 0 && (
           <p class="empty">
             {t('What you do, and what the cluster does then, appears here.', '你的操作和集群的反应会显示在这里。')}
           </p>
         )}
-        <ol class="pl-story">
+        <ol class="pl-story" aria-live="polite">
           {story.map(({ number, atMs, health, text }) => (
             <li key={number}>
               <span class="hint">{clock(atMs)}</span>

@@ -40,6 +40,11 @@ export function Task({ play, switchOf }: TaskProps): VNode {
         <p class="pl-hint" role="status" data-step={step}>
           {isProbing || step === 'done' ? said(hint) : invitation}
         </p>
+        <p class={step === 'done' ? 'hint' : 'hint pl-later'}>
+          {t('Heal the faults that are left, then ', '修复剩下的故障，然后')}
+          <a href={linkTo('play', { tour: 'basic' })}>{t('watch two proposers duel', '看两个提议者对决')}</a>
+          {t('.', '。')}
+        </p>
       </div>
       <div class={isProbing ? 'pl-votes' : 'pl-votes pl-resting'}>
         {acceptors.map(({ id, isAway }) => (
@@ -61,7 +66,7 @@ export function Task({ play, switchOf }: TaskProps): VNode {
             'One column a second, the newest on the right. A dot is a vote. ',
             '每秒一列，最新的在右边。一个圆点是一票。',
           )}
-          <a href={linkTo('proposals', { log: PROBE_LOG })}>{t('See these proposals', '查看这些提议')}</a>
+          <a href={linkTo('proposals', { log: PROBE_LOG })}>{t('See these proposals', '查看这些提案')}</a>
         </p>
       </div>
     </div>

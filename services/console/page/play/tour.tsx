@@ -6,10 +6,10 @@ import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
 import { ActButton, Confirm } from '../parts/act.tsx';
 import { Await, Card } from '../parts/card.tsx';
+import { attempt } from '../parts/notice.tsx';
 import { Shape, State } from '../parts/state.tsx';
 import { request, useFeed, useQuery } from '../requests.ts';
 import { useSession } from '../session.ts';
-import { useActs } from './acts.tsx';
 import { Chart } from './chart.tsx';
 
 function titleOf(name: TourName): string {
@@ -95,9 +95,12 @@ function Played({ name, last }: { readonly name: TourName; readonly last: Tour |
           )}
         </p>
       </div>
-      {tour?.scenes.map((scene, at) => (
-        <Scene key={at} number={at + 1} scene={scene} lanes={tour.lanes} />
-      ))}
+      {/* It is there before its scenes, so that screen readers read each one. */}
+      <div class="stack" role="log">
+        {tour?.scenes.map((scene, at) => (
+          <Scene key={at} number={at + 1} scene={scene} lanes={tour.lanes} />
+        ))}
+      </div>
       <Controls name={name} tour={tour} refusal={offer?.refusal ?? null} />
     </>
   );
@@ -115,7 +118,7 @@ function Scene({ number, scene, lanes }: SceneProps): VNode {
       <div class="columns">
         <div class="stack">
           <p class="pl-told">{said(scene.text)}</p>
-          <ul class="pl-claims" aria-live="polite">
+          <ul class="pl-claims">
             {scene.lines.map(({ text, check }, at) => (
               <li key={at} data-holds={check?.holds}>
                 {check === undefined ? <span /> : <Shape health={check.holds ? 'good' : 'bad'} />}
@@ -139,8 +142,7 @@ function Scene({ number, scene, lanes }: SceneProps): VNode {
 }
 
 function Status({ tour }: { readonly tour: Tour }): VNode {
-  const { state, next, note, scenes, log } = tour;
-  const claims = scenes.flatMap(({ lines }) => lines).filter(({ check }) => check !== undefined).length;
+  const { state, next, note, end, scenes, log } = tour;
   const noted = note === null ? '' : said(note);
   if (next !== null)
     return (
@@ -149,16 +151,12 @@ function Status({ tour }: { readonly tour: Tour }): VNode {
         {said(next)} <span class="hint">{noted}</span>
       </p>
     );
-  if (state === 'failed') return <State health="bad">{noted}</State>;
-  if (state === 'stopped')
-    return <State health="unknown">{noted + t(' Its faults are healed.', '它的故障已修复。')}</State>;
-  if (state !== 'done') return <p class="muted">{t('The cluster is at work …', '集群正在工作……')}</p>;
+  if (end === null) return <p class="muted">{t('The cluster is at work …', '集群正在工作……')}</p>;
   return (
     <p class="row">
-      <State health="good">
-        {t(`All ${claims} statements match the members’ events.`, `全部 ${claims} 个论断都与成员的事件相符。`)}
-      </State>
-      <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提议')}</a>
+      <State health={end.health}>{said(end.text)}</State>
+      {end.cause !== null && <span lang="en">{end.cause}</span>}
+      {state === 'done' && <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提案')}</a>}
     </p>
   );
 }
@@ -171,13 +169,13 @@ interface ControlsProps {
 
 function Controls({ name, tour, refusal }: ControlsProps): VNode {
   const [isAsking, setIsAsking] = useState(false);
-  const { run, notice } = useActs();
   const cluster = useSession().name;
   const runs: boolean = isRunning(tour);
-  const isOff = runs ? tour?.state !== 'waiting' : refusal !== null;
+  // A refusal may have passed, so it leaves the button on. The server checks again.
+  const isOff = tour?.state === 'playing';
   const goOn = (): void => {
     if (isOff) return;
-    if (runs) run(request('tour.next', { played: tour?.scenes.length ?? 0 }));
+    if (runs) attempt(request('tour.next', { played: tour?.scenes.length ?? 0 }));
     else setIsAsking(true);
   };
   const start = tour === null ? t('Start the tour', '开始导览') : t('Play it again', '再演一遍');
@@ -185,12 +183,16 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
     <div class="card pl-controls" data-state={tour?.state}>
       <div role="status">
         {tour !== null && <Status tour={tour} />}
-        {!runs && refusal !== null && <State health="unknown">{refusal}</State>}
+        {!runs && refusal !== null && (
+          <State health="unknown">
+            <span lang="en">{refusal}</span>
+          </State>
+        )}
         {tour === null && refusal === null && t('Each step waits for you.', '每一步都会等你。')}
       </div>
       <div class="row">
         {runs && (
-          <ActButton right="faults" onClick={() => run(request('tour.stop', {}))}>
+          <ActButton right="faults" onClick={() => attempt(request('tour.stop', {}))}>
             {t('Stop and heal', '停止并修复')}
           </ActButton>
         )}
@@ -199,7 +201,6 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
           {runs ? t('Next', '下一步') : start}
         </button>
       </div>
-      {notice}
       {isAsking && (
         <Confirm
           title={t('Play this tour on the cluster?', '要在集群上进行这个导览吗？')}

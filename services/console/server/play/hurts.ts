@@ -1,103 +1,153 @@
-/** Makes, lists and heals faults: those of messages at the members, and those of processes at their parent. */
+/** Injects, lists and heals faults: those of messages at the members, and those of processes at their parent. */
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
+import { worthRetrying } from '../../../../shared/client/errors.ts';
 import { faults } from '../../../../shared/client/faults.ts';
 import type { Fault, FaultDirection, NewFault } from '../../../../shared/client/faults.ts';
 import { ClientError } from '../../../../shared/client/index.ts';
-import { Endpoints } from '../../../../shared/view/endpoints.ts';
 import type { Place } from '../../../../shared/view/endpoints.ts';
-import { gather } from '../../../../shared/view/gather.ts';
+import { askPlace, gather } from '../../../../shared/view/gather.ts';
 import type { Member } from '../../../../shared/view/gather.ts';
+import type { Reach } from '../../../../shared/view/reach.ts';
 import { actionText, peersText } from '../../../../shared/wire/codec/fault.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, FAULT_MINUTES } from '../../api/play.ts';
-import type { FaultLine, Hurt } from '../../api/play.ts';
+import type { FaultLine, Hurt, MemberHurt } from '../../api/play.ts';
+import { nameOf } from '../overview/words.ts';
 import { text } from '../route.ts';
 import type { Processes, Setting } from '../route.ts';
-import { hurtOf, hurtText, idOf } from './words.ts';
+import { hurtOf, idOf, lineOfHurt } from './words.ts';
 
 const FAULT_MS = FAULT_MINUTES * 60_000;
-/** For a change, which may take longer than a look. */
-const ACT_MS = 10_000;
 const ALL_MEMBERS = [{ role: undefined, id: undefined }];
+const STATUS = { all: false, logsMax: 0 };
 
 export interface Look {
-  readonly members: readonly Member[];
   readonly faults: readonly FaultLine[];
   /** The members that run without the setting `faults`. */
   readonly unwilling: readonly string[];
+  /** The members that may run, and did not list their faults. Of these, `faults` has only what this console injected. */
+  readonly silent: readonly Who[];
 }
+
+type Listed = readonly Fault[] | 'unwilling' | 'silent';
 
 export class Hurts {
   readonly #setting: Setting;
+  readonly #ask: typeof askPlace;
   /** Of paused and killed members, by the id of the fault. */
   readonly #revivals = new Map<string, { readonly atMs: number; readonly timer: NodeJS.Timeout }>();
-  /** The ids of the faults of messages that this console made and has not healed. There is one for each kind and member or link. */
-  readonly #made = new Set<string>();
+  /** The faults of messages that this console injected and does not know to be healed, by id: one for each kind and member or link. */
+  readonly #made = new Map<string, { readonly hurt: Hurt; readonly place: Place; readonly endsAtMs: number }>();
 
-  constructor(setting: Setting) {
+  constructor(setting: Setting, ask = askPlace) {
     this.#setting = setting;
+    this.#ask = ask;
   }
 
-  async look(): Promise<Look> {
-    const [{ members, answering, tls }, signalled] = await Promise.all([this.#members(), this.#signalled()]);
+  /** `timeoutMs`: for each member's list. Default: that of a look. */
+  async look(timeoutMs?: number): Promise<Look> {
+    const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
+    const lists = new Map<string, Listed>();
+    const members = await this.#members(reach, signalled, async (place) => {
+      lists.set(place.address, await listOf(place, timeoutMs ?? reach.timeoutMs, reach));
+    });
     const lines = new Map(signalled.map((line) => [line.id, line]));
     const unwilling: string[] = [];
-    const lists = await Promise.all(
-      answering.map(async (place) => {
-        try {
-          return (await faults.list(place.address, undefined, tls)).faults.map((fault) => lineOf(fault, place));
-        } catch (error) {
-          if (isUnwilling(error)) unwilling.push(keyOf(place));
-          else if (!isGone(error)) throw error;
-          return [];
-        }
-      }),
-    );
-    for (const line of lists.flat()) if (!lines.has(line.id)) lines.set(line.id, line);
-    return { members, faults: [...lines.values()], unwilling: unwilling.sort() };
+    const silent: Place[] = [];
+    for (const place of members) {
+      const listed = lists.get(place.address) ?? (has(signalled, 'pause', place) ? 'silent' : []);
+      if (listed === 'unwilling') unwilling.push(keyOf(place));
+      else if (listed === 'silent') silent.push(place);
+      else for (const fault of listed) if (!lines.has(fault.id)) lines.set(fault.id, lineOf(fault, place));
+    }
+    for (const [id, { hurt, place, endsAtMs }] of this.#made)
+      if (endsAtMs < Date.now()) this.#made.delete(id);
+      else if (silent.some(({ address }) => address === place.address))
+        lines.set(id, lineOfHurt(hurt, secondsUntil(endsAtMs)));
+    return { faults: [...lines.values()], unwilling: unwilling.sort(), silent };
   }
 
   async make(hurt: Hurt): Promise<void> {
-    const { answering, tls } = await this.#members();
+    const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
+    const members = await this.#members(reach, signalled);
     const placeOf = (who: Who): Place => {
-      const place = answering.find((each) => keyOf(each) === keyOf(who));
+      const place = members.find((each) => keyOf(each) === keyOf(who));
       if (place !== undefined) return place;
-      throw new SynodError('FAILED_PRECONDITION', `${keyOf(who)} is no member that answers, so it cannot be hurt`);
+      throw new SynodError('FAILED_PRECONDITION', `${nameOf(who).en} is not a member`);
     };
-    const { address } = placeOf(hurt.member);
+    const place = placeOf(hurt.member);
+    if ('to' in hurt) placeOf(hurt.to);
+    const { patienceMs: timeoutMs } = this.#setting;
+    // The id of a member that missed the look is only what the others say of its address.
+    const { id: own, said } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
+    if (typeof said === 'string' || own !== place.id)
+      throw new SynodError('FAILED_PRECONDITION', `${nameOf(place).en} does not answer, so it takes no fault`);
     // Also where a signal would work: a member that allows no faults is not to be played with.
-    await faults.list(address, ACT_MS, tls);
+    await faults.list(place.address, timeoutMs, reach.tls);
     if (hurt.kind === 'pause' || hurt.kind === 'kill') return this.#signal(hurt.member, hurt.kind);
     const id = idOf(hurt);
-    this.#made.add(id);
+    this.#made.set(id, { hurt, place, endsAtMs: Date.now() + FAULT_MS });
     // One end is enough to cut a link, and makes the request all or nothing.
-    await faults.add(address, { id, forMs: FAULT_MS, ...faultOf(hurt) }, ACT_MS, tls);
+    await faults.add(place.address, { id, forMs: FAULT_MS, ...faultOf(hurt) }, timeoutMs, reach.tls);
   }
 
-  /** Heals these faults; by default all, whoever made them. Rejects, with outcome unknown, if a member that answers did not do it. */
-  async heal(ids?: readonly string[]): Promise<void> {
+  /**
+   * Heals these faults; by default all, whoever injected them. Returns whether any was in force. Rejects, with outcome unknown, if a member
+   * that may have one does not answer.
+   */
+  async heal(ids?: readonly string[]): Promise<boolean> {
     const signalled = (await this.#signalled()).filter(({ id }) => ids?.includes(id) ?? true);
     // First, because a paused member cannot heal its other faults.
     for (const { id, hurt } of signalled) if (hurt !== null) await this.#revive(id, hurt.member);
-    await this.#healMessages(ids);
+    const ofMessages = ids?.filter((id) => !['pause', 'kill'].includes(hurtOf(id)?.kind ?? ''));
+    return (await this.#healMessages(ofMessages)) || signalled.length > 0;
   }
 
   /** Heals what this console has done. `isStopping`: its processes stop with it, so none is started again. */
   async undo(isStopping = false): Promise<void> {
-    if (!isStopping) return this.heal([...this.#made, ...this.#revivals.keys()]);
+    if (!isStopping) {
+      await this.heal([...this.#made.keys(), ...this.#revivals.keys()]);
+      return;
+    }
     for (const { timer } of this.#revivals.values()) clearTimeout(timer);
-    await this.#healMessages([...this.#made]);
+    for (const [id, { hurt }] of this.#made)
+      if (this.#revivals.has(idOf({ kind: 'pause', member: hurt.member }))) this.#made.delete(id);
+    await this.#healMessages([...this.#made.keys()]);
   }
 
-  async #healMessages(ids: readonly string[] | undefined): Promise<void> {
-    if (ids?.length === 0) return;
-    const { answering, tls } = await this.#members();
-    const healed = await Promise.allSettled(answering.map(({ address }) => faults.heal(address, ids, ACT_MS, tls)));
-    const failed = healed.find((each) => each.status === 'rejected' && !isUnwilling(each.reason));
-    if (failed?.status === 'rejected')
-      throw new SynodError('UNAVAILABLE', `not every member has healed: ${messageOf(failed.reason)}`, 'unknown');
-    for (const id of ids ?? [...this.#made]) this.#made.delete(id);
+  async #healMessages(ids: readonly string[] | undefined): Promise<boolean> {
+    if (ids?.length === 0) return false;
+    const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
+    const made = [...this.#made].filter(([id]) => ids?.includes(id) ?? true);
+    // Anybody may have a fault that somebody else injected.
+    const others = made.length === ids?.length ? [] : await this.#members(reach, signalled);
+    const places = [...others, ...made.map(([, { place }]) => place)];
+    const failed: string[] = [];
+    const heal = async (place: Place): Promise<number> => {
+      try {
+        if (has(signalled, 'pause', place)) throw new Error('it is paused');
+        return (await faults.heal(place.address, ids, this.#setting.patienceMs, reach.tls)).length;
+      } catch (error) {
+        if (!isUnwilling(error) && !isDown(error)) throw error;
+        return 0;
+      }
+    };
+    let healed = 0;
+    await Promise.all(
+      [...new Map(places.map((place) => [place.address, place])).values()].map((place) =>
+        heal(place).then(
+          (count) => {
+            healed += count;
+            for (const [id, each] of made) if (each.place.address === place.address) this.#made.delete(id);
+          },
+          (error: unknown) => void failed.push(`${nameOf(place).en} (${messageOf(error)})`),
+        ),
+      ),
+    );
+    if (failed.length === 0) return healed > 0;
+    const message = `faults may still be in force at ${failed.sort().join(', ')}: heal again when it answers`;
+    throw new SynodError('UNAVAILABLE', message, 'unknown');
   }
 
   async #signal(member: Who, kind: 'pause' | 'kill'): Promise<void> {
@@ -123,7 +173,7 @@ export class Hurts {
     if (processes !== undefined) return processes;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      'this console did not start the members, so it cannot pause or kill them: isolate one, or use the console of npm start',
+      'this console did not start the members, so it cannot pause or kill them: cut one off, or use the console of npm start',
     );
   }
 
@@ -131,23 +181,52 @@ export class Hurts {
     return ((await this.#setting.processes?.hurt()) ?? []).map(({ role, id: number, what }) => {
       const hurt = { kind: what, member: { role, id: number } };
       const atMs = this.#revivals.get(idOf(hurt))?.atMs;
-      const secondsLeft = atMs === undefined ? null : Math.max(0, Math.ceil((atMs - Date.now()) / 1_000));
-      return { id: idOf(hurt), hurt, text: hurtText(hurt), secondsLeft };
+      return lineOfHurt(hurt, atMs === undefined ? null : secondsUntil(atMs));
     });
   }
 
-  async #members() {
-    const [reach, hurt = []] = await Promise.all([this.#setting.reach(), this.#setting.processes?.hurt()]);
-    const { places, source, notFound, portBase } = reach.endpoints;
-    // A paused member takes a connection and never answers, which would hold up every look.
-    const asked = places.map((place) =>
-      hurt.some((each) => keyOf(each) === keyOf(place)) ? { ...place, listening: false } : place,
-    );
-    const endpoints = new Endpoints(asked, source, notFound, portBase);
-    const all = await gather({ ...reach, endpoints }, { all: false, logsMax: 0 });
-    const members = all.filter(({ spare }) => spare === undefined);
-    const answering = members.flatMap(({ place, id, said }) => (typeof said === 'string' ? [] : [{ ...place, id }]));
-    return { members, answering, tls: reach.tls };
+  /** All members under their own ids, also those that do not answer. `meanwhile` runs for each one that is asked. */
+  async #members(
+    reach: Reach,
+    signalled: readonly FaultLine[],
+    meanwhile?: (place: Place) => Promise<void>,
+  ): Promise<Place[]> {
+    const all = await gather(reach, STATUS, async (place, _, within) => {
+      const beside = canAnswer(place, signalled) ? meanwhile?.(place) : undefined;
+      const [member] = await Promise.all([this.#asked(place, within, signalled), beside]);
+      return member;
+    });
+    return all.flatMap(({ place, id, spare }) => (spare === undefined ? [{ ...place, id }] : []));
+  }
+
+  #asked(place: Place, reach: Reach, signalled: readonly FaultLine[]): Promise<Member> {
+    return canAnswer(place, signalled)
+      ? this.#ask(place, STATUS, reach)
+      : Promise.resolve({ place, id: place.id, said: 'it does not run' });
+  }
+}
+
+/** A paused member takes a connection and never answers, which would hold up every look. */
+function canAnswer(place: Place, signalled: readonly FaultLine[]): boolean {
+  return place.listening && !has(signalled, 'pause', place);
+}
+
+export function has(lines: readonly FaultLine[], kind: MemberHurt, member: Who): boolean {
+  return lines.some(({ id }) => id === idOf({ kind, member }));
+}
+
+function secondsUntil(atMs: number): number {
+  return Math.max(0, Math.ceil((atMs - Date.now()) / 1_000));
+}
+
+async function listOf({ address }: Place, timeoutMs: number, { tls }: Reach): Promise<Listed> {
+  try {
+    return (await faults.list(address, timeoutMs, tls)).faults;
+  } catch (error) {
+    if (isUnwilling(error)) return 'unwilling';
+    if (isDown(error)) return [];
+    if (error instanceof ClientError && worthRetrying(error)) return 'silent';
+    throw error;
   }
 }
 
@@ -165,14 +244,15 @@ function lineOf({ id, action, peers, direction, forMs }: Fault, at: Who): FaultL
   const hurt = hurtOf(id);
   const other = `${id}, at ${keyOf(at)}: ${actionText(action)} ${WAYS[direction]} ${peersText(peers.slice(0, 16))}`;
   const secondsLeft = forMs === 0 ? null : Math.ceil(forMs / 1_000);
-  return { id, hurt, text: hurt === null ? text(other) : hurtText(hurt), secondsLeft };
+  return hurt === null ? { id, hurt, text: text(other), cuts: [], secondsLeft } : lineOfHurt(hurt, secondsLeft);
 }
 
+/** Faults are switched off there, or it has none at all, like an acceptor in another language. */
 function isUnwilling(error: unknown): boolean {
-  return error instanceof ClientError && error.code === 'FAILED_PRECONDITION';
+  return error instanceof ClientError && (error.code === 'FAILED_PRECONDITION' || error.code === 'UNIMPLEMENTED');
 }
 
-/** It answered a moment ago, and was stopped since. */
-function isGone(error: unknown): boolean {
-  return error instanceof ClientError && (error.unreachable || error.silent || error.code === 'UNAVAILABLE');
+/** Faults end with their process. Silence does not show that it has ended. */
+function isDown(error: unknown): boolean {
+  return error instanceof ClientError && error.refused;
 }

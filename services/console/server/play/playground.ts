@@ -1,9 +1,10 @@
 /** The one playground that all pages share: the probe, the task, and the story of what was done and what came of it. */
-import { messageOf } from '../../../../shared/base/errors.ts';
+import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { withPresentAcceptors } from '../../../../shared/view/gather.ts';
 import { BEATS_MAX } from '../../api/play.ts';
 import type { Beat, Hurt, Playground, TaskStep, Told } from '../../api/play.ts';
 import type { Text } from '../../api/protocol.ts';
+import { nameOf } from '../overview/words.ts';
 import { shared } from '../polled.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
@@ -12,7 +13,7 @@ import type { Look } from './hurts.ts';
 import { probe } from './probe.ts';
 import { hintOf, outcomeOf, seatsOf, stepAfter } from './task.ts';
 import type { Seats } from './task.ts';
-import { hurtOf, hurtText } from './words.ts';
+import { healedText, hurtOf, hurtText } from './words.ts';
 
 const LOOK_MS = 1_000;
 const STORY_MAX = 30;
@@ -22,13 +23,14 @@ export class Ground {
   readonly #setting: Setting;
   readonly #hurts: Hurts;
   #look: () => Promise<Look>;
-  #seats: Seats = { acceptors: [], hasQuorum: null, needed: null };
+  /** As a page last saw them. */
+  #seats: Seats | undefined;
   /** Seats from before an act would explain a beat wrongly. */
   #seen: 'fresh' | 'acting' | 'stale' = 'fresh';
   #probing: AbortController | undefined;
   #beats: Beat[] = [];
   #step: TaskStep = 'spare';
-  #outcome = outcomeOf(undefined, this.#seats);
+  #outcome: Told = { health: 'unknown', text: text('No value is proposed yet.', '还没有提议任何值。') };
   #story: Playground['story'] = [];
   /** The first beat after an act is told, also if nothing has changed: that is the lesson. */
   #actedAtMs: number | undefined;
@@ -41,25 +43,46 @@ export class Ground {
 
   /** `isTouring`: a tour has the cluster to itself. */
   async show(isTouring: boolean): Promise<Playground> {
-    const { faults, unwilling } = await this.#look();
+    const look = this.#look;
+    const { faults, unwilling, silent } = await look();
+    const overview = await this.#setting.overview();
+    const seats = seatsOf(overview, faults);
+    if (look === this.#look) {
+      this.#seats = seats;
+      if (this.#seen === 'stale') this.#seen = 'fresh';
+    }
+    const names = nameOf(...silent);
     return {
+      overview,
       refusal: refusalOf(unwilling, isTouring),
       hasProcesses: this.#setting.processes !== undefined,
       faults: faults.slice(0, FAULTS_MAX),
       faultsOmitted: Math.max(0, faults.length - FAULTS_MAX),
-      acceptors: this.#seats.acceptors,
+      faultsUnknown:
+        silent.length === 0
+          ? null
+          : text(
+              `No answer from ${names.en}: faults there are not known.`,
+              `${names.zh} 没有应答：那里有哪些故障不得而知。`,
+            ),
+      acceptors: seats.acceptors,
       isProbing: this.#probing !== undefined,
       beats: this.#beats,
       step: this.#step,
-      hint: hintOf(this.#step, this.#seats),
+      hint: hintOf(this.#step, seats),
       outcome: this.#outcome,
       story: this.#story,
     };
   }
 
-  /** The faults that are in force now. */
-  async faults(): Promise<Look['faults']> {
-    return (await this.#hurts.look()).faults;
+  /** Throws unless all members say that they have no fault. */
+  async requireNoFault(): Promise<void> {
+    const { faults, silent } = await this.#hurts.look(this.#setting.patienceMs);
+    const [fault] = faults;
+    if (fault !== undefined)
+      throw new SynodError('FAILED_PRECONDITION', `a fault is in force (${fault.text.en}): heal all faults first`);
+    if (silent.length > 0)
+      throw new SynodError('UNAVAILABLE', `no answer from ${nameOf(...silent).en}, so faults there are not known`);
   }
 
   async start(): Promise<void> {
@@ -89,8 +112,7 @@ export class Ground {
   /** `isStopping`: the console stops. */
   async stop(isStopping = false): Promise<void> {
     this.stopProbe();
-    await this.#hurts.undo(isStopping);
-    this.#look = this.#newLook();
+    await this.#change(this.#hurts.undo(isStopping));
   }
 
   async hurt(hurt: Hurt): Promise<void> {
@@ -100,16 +122,17 @@ export class Ground {
   }
 
   async heal(id: string | undefined): Promise<void> {
-    await this.#change(this.#hurts.heal(id === undefined ? undefined : [id]));
+    const wasInForce = await this.#change(this.#hurts.heal(id === undefined ? undefined : [id]));
+    if (!wasInForce) return;
     const hurt = id === undefined ? null : hurtOf(id);
-    const { en, zh } = hurt === null ? text(id ?? 'all faults', id ?? '所有故障') : hurtText(hurt);
+    const { en, zh } = hurt === null ? text(id ?? 'all faults', id ?? '所有故障') : healedText(hurt);
     this.#acted(text(`Healed: ${en}.`, `已修复：${zh}。`));
   }
 
-  async #change(act: Promise<void>): Promise<void> {
+  async #change<T>(act: Promise<T>): Promise<T> {
     this.#seen = 'acting';
     try {
-      await act;
+      return await act;
     } finally {
       this.#seen = 'stale';
       this.#look = this.#newLook();
@@ -123,7 +146,7 @@ export class Ground {
 
   #beat(beat: Beat): void {
     this.#beats = [...this.#beats, beat].slice(-BEATS_MAX);
-    if (this.#seen !== 'fresh') return;
+    if (this.#seen !== 'fresh' || this.#seats === undefined) return;
     const outcome = outcomeOf(beat, this.#seats);
     // A value that was proposed before the act says nothing about it.
     const isAnswer = this.#actedAtMs !== undefined && beat.atMs - beat.waitedMs > this.#actedAtMs + LOOK_MS / 2;
@@ -141,14 +164,7 @@ export class Ground {
   }
 
   #newLook(): () => Promise<Look> {
-    const look = shared(LOOK_MS, async () => {
-      const seen = await this.#hurts.look();
-      if (this.#look !== look) return seen;
-      this.#seats = seatsOf(seen);
-      if (this.#seen === 'stale') this.#seen = 'fresh';
-      return seen;
-    });
-    return look;
+    return shared(LOOK_MS, () => this.#hurts.look());
   }
 }
 

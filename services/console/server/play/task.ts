@@ -1,46 +1,28 @@
 /** The first task: what the probe's beats mean, and how far the newcomer has come. Only beats move it on, never clicks. */
-import { SynodError } from '../../../../shared/base/errors.ts';
-import { quorumSystem } from '../../../../shared/paxos/quorum/setting.ts';
-import type { QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
-import { laterOf } from '../../../../shared/view/later.ts';
-import type { Beat, Playground, TaskStep, Told } from '../../api/play.ts';
+import type { Overview } from '../../api/overview.ts';
+import type { Beat, FaultLine, Playground, TaskStep, Told } from '../../api/play.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
-import type { Look } from './hurts.ts';
+import { has } from './hurts.ts';
 
-export interface Seats {
+/** The quorum is the overview's, so that the task and the banner below it agree. */
+export interface Seats extends Pick<Overview, 'quorum' | 'verdict'> {
   readonly acceptors: Playground['acceptors'];
-  /** Whether those that are not away can choose a value. Null: the members do not tell. */
-  readonly hasQuorum: boolean | null;
-  /** The size of a majority. Null with other quorum systems. */
-  readonly needed: number | null;
+  /** The number of acceptors that are neither cut off, paused nor killed. */
+  readonly untouched: number;
 }
 
-export function seatsOf({ members, faults }: Look): Seats {
-  const isIsolated = (id: number): boolean =>
-    faults.some(({ hurt }) => hurt?.kind === 'isolate' && hurt.member.role === 'acceptor' && hurt.member.id === id);
-  const acceptors = members
-    .filter(({ place }) => place.role === 'acceptor')
-    .map(({ id, said }) => ({ id, isAway: typeof said === 'string' || isIsolated(id) }))
-    .sort((a, b) => a.id - b.id);
-  const settings = members.map(({ said }) => (typeof said === 'string' ? '' : said.status.process?.quorumSetting));
-  const ids = acceptors.map(({ id }) => id);
-  const system = systemOf(laterOf(members)?.quorum ?? settings.find(Boolean) ?? '', ids);
-  const present = acceptors.reduce((mask, { isAway }, at) => (isAway ? mask : mask | (1 << at)), 0);
-  return {
-    acceptors,
-    hasQuorum: system?.isPhase2(present) ?? null,
-    needed: system?.setting === 'majority' ? Math.floor(ids.length / 2) + 1 : null,
-  };
-}
-
-function systemOf(setting: string, ids: readonly number[]): QuorumSystem | undefined {
-  try {
-    return setting === '' ? undefined : quorumSystem(setting, ids);
-  } catch (error) {
-    if (error instanceof SynodError) return undefined;
-    throw error;
-  }
+export function seatsOf(
+  { members, quorum, verdict }: Pick<Overview, 'members' | 'quorum' | 'verdict'>,
+  faults: readonly FaultLine[],
+): Seats {
+  const all = members.filter(({ role }) => role === 'acceptor');
+  // The list of faults knows at once what members take some seconds to notice.
+  const untouched = all.filter(
+    (each) => !(['isolate', 'pause', 'kill'] as const).some((kind) => has(faults, kind, each)),
+  );
+  const acceptors = all.map((each) => ({ id: each.id, isAway: !each.counts || !untouched.includes(each) }));
+  return { acceptors, untouched: untouched.length, quorum, verdict };
 }
 
 /** The acceptors that are away, if the value was chosen without any of them. */
@@ -51,14 +33,12 @@ function chosenWithout({ slot, voters }: Beat, { acceptors }: Seats): number[] {
 
 export function stepAfter(step: TaskStep, beat: Beat, seats: Seats): TaskStep {
   if (step === 'done') return step;
-  if (beat.slot === null) return seats.hasQuorum === false ? 'heal' : step;
+  if (beat.slot === null) return seats.quorum.health === 'bad' ? 'heal' : step;
   if (step === 'heal') return 'done';
   return step === 'spare' && chosenWithout(beat, seats).length > 0 ? 'stop' : step;
 }
 
-export function hintOf(step: TaskStep, { acceptors, needed }: Seats): Text {
-  const all = acceptors.length;
-  const clicks = needed === null ? 0 : acceptors.filter(({ isAway }) => !isAway).length - needed + 1;
+export function hintOf(step: TaskStep, { untouched, quorum: { acceptors: all, needed } }: Seats): Text {
   switch (step) {
     case 'spare':
       return text(
@@ -66,10 +46,12 @@ export function hintOf(step: TaskStep, { acceptors, needed }: Seats): Text {
         '接受者为每个值投票。切断其中一个。猜一猜：值还会被选定吗？',
       );
     case 'stop':
-      return clicks === 1
+      if (needed !== null && untouched < needed)
+        return text('Too few acceptors are left now. Watch the next value.', '现在剩下的接受者不够了。看看下一个值。');
+      return untouched === needed
         ? text(
-            'It went on deciding, but it has no acceptor to spare now. One more click stops it. Which one?',
-            '它还在继续决定，但已经没有多余的接受者了。再点一下就能让它停下。点哪个？',
+            'It went on deciding, but it has no acceptor to spare now. Make it stop with one click.',
+            '它还在继续决定，但已经没有多余的接受者了。只点一下，让它停下。',
           )
         : text(
             'It went on deciding. Cut acceptors off, one by one, until it stops.',
@@ -77,11 +59,12 @@ export function hintOf(step: TaskStep, { acceptors, needed }: Seats): Text {
           );
     case 'heal':
       return text(
-        'You stopped it. It waits rather than guesses: those that you cut off might be deciding something else. Bring acceptors back. How few are enough?',
-        '你让它停下了。它宁可等待也不猜测：被切断的那些接受者也许正在决定别的值。把接受者接回来。最少要几个？',
+        'It has stopped: too few acceptors can vote. It waits rather than guesses, because for all it knows, the others are choosing another value. Now heal it. How few acceptors are enough?',
+        '它停下了：能投票的接受者不够。它宁可等待也不猜测，因为它无从知道其余的接受者是否正在选定别的值。现在把它修好。最少要几个接受者？',
       );
     case 'done':
-      return needed === null
+      // With flexible quorums, two groups that can choose need not share an acceptor.
+      return needed === null || 2 * needed <= all
         ? text(
             'A quorum is a set of acceptors that is enough to decide. Every new leader must hear from one of those that voted, so nothing that was chosen is lost.',
             '法定人数就是足以作出决定的一组接受者。每个新领导者都必定问到其中一个投过票的，所以被选定的值不会丢失。',
@@ -98,12 +81,11 @@ function acceptorsText(ids: readonly number[]): Text {
   return text(en, `接受者 ${ids.join('、')}`);
 }
 
-export function outcomeOf(beat: Beat | undefined, seats: Seats): Told {
-  if (beat === undefined) return { health: 'unknown', text: text('No value is proposed yet.', '还没有提议任何值。') };
+export function outcomeOf(beat: Beat, seats: Seats): Told {
   return beat.slot === null ? stuckText(beat, seats) : chosenText(beat, seats);
 }
 
-function chosenText({ value, voters, waitedMs }: Beat, { needed }: Seats): Told {
+function chosenText({ value, voters, waitedMs }: Beat, { quorum: { needed } }: Seats): Told {
   const seconds = Math.round(waitedMs / 1_000);
   const after = waitedMs < 1_000 ? text('') : text(` after ${seconds} s`, `等了 ${seconds} 秒后`);
   // A learner may answer a retry, and knows of no votes.
@@ -117,23 +99,28 @@ function chosenText({ value, voters, waitedMs }: Beat, { needed }: Seats): Told 
   };
 }
 
-function stuckText({ value }: Beat, { acceptors, hasQuorum, needed }: Seats): Told {
-  const left = acceptors.filter(({ isAway }) => !isAway).length;
-  if (hasQuorum !== false)
-    return {
-      health: 'warn',
-      text: text(
-        `Value ${value} waits, though enough acceptors are there. A leader has to reach them first.`,
-        `值 ${value} 在等待，尽管接受者够多。先得有领导者联系上它们。`,
-      ),
-    };
-  const takes =
-    needed === null ? text('that is no quorum', '不构成法定人数') : text(`it takes ${needed}`, `而需要 ${needed} 个`);
-  return {
+function stuckText({ value }: Beat, { quorum: { health, voting, acceptors, needed }, verdict }: Seats): Told {
+  const stuck = ({ en, zh }: Text): Told => ({
     health: 'bad',
+    text: text(`Value ${value} is stuck${en}.`, `值 ${value} 卡住了${zh}。`),
+  });
+  const takes =
+    needed === null
+      ? text('that is not a quorum', '不构成法定人数')
+      : text(`it takes ${needed}`, `而需要 ${needed} 个`);
+  if (health === 'bad')
+    return stuck(
+      text(
+        `: ${voting} of ${acceptors} acceptors can vote, and ${takes.en}`,
+        `：${acceptors} 个接受者中有 ${voting} 个能投票，${takes.zh}`,
+      ),
+    );
+  if (verdict.canDecide === false) return stuck(text(`. ${verdict.title.en}`, `。${verdict.title.zh}`));
+  return {
+    health: 'warn',
     text: text(
-      `Value ${value} is stuck: ${left} of ${acceptors.length} acceptors can vote, and ${takes.en}.`,
-      `值 ${value} 卡住了：${acceptors.length} 个接受者中有 ${left} 个能投票，${takes.zh}。`,
+      `Value ${value} waits. Members take some seconds to notice a change.`,
+      `值 ${value} 在等待。成员要过几秒才能察觉变化。`,
     ),
   };
 }

@@ -5,9 +5,12 @@ import type { Demo } from '../../../../shared/view/demo/demos.ts';
 import type { Stage } from '../../../../shared/view/demo/stage.ts';
 import type { Teller } from '../../../../shared/view/demo/teller.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
+import type { Who } from '../../api/overview.ts';
+import { keyOf } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';
-import type { ChartRow, Tour, TourName, TourScene } from '../../api/play.ts';
+import type { ChartRow, Told, Tour, TourName, TourScene } from '../../api/play.ts';
 import type { Text } from '../../api/protocol.ts';
+import { nameOf } from '../overview/words.ts';
 import { text } from '../route.ts';
 
 const ROWS_MAX = 40;
@@ -16,9 +19,13 @@ const WAIT_MS_MAX = FAULT_MINUTES * 60_000;
 const PAUSES_MAX = 2;
 
 export class RunningTour {
-  /** Resolves when it is over and its faults are healed. */
+  /** Resolves when it has its `end`. */
   readonly over: Promise<void>;
   #tour: Tour;
+  /** Of all tries. */
+  readonly #unhealed = new Map<string, Who>();
+  #faultMs = 0;
+  #claims = 0;
   readonly #stop = new AbortController();
   /** How many scenes the reader has asked for. A second try plays these without waiting. */
   #allowed = 1;
@@ -27,7 +34,17 @@ export class RunningTour {
   #endScene: (() => void) | undefined;
 
   constructor(name: TourName, demo: Demo, reach: Reach) {
-    this.#tour = { name, state: 'playing', title: demo.about, log: '', lanes: [], scenes: [], next: null, note: null };
+    this.#tour = {
+      name,
+      state: 'playing',
+      title: demo.about,
+      log: '',
+      lanes: [],
+      scenes: [],
+      next: null,
+      note: null,
+      end: null,
+    };
     this.over = playDemo(demo, reach, {
       demo: name,
       kill: undefined,
@@ -36,15 +53,23 @@ export class RunningTour {
       teller: (stage) => this.#tellerOn(stage),
       onAgain: (why) =>
         this.#set({ note: text(`Played again, with another log: ${why}.`, `换了一个日志重新演示：${why}。`) }),
-      onClosed: () => this.#endScene?.(),
+      onClosed: ({ unhealed, faultMs }) => {
+        this.#endScene?.();
+        this.#faultMs = faultMs;
+        for (const member of unhealed) this.#unhealed.set(keyOf(member), member);
+      },
     }).then(
-      () => this.#set({ state: 'done' }),
-      (error: unknown) =>
-        this.#set(
-          this.#stop.signal.aborted
-            ? { state: 'stopped', next: null, note: this.#stop.signal.reason as Text }
-            : { state: 'failed', next: null, note: text(messageOf(error)) },
-        ),
+      () => {
+        const all = this.#claims;
+        const said = text(`All ${all} statements match the members’ events.`, `全部 ${all} 个论断都与成员的事件相符。`);
+        this.#end('done', { health: 'good', text: said });
+      },
+      (error: unknown) => {
+        if (this.#stop.signal.aborted)
+          this.#end('stopped', { health: 'unknown', text: this.#stop.signal.reason as Text });
+        else
+          this.#end('failed', { health: 'bad', text: text('The tour has failed.', '导览失败了。') }, messageOf(error));
+      },
     );
   }
 
@@ -94,14 +119,21 @@ export class RunningTour {
           chartOf([...rows, { ...row, from: [row.from], shaded: [] }], rowsOmitted),
         );
       },
-      end: () => this.#endScene?.(),
+      // Only a try whose statements all hold comes this far.
+      end: (claims) => {
+        this.#claims = claims;
+        this.#endScene?.();
+      },
     };
   }
 
   async #wait(next: Text): Promise<void> {
     this.#endScene?.();
     if (this.#tour.scenes.length >= this.#allowed && !this.#stop.signal.aborted) {
-      const why = text(`Nobody went on for ${FAULT_MINUTES} minutes.`, `${FAULT_MINUTES} 分钟内没有人继续。`);
+      const why = text(
+        `Nobody pressed Next for ${FAULT_MINUTES} minutes.`,
+        `${FAULT_MINUTES} 分钟内没有人按“下一步”。`,
+      );
       const timer = setTimeout(() => void this.stop(why), WAIT_MS_MAX);
       this.#set({ state: 'waiting', next });
       await new Promise<void>((resolve) => (this.#goOn = resolve));
@@ -109,6 +141,10 @@ export class RunningTour {
       this.#set({ state: 'playing', next: null });
     }
     this.#stop.signal.throwIfAborted();
+  }
+
+  #end(state: Tour['state'], told: Told, cause: string | null = null): void {
+    this.#set({ state, next: null, end: { ...withHealing(told, [...this.#unhealed.values()], this.#faultMs), cause } });
   }
 
   #set(changes: Partial<Tour>): void {
@@ -121,6 +157,19 @@ export class RunningTour {
     if (last === undefined || this.#stop.signal.aborted) return;
     this.#set({ scenes: this.#tour.scenes.with(-1, { ...last, ...changes(last) }) });
   }
+}
+
+/** Adds what became of a tour's faults. `faultMs`: how long they last by themselves. */
+export function withHealing({ health, text: { en, zh } }: Told, unhealed: readonly Who[], faultMs: number): Told {
+  if (unhealed.length === 0) return { health, text: text(`${en} Its faults are healed.`, `${zh}它的故障已修复。`) };
+  const [names, minutes] = [nameOf(...unhealed), Math.ceil(faultMs / 60_000)];
+  return {
+    health: health === 'bad' ? health : 'warn',
+    text: text(
+      `${en} No answer from ${names.en}: its faults there may last up to ${minutes} minutes. Use “Heal everything”.`,
+      `${zh}${names.zh} 没有应答：那里的故障可能还会持续最多 ${minutes} 分钟。请使用“全部修复”。`,
+    ),
+  };
 }
 
 function chartOf(all: readonly ChartRow[], omitted: number): Pick<TourScene, 'rows' | 'rowsOmitted'> {

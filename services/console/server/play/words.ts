@@ -2,11 +2,10 @@
 import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, LINK_HURTS, MEMBER_HURTS } from '../../api/play.ts';
-import type { Hurt } from '../../api/play.ts';
-import type { Role, Text } from '../../api/protocol.ts';
+import type { FaultLine, Hurt } from '../../api/play.ts';
+import type { Text } from '../../api/protocol.ts';
+import { nameOf } from '../overview/words.ts';
 import { text } from '../route.ts';
-
-const ROLES: Readonly<Record<Role, string>> = { proposer: '提议者', acceptor: '接受者', learner: '学习者' };
 
 /** `console.isolate.acceptor-2`, `console.cut.proposer-1.acceptor-2` */
 export function idOf(hurt: Hurt): string {
@@ -29,8 +28,23 @@ function whoOf(key: string): Who | undefined {
   return role === undefined ? undefined : { role: role as Role, id: Number(id) };
 }
 
-function nameOf({ role, id }: Who): Text {
-  return text(`${role} ${id}`, `${ROLES[role]} ${id}`);
+export function lineOfHurt(hurt: Hurt, secondsLeft: number | null): FaultLine {
+  const there = 'to' in hurt ? [{ from: hurt.member, to: hurt.to }] : [];
+  const back = hurt.kind === 'cut' ? [{ from: hurt.to, to: hurt.member }] : [];
+  return { id: idOf(hurt), hurt, text: hurtText(hurt), cuts: [...there, ...back], secondsLeft };
+}
+
+export function healedText(hurt: Hurt): Text {
+  const { en, zh } = nameOf(hurt.member);
+  const to = nameOf('to' in hurt ? hurt.to : hurt.member);
+  return {
+    isolate: text(`${en} is no longer cut off`, `${zh} 不再被切断`),
+    delay: text(`messages of ${en} are no longer delayed`, `${zh} 的消息不再延迟`),
+    pause: text(`${en} runs again`, `${zh} 恢复运行`),
+    kill: text(`${en} is started again`, `${zh} 已重新启动`),
+    cut: text(`the link between ${en} and ${to.en} is no longer cut`, `${zh} 与${to.zh} 之间的链路不再被切断`),
+    'one-way': text(`messages from ${en} to ${to.en} are no longer dropped`, `${zh} 发给${to.zh} 的消息不再被丢弃`),
+  }[hurt.kind];
 }
 
 export function hurtText(hurt: Hurt): Text {
