@@ -112,7 +112,7 @@ describe('healing', () => {
       .mockImplementation((address) => answer(address, { faults: [], messagesDropped: 0, messagesDelayed: 0 }));
     const heal = jest.spyOn(faults, 'heal').mockImplementation((address) => answer<Fault[]>(address, []));
     const setting = { reach: () => Promise.resolve(reach), patienceMs: 1 } as unknown as Setting;
-    const said = { role: 'acceptor', status: { links: [] }, logs: [] } as unknown as Said;
+    const said = { role: 'acceptor', status: { speaks: true, links: [] }, logs: [] } as unknown as Said;
     const hurts = new Hurts(setting, async (place) => ({
       place,
       id: place.id,
