@@ -116,7 +116,6 @@ export interface Tour {
   /** The last three have an `end`. */
   readonly state: 'playing' | 'waiting' | 'done' | 'stopped' | 'failed';
   readonly title: Text;
-  readonly log: string;
   readonly lanes: readonly string[];
   readonly scenes: readonly TourScene[];
   /** The scene that waits for `tour.next`. */

@@ -90,8 +90,8 @@ function Played({ name, last }: { readonly name: TourName; readonly last: Tour |
         <p class="pl-about">{about && said(about)}</p>
         <p class="hint">
           {t(
-            'p is a proposer, a an acceptor, l a learner; ballot 2.p1 is round 2 of proposer 1. Dots send and arrowheads receive. A shaded lane is cut off.',
-            'p 是提议者，a 是接受者，l 是学习者；编号 2.p1 是提议者 1 的第 2 轮。圆点是发送方，箭头是接收方。有阴影的泳道已被切断。',
+            'p is a proposer, a an acceptor, l a learner; ballot 2.p1 is round 2 of proposer 1, and the round counts first, then the proposer. A slot is a place in a log. In phase 1 acceptors promise to refuse lower ballots; in phase 2 they vote. Dots send and arrowheads receive. A shaded lane is cut off.',
+            'p 是提议者，a 是接受者，l 是学习者；编号 2.p1 是提议者 1 的第 2 轮，比较时先看轮次，再看提议者。槽位是日志中的一个位置。第一阶段，接受者承诺拒绝更小的编号；第二阶段，它们投票。圆点是发送方，箭头是接收方。有阴影的泳道已被切断。',
           )}
         </p>
       </div>
@@ -142,7 +142,7 @@ function Scene({ number, scene, lanes }: SceneProps): VNode {
 }
 
 function Status({ tour }: { readonly tour: Tour }): VNode {
-  const { state, next, note, end, scenes, log } = tour;
+  const { next, note, end, scenes } = tour;
   const noted = note === null ? '' : said(note);
   if (next !== null)
     return (
@@ -156,7 +156,6 @@ function Status({ tour }: { readonly tour: Tour }): VNode {
     <p class="row">
       <State health={end.health}>{said(end.text)}</State>
       {end.cause !== null && <span lang="en">{end.cause}</span>}
-      {state === 'done' && <a href={linkTo('proposals', { log })}>{t('See its proposals', '查看其提案')}</a>}
     </p>
   );
 }

@@ -97,7 +97,10 @@ export class Ground {
     probe(reach, { signal, onBeat: (beat) => this.#beat(beat) }).catch((error: unknown) => {
       const why = messageOf(error);
       this.stopProbe();
-      this.#outcome = { health: 'bad', text: text(`The probe has stopped: ${why}`, `探测已停止：${why}`) };
+      this.#outcome = {
+        health: 'bad',
+        text: text(`The console cannot propose values: ${why}`, `控制台无法提议：${why}`),
+      };
       this.#tell(this.#outcome);
     });
   }
@@ -106,7 +109,10 @@ export class Ground {
     if (this.#probing === undefined) return;
     this.#probing.abort();
     this.#probing = undefined;
-    this.#outcome = { health: 'unknown', text: text('The probe is stopped.', '探测已停止。') };
+    this.#outcome = {
+      health: 'unknown',
+      text: text('The console has stopped proposing values.', '控制台已停止提议。'),
+    };
   }
 
   /** `isStopping`: the console stops. */

@@ -38,7 +38,7 @@ export class RunningTour {
       name,
       state: 'playing',
       title: demo.about,
-      log: '',
+
       lanes: [],
       scenes: [],
       next: null,
@@ -105,7 +105,7 @@ export class RunningTour {
       scene: (said, isPictured) => {
         this.#endScene?.();
         const scene = { text: said, lines: [], rows: [], rowsOmitted: 0 };
-        this.#set({ log: stage.log, scenes: [...this.#tour.scenes, scene] });
+        this.#set({ scenes: [...this.#tour.scenes, scene] });
         this.#endScene = () => {
           this.#endScene = undefined;
           if (isPictured) this.#change(() => chartOf(stage.picture.scenes().at(-1)?.steps ?? [], 0));
