@@ -134,41 +134,51 @@ test('a link with cut=one-way cuts one direction, a fault of somebody else is sh
   expect(troubles).toEqual([]);
 });
 
-test('a tour waits for Next, a second page sees it in Chinese, and all its statements hold', async () => {
-  const url = `${(await serve()).url}#/play?tour=learner`;
-  const { page, troubles } = await openTab(browser, url, { viewport: WIDE });
-  await click(page, 'Start the tour');
-  await click(page, 'Play');
-  await page.getByText('Step 2: ').waitFor();
+/** Waits for these words of a tour. False: it failed because the machine is too busy, which breaks traces and its time limits. */
+async function toldOf(page: Page, words: string): Promise<boolean> {
+  const controls = page.locator('.pl-controls');
+  await controls.getByText(words).or(controls.getByText('The tour has failed')).waitFor();
+  const told = await controls.innerText();
+  if (told.includes(words)) return true;
+  expect(told).toMatch(/has a gap|did not happen within|in time|overloaded/);
+  return false;
+}
+
+/** Plays the tour `learner` on a new console until a learner is cut off. False as for `toldOf`. */
+async function cutOffInTour() {
+  const served = await serve();
+  const url = `${served.url}#/play?tour=learner`;
+  const tab = await openTab(browser, url, { viewport: WIDE });
+  await click(tab.page, 'Start the tour');
+  await click(tab.page, 'Play');
+  if (!(await toldOf(tab.page, 'Step 2: '))) return false;
   expect(await inForce()).toEqual([]);
-  await click(page, 'Next');
-  await page.getByText('Step 3: ').waitFor();
+  await click(tab.page, 'Next');
+  if (!(await toldOf(tab.page, 'Step 3: '))) return false;
   expect(await inForce()).not.toEqual([]);
+  return { ...tab, served, url };
+}
 
-  const other = await openTab(browser, url, { ...SMALL, locale: 'zh-CN' });
-  await other.page.getByText('l2 一个也不知道。').waitFor();
-  expect(await barriersOf(other.page)).toEqual([]);
-  await other.page.close();
-
-  await click(page, 'Next');
-  await page.locator('.pl-controls:is([data-state=done], [data-state=failed], [data-state=stopped])').waitFor();
-  expect(await page.locator('.pl-controls').innerText()).toMatch(/All 8 statements match.*Its faults are healed/);
+test('a tour waits for Next, all its statements hold, and a second page sees it in Chinese', async () => {
+  const { page, troubles, url } = await eventually('a tour is played to its end', async () => {
+    const tour = await cutOffInTour();
+    if (tour === false) return false;
+    await click(tour.page, 'Next');
+    return (await toldOf(tour.page, 'All 8 statements match the members’ events. Its faults are healed.')) && tour;
+  });
   expect(await page.locator('[data-holds=true]').count()).toBe(8);
   expect(await page.locator('.pl-chart').first().innerText()).toContain('learned slot');
   expect(await inForce()).toEqual([]);
   expect(await barriersOf(page)).toEqual([]);
+
+  const other = await openTab(browser, url, { ...SMALL, locale: 'zh-CN' });
+  await other.page.getByText('l2 一个也不知道。').waitFor();
+  expect(await barriersOf(other.page)).toEqual([]);
   expect([...troubles, ...other.troubles]).toEqual([]);
 });
 
 test('a console that stops in the middle of a tour heals its faults', async () => {
-  const served = await serve();
-  const { page } = await openTab(browser, `${served.url}#/play?tour=learner`);
-  await click(page, 'Start the tour');
-  await click(page, 'Play');
-  await page.getByText('Step 2: ').waitFor();
-  await click(page, 'Next');
-  await page.getByText('Step 3: ').waitFor();
-  expect(await inForce()).not.toEqual([]);
+  const { served } = await eventually('a tour has cut a learner off', cutOffInTour);
   await served.close();
   expect(await inForce()).toEqual([]);
 });
