@@ -3,7 +3,7 @@ import { keyOf } from '../../api/overview.ts';
 import type { Who } from '../../api/overview.ts';
 import { DELAY_MS, LINK_HURTS, MEMBER_HURTS } from '../../api/play.ts';
 import type { FaultLine, Hurt } from '../../api/play.ts';
-import type { Text } from '../../api/protocol.ts';
+import type { Role, Text } from '../../api/protocol.ts';
 import { nameOf } from '../overview/words.ts';
 import { text } from '../route.ts';
 
