@@ -16,12 +16,17 @@ step() {
   local name="$1" limit="$2" began=$SECONDS
   shift 2
   echo "── $name"
-  if timeout --kill-after=10 "$limit" "$@"; then
+  # No pipe: a process that the step leaves behind would keep it open.
+  local code=0
+  timeout --kill-after=10 "$limit" "$@" >"$temp/output" 2>&1 || code=$?
+  cat "$temp/output"
+  if [ "$code" = 0 ]; then
     passed=$((passed + 1))
     echo "   ok after $((SECONDS - began)) s"
   else
     failed=$((failed + 1))
     broken+=("$name")
+    { echo "── the end of what \"$name\" printed"; tail -n 40 "$temp/output" | cut -c 1-400; } >>"$temp/failures"
     echo "   FAILED after $((SECONDS - began)) s (limit $limit s)"
   fi
 }
@@ -56,6 +61,8 @@ jest_step() {
 # The last line, and the exit code, of a run.
 finish() {
   local name
+  # Once more, because the middle of a long log is often cut out.
+  [ ! -f "$temp/failures" ] || cat "$temp/failures"
   for name in ${broken[@]+"${broken[@]}"}; do echo "failed: $name"; done
   echo "$passed passed, $failed failed"
   [ "$failed" = 0 ]

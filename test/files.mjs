@@ -95,6 +95,8 @@ export const USUAL = {
   'test/etcd/served.test.ts': 8,
   'test/hostile/messages.test.ts': 6,
   'test/unit/console/overview.test.ts': 1,
+  'test/unit/console/members.test.ts': 1,
+  'test/unit/acceptor/pulses.test.ts': 1,
   'test/integration/acceptor-follow.test.ts': 6,
   'test/integration/posing.test.ts': 8,
   'test/integration/faults.test.ts': 4,

@@ -13,7 +13,7 @@ import { ROOT } from '../e2e/cluster.ts';
 const require = createRequire(import.meta.url);
 
 /** Only ends what hangs. */
-const HANGS_MS = 240_000;
+export const HANGS_MS = 240_000;
 
 /** A console with all rights on a free port, and without a login. */
 export function testConsole(

@@ -1,8 +1,10 @@
 /** Goal: the frame of the page works for everybody. Method: a real browser before a console whose cluster is not there. */
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
-import type { Browser } from 'playwright-core';
+import type { Browser, Page } from 'playwright-core';
 import type { RunningConsole } from '../../services/console/server/console.ts';
-import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import { barriersOf, HANGS_MS, launchBrowser, openTab, testConsole } from './browser.ts';
+
+const CROWDED = 'Too many windows of the console are open';
 
 let browser: Browser;
 let served: RunningConsole;
@@ -41,4 +43,23 @@ test('a console without the right to hurt does not offer it, and the checks of a
   ]);
   expect(troubles).toEqual([expect.stringContaining('Content Security Policy')]);
   await page.close();
+});
+
+test('more windows than a browser has connections: the last ones say so, requests pass, and a closed window makes room', async () => {
+  const context = await browser.newContext({ locale: 'en' });
+  context.setDefaultTimeout(HANGS_MS);
+  const open = async (isServed: boolean): Promise<Page> => {
+    const page = await context.newPage();
+    const feed = isServed ? page.waitForResponse('**/api/overview') : page.getByText(CROWDED).waitFor();
+    await Promise.all([page.goto(served.url), feed]);
+    return page;
+  };
+  const pages: Page[] = [];
+  for (let at = 0; at < 6; at++) pages.push(await open(at < 4));
+  const [first, second, , , fifth, sixth] = pages as [Page, Page, Page, Page, Page, Page];
+  const session = `fetch('api/session', { method: 'POST', headers: { 'content-type': 'application/json' }, body: '{}' })`;
+  expect(await sixth.evaluate(`${session}.then(({ status }) => status)`)).toBe(200);
+  await Promise.all([first.close(), second.close()]);
+  for (const page of [fifth, sixth]) await page.getByText(CROWDED).waitFor({ state: 'hidden' });
+  await context.close();
 });

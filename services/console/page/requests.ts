@@ -2,6 +2,7 @@
 import { useEffect, useRef, useState } from 'preact/hooks';
 import type { InputOf, NameOf, OutputOf } from '../api/index.ts';
 import type { Failure, FeedLine } from '../api/protocol.ts';
+import { FEEDS_MAX, withConnection } from './connections.ts';
 import { t } from './language.ts';
 import { heldToken, holdToken } from './token.ts';
 
@@ -68,7 +69,15 @@ async function follow(
   signal: AbortSignal,
   take: (value: unknown) => void,
 ): Promise<void> {
-  const { body } = await post(name, input, signal);
+  if (await withConnection(signal, async () => readFeed(await post(name, input, signal), take))) return;
+  const message = t(
+    `Too many windows of the console are open: a browser can keep ${FEEDS_MAX} live lists up to date, and a window has one or two. Close or hide a window.`,
+    `打开的控制台窗口太多：一个浏览器只能同时更新 ${FEEDS_MAX} 个实时列表，每个窗口有一到两个。请关闭或隐藏一个窗口。`,
+  );
+  throw new RequestError({ code: 'RESOURCE_EXHAUSTED', message, outcome: 'none' });
+}
+
+async function readFeed({ body }: Response, take: (value: unknown) => void): Promise<void> {
   const reader = (body as ReadableStream<BufferSource>).pipeThrough(new TextDecoderStream()).getReader();
   for (let rest = ''; ;) {
     const { done, value: part } = await within(SILENT_MS_MAX, reader.read());
@@ -186,7 +195,7 @@ export function useKept<T>(value: T | undefined): T | undefined {
   return kept.current;
 }
 
-/** A browser allows six connections to one server for all its tabs, so a tab that nobody sees gives its feeds up. */
+/** Connections are few (connections.ts), so a tab that nobody sees gives its feeds up. */
 function useIsSeen(): boolean {
   const [isSeen, setIsSeen] = useState(!document.hidden);
   useEffect(() => {
