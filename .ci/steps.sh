@@ -8,6 +8,7 @@ exec </dev/null
 passed=0
 failed=0
 broken=()
+outputs=()
 temp="$(mktemp -d)"
 trap 'rm -rf "$temp"' EXIT
 
@@ -16,17 +17,15 @@ step() {
   local name="$1" limit="$2" began=$SECONDS
   shift 2
   echo "── $name"
-  # No pipe: a process that the step leaves behind would keep it open.
-  local code=0
-  timeout --kill-after=10 "$limit" "$@" >"$temp/output" 2>&1 || code=$?
-  cat "$temp/output"
-  if [ "$code" = 0 ]; then
+  local output="$temp/step-$((passed + failed))"
+  # No pipeline: it would wait for a process that the step leaves behind.
+  if timeout --kill-after=10 "$limit" "$@" > >(tee "$output") 2>&1; then
     passed=$((passed + 1))
     echo "   ok after $((SECONDS - began)) s"
   else
     failed=$((failed + 1))
     broken+=("$name")
-    { echo "── the end of what \"$name\" printed"; tail -n 40 "$temp/output" | cut -c 1-400; } >>"$temp/failures"
+    outputs+=("$output")
     echo "   FAILED after $((SECONDS - began)) s (limit $limit s)"
   fi
 }
@@ -60,9 +59,12 @@ jest_step() {
 
 # The last line, and the exit code, of a run.
 finish() {
-  local name
+  local name output
   # Once more, because the middle of a long log is often cut out.
-  [ ! -f "$temp/failures" ] || cat "$temp/failures"
+  for output in ${outputs[@]+"${outputs[@]}"}; do
+    echo "── the last lines of a step that failed"
+    tail -n 40 "$output" | cut -c 1-400
+  done
   for name in ${broken[@]+"${broken[@]}"}; do echo "failed: $name"; done
   echo "$passed passed, $failed failed"
   [ "$failed" = 0 ]
