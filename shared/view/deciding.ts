@@ -131,6 +131,8 @@ export interface Voters {
     readonly id: number;
     readonly voting: readonly number[];
     readonly isEnough: boolean;
+    /** It hears no learner, so it cannot begin to lead a log. */
+    readonly lacksLearner: boolean;
   }[];
 }
 
@@ -141,9 +143,9 @@ export function votersOf(all: readonly Member[]): Voters {
   const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
   const able = ids.filter((id) => acceptors.get(id) === true && !full.includes(id));
   const isEnough = (some: readonly number[]): boolean => quorum?.isPhase2(maskOf(ids, some)) ?? false;
-  const proposers = reachedByProposers(members).map(({ id, reached }) => {
+  const proposers = reachedByProposers(members).map(({ id, reached, lacksLearner }) => {
     const own = able.filter((each) => reached.includes(each));
-    return { id, voting: own, isEnough: isEnough(own) };
+    return { id, voting: own, isEnough: isEnough(own), lacksLearner };
   });
   const [voting = able] = proposers
     .map((each) => each.voting)

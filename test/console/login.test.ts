@@ -9,7 +9,7 @@ import type { Browser } from 'playwright-core';
 import { certify, filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
 import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
 import { scratch } from '../e2e/cluster.ts';
-import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import { barriersOf, HANGS_MS, launchBrowser, openTab, testConsole } from './browser.ts';
 import { send } from './http.ts';
 
 const TOKEN = 'a-token-of-the-test';
@@ -50,6 +50,18 @@ test('the printed address signs in, loses its token, and a reload stays signed i
   await page.getByRole('button', { name: 'Sign in' }).waitFor();
   expect(await page.getByRole('link', { name: 'Try to break it' }).count()).toBe(0);
   expect(troubles).toEqual([]);
+});
+
+test('a sign-out in one tab signs the others out', async () => {
+  const { url, signInUrl } = await start();
+  const context = await browser.newContext({ locale: 'en' });
+  context.setDefaultTimeout(HANGS_MS);
+  const [first, second] = [await context.newPage(), await context.newPage()];
+  await first.goto(signInUrl);
+  await first.getByRole('button', { name: 'Sign out' }).waitFor();
+  await second.goto(url);
+  await second.getByRole('button', { name: 'Sign out' }).click();
+  await first.getByRole('button', { name: 'Sign in' }).waitFor();
 });
 
 test('a link with a wrong token, however long, signs nobody out', async () => {

@@ -38,6 +38,8 @@ export function isFinal({ code }: Failure): boolean {
 async function post(name: string, input: unknown, signal: AbortSignal | null, token = heldToken()): Promise<Response> {
   const headers = {
     'content-type': 'application/json',
+    // By this the server knows a request that the browser has repeated.
+    'idempotency-key': crypto.getRandomValues(new Uint32Array(4)).join('-'),
     ...(token === undefined ? {} : { authorization: `Bearer ${token}` }),
   };
   const response = await fetch(`api/${name}`, { method: 'POST', headers, body: JSON.stringify(input), signal });

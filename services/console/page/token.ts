@@ -7,6 +7,11 @@ const NAME = `synod.token ${location.pathname}`;
 let token = stored();
 const listeners = new Set<() => void>();
 
+// Whoever signs out in one tab means all of them.
+addEventListener('storage', ({ key, newValue }) => {
+  if ((key === NAME || key === null) && newValue === null) holdToken(undefined);
+});
+
 export function heldToken(): string | undefined {
   return token;
 }

@@ -30,6 +30,9 @@ export const LIMITS: Limits = {
   readMs: 30_000,
 };
 
+/** How many acts are remembered by their `Idempotency-Key`. A browser repeats a request at once, so few are enough. */
+const REMEMBERED_MAX = 256;
+
 export interface Asked {
   readonly name: string;
   readonly route: AnyRoute;
@@ -42,6 +45,8 @@ export class Answers {
   readonly #limits: Limits;
   readonly #log: Log;
   readonly #running: Readonly<Record<Kind, Set<Promise<void>>>> = { query: new Set(), feed: new Set(), act: new Set() };
+  /** The outcomes of the latest acts, the oldest first. */
+  readonly #outcomes = new Map<string, Promise<unknown>>();
 
   constructor(limits: Limits, log: Log) {
     this.#limits = limits;
@@ -80,7 +85,7 @@ export class Answers {
       if (route.kind === 'feed') await this.#feed(route.run(input, call), response, call);
       else {
         const run = (): Promise<unknown> => route.run(input, call);
-        const output = await (route.kind === 'act' ? this.#audited(asked, input, run) : run());
+        const output = await (route.kind === 'act' ? this.#actOnce(asked, input, run) : run());
         const body = JSON.stringify(output ?? null);
         response.writeHead(200, { 'content-type': 'application/json' }).end(body);
       }
@@ -94,6 +99,17 @@ export class Answers {
       sendError(response, error);
     }
     await this.#waitFor('close', response, call);
+  }
+
+  /** A browser sends a request again by itself if its connection breaks before the answer. The repeat gets the first outcome. */
+  #actOnce(asked: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {
+    const given = asked.request.headers['idempotency-key'];
+    if (given === undefined) return this.#audited(asked, input, run);
+    const key = JSON.stringify([asked.name, given]);
+    const outcome = this.#outcomes.get(key) ?? this.#audited(asked, input, run);
+    this.#outcomes.set(key, outcome);
+    for (const old of [...this.#outcomes.keys()].slice(0, -REMEMBERED_MAX)) this.#outcomes.delete(old);
+    return outcome;
   }
 
   async #audited({ name, user }: Asked, input: unknown, run: () => Promise<unknown>): Promise<unknown> {

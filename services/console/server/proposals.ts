@@ -39,7 +39,7 @@ export function proposalsRoutes(setting: Setting): Routes<ProposalsApi> {
       input: FILTER,
       async *run(filter, { signal }) {
         await source.watch(signal);
-        if (filter.id !== undefined) await source.lookUp(filter.id);
+        if (filter.id !== undefined) await source.lookUp(filter.id, signal);
         yield* changes(SEND_MS, lister(source, filter), signal);
       },
     },

@@ -185,6 +185,7 @@ test('a new leader is shown with the one before; one without a quorum, or withou
   expect(lineWith(1)).toMatchObject({ health: 'good', leader: 1, note: { en: '' } });
   expect(lineWith(2)).toMatchObject({ health: 'good', leader: 2, note: { en: 'took over from proposer 1' } });
   expect(lineWith(2, { silent: /a.>p2/ })).toMatchObject({ health: 'bad', leader: 2, note: { en: 'no quorum' } });
+  expect(lineWith(2, { silent: /l.>p2/ })).toMatchObject({ health: 'warn', leader: 2, note: { en: 'no learner' } });
   expect(lineWith(2, { pending: /p/, applied: { l1: 1 } })).toMatchObject({ health: 'unknown', leader: 2 });
 });
 

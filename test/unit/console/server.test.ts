@@ -202,6 +202,19 @@ describe('rights', () => {
   });
 });
 
+test('an act that comes again with its idempotency key runs once, and gets the first outcome', async () => {
+  let runs = 0;
+  const drop = act(() => Promise.reject(new SynodError('UNAVAILABLE', `run ${++runs}`, 'unknown')));
+  const url = await serving({ put: act(() => Promise.resolve(++runs)), drop });
+  const ask = async (name: string, key: string): Promise<string> => {
+    const { body, error } = await send(url, `api/${name}`, { headers: { 'idempotency-key': key } });
+    return error?.message ?? body;
+  };
+  expect(await Promise.all([ask('put', 'a'), ask('put', 'a')])).toEqual(['1', '1']);
+  expect([await ask('put', 'b'), await ask('put', 'a')]).toEqual(['2', '1']);
+  expect([await ask('drop', 'c'), await ask('drop', 'c')]).toEqual(['run 3', 'run 3']);
+});
+
 describe('errors', () => {
   test.each([
     ['api/session', { body: '{' }, 400],

@@ -34,6 +34,7 @@ function shown(value: string | Uint8Array, form?: Form): Version {
 test.each([
   ['636166c3a92fe994ae', 'café/键'],
   ['61ff2fc3a9c3', 'a\\xff/é\\xc3'],
+  ['c080eda080f09f9880f4908080e280', '\\xc0\\x80\\xed\\xa0\\x80😀\\xf4\\x90\\x80\\x80\\xe2\\x80'],
   ['5c783431', '\\\\x41'],
   ['000ae280ae', '\\x00\\x0a\\xe2\\x80\\xae'],
 ])('the key %s is written as %s, and read back', (hex, text) => {

@@ -59,7 +59,8 @@ function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster
   const preview = usePreview(wish, (wished) => request('members.preview', wished));
   const { value } = preview;
   const spares = cluster.members.filter((row) => row.spare !== undefined && String(row.id) === id);
-  const [title, hint] = wordsOf(verb, id ?? '');
+  // A link must not put words into the console's mouth.
+  const [title, hint] = wordsOf(verb, /^\d{1,9}$/.exec(id ?? '')?.[0] ?? '');
   const stays = t('as it is', '保持不变');
   return (
     <Confirm

@@ -32,12 +32,7 @@ export class Live {
     // Only acceptors that have answered count.
     const voters = votersOf(all.map((member) => (isPending(member) ? { ...member, absent: 'missing' } : member)));
     const quorum = quorumOf(voters, pending);
-    const powerless = quorum.health === 'unknown' ? [] : voters.proposers.filter(({ isEnough }) => !isEnough);
-    const logs = this.#logs.look(
-      members,
-      nowMs,
-      powerless.map(({ id }) => id),
-    );
+    const logs = this.#logs.look(members, nowMs, quorum.health === 'unknown' ? [] : voters.proposers);
     const away = members.filter(isAway).map(whoOf);
     const findings = [
       ...members.flatMap((member) => memberFindings(member, hearings, nowMs)),

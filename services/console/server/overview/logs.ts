@@ -1,5 +1,6 @@
 /** Who leads what, what waits, and which learners lag. It compares a look with those before, and keeps nothing of logs that are gone. */
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
+import type { Voters } from '../../../../shared/view/deciding.ts';
 import { logRows } from '../../../../shared/view/log-rows.ts';
 import type { LogRow } from '../../../../shared/view/log-rows.ts';
 import type { Member, Said } from '../../../../shared/view/member.ts';
@@ -40,8 +41,8 @@ export class LogWatch {
   /** How far each log was chosen at earlier looks, the oldest first. */
   readonly #past: { readonly atMs: number; readonly chosen: ReadonlyMap<string, number> }[] = [];
 
-  /** `powerless`: the ids of proposers that reach no quorum. */
-  look(members: readonly Member[], nowMs: number, powerless: readonly number[]): Logs {
+  /** `proposers`: those of which it is known whom they reach. */
+  look(members: readonly Member[], nowMs: number, proposers: Voters['proposers']): Logs {
     // Beyond these, a member's list may have ended.
     const rows = logRows(members)
       .slice(0, LOGS_MAX)
@@ -52,8 +53,10 @@ export class LogWatch {
     const claims = claimsOf(members);
     const lines = rows.map((row): LogLine => {
       const line = this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans);
-      const isStuck = line.leader !== null && powerless.includes(line.leader);
-      return isStuck ? { ...line, health: 'bad', note: text('no quorum', '达不到法定人数') } : line;
+      const leader = proposers.find(({ id }) => id === line.leader);
+      if (leader?.isEnough === false) return { ...line, health: 'bad', note: text('no quorum', '达不到法定人数') };
+      if (leader?.lacksLearner === true) return { ...line, health: 'warn', note: text('no learner', '没有学习者') };
+      return line;
     });
     const findings = leaderless(orphans);
     const lags = this.#lags(rows, members, nowMs, findings);

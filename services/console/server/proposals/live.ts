@@ -91,11 +91,12 @@ export class LiveSource implements Source {
   }
 
   /** One at a time, however many pages ask. */
-  async lookUp(given: string): Promise<void> {
+  async lookUp(given: string, signal: AbortSignal): Promise<void> {
     const id = parseProposalId(given);
     if (id === undefined) return;
     const client = Buffer.from(id.client, 'hex');
     const done = this.#lookingUp.then(async () => {
+      if (signal.aborted) return;
       const reach = await this.#setting.reach();
       const asked = reach.endpoints.of('proposer').map(async (place) => {
         const answer = await historyOf(reach, place, { ...id, client });

@@ -14,8 +14,8 @@ export interface Source {
   coverage(): Listing['coverage'];
   /** Keeps the stories up to date until the signal comes. Resolves when each member has been tried. */
   watch(signal: AbortSignal): Promise<void>;
-  /** Adds what the proposers remember of an id. */
-  lookUp(id: string): Promise<void>;
+  /** Adds what the proposers remember of an id, unless the signal comes first. */
+  lookUp(id: string, signal: AbortSignal): Promise<void>;
 }
 
 const STORIES_MAX = 20_000;

@@ -1,7 +1,7 @@
 /** Any bytes as a text that can be read, typed and put into an address. Unlike base64, it keeps the slashes of a key, and its prefixes. */
 import { isUtf8 } from 'node:buffer';
 
-const PREVIEW_BYTES = 120;
+export const PREVIEW_BYTES = 120;
 /** The backslash, and what would be invisible or turn a line round. */
 const HIDDEN = /[\\\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
@@ -12,18 +12,34 @@ export function bufferOf(bytes: Uint8Array): Buffer {
 
 export function keyText(key: Uint8Array): string {
   const bytes = bufferOf(key);
-  if (isUtf8(bytes)) return bytes.toString().replaceAll(HIDDEN, (each) => escaped(Buffer.from(each)));
+  if (isUtf8(bytes)) return visible(bytes.toString());
   let text = '';
   for (let at = 0; at < bytes.length;) {
-    const character = [1, 2, 3, 4].map((length) => bytes.subarray(at, at + length)).find((each) => isUtf8(each));
-    text += character === undefined ? escaped(bytes.subarray(at, at + 1)) : keyText(character);
-    at += character?.length ?? 1;
+    const byte = bytes.readUint8(at);
+    const length = lengthAfter(byte);
+    const isCharacter = length === 1 || (length > 1 && isUtf8(bytes.subarray(at, at + length)));
+    text += isCharacter ? visible(bytes.toString('utf8', at, at + length)) : escaped(byte);
+    at += isCharacter ? length : 1;
   }
   return text;
 }
 
-function escaped(bytes: Buffer): string {
-  return bytes.toString('hex').replaceAll(/../g, (digits) => (digits === '5c' ? '\\\\' : `\\x${digits}`));
+/** The bytes of a character in UTF-8 that begins with this one; 0 if none does. */
+function lengthAfter(first: number): number {
+  if (first < 0x80) return 1;
+  if (first < 0xc2 || first > 0xf4) return 0;
+  if (first < 0xe0) return 2;
+  return first < 0xf0 ? 3 : 4;
+}
+
+function visible(text: string): string {
+  return text.replaceAll(HIDDEN, (each) =>
+    each < '\x80' ? escaped(each.charCodeAt(0)) : Array.from(Buffer.from(each), escaped).join(''),
+  );
+}
+
+function escaped(byte: number): string {
+  return byte === 0x5c ? '\\\\' : `\\x${byte.toString(16).padStart(2, '0')}`;
 }
 
 /** The reverse of `keyText`. A backslash that begins no escape stands for itself. */

@@ -8,7 +8,7 @@ import { linkedTo } from '../../../../shared/client/streams.ts';
 import { Event_EventType as Type } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Event } from '../../../../shared/wire/gen-store/etcd/kv.ts';
 import type { Changes, KeyChange } from '../../api/store.ts';
-import { keyBytes, keyText, previewOf } from './bytes.ts';
+import { PREVIEW_BYTES, keyBytes, keyText, previewOf } from './bytes.ts';
 import { LOOK_MS, live, revisionAt } from './live.ts';
 
 const ROWS = 50;
@@ -26,7 +26,7 @@ export async function* followChanges(
   const over = linkedTo(gone);
   const { signal } = over;
   const since = await revisionAt(client, prefix, signal);
-  const rows: KeyChange[] = [];
+  const rows: Kept[] = [];
   let [seen, skipped, bytes] = [0, 0, 0];
   let failure: { readonly error: unknown } | undefined;
 
@@ -34,7 +34,7 @@ export async function* followChanges(
     for (let upTo = since; ;) {
       try {
         for await (const event of follow(client, spanOf(prefix, true), { from: BigInt(upTo + 1), signal })) {
-          const change = changeOf(event);
+          const change = keptOf(event);
           if (rows.unshift(change) > ROWS) rows.pop();
           seen++;
           bytes += Math.max(CHANGE_BYTES, event.kv?.value.length ?? 0);
@@ -60,18 +60,29 @@ export async function* followChanges(
 
   watchOn().catch((error: unknown) => (failure = { error }));
   try {
-    yield* live({ stamp, look: () => Promise.resolve({ rows: [...rows], since, seen, skipped }) }, signal);
+    yield* live({ stamp, look: () => Promise.resolve({ rows: rows.map(changeOf), since, seen, skipped }) }, signal);
   } finally {
     over.abort();
   }
 }
 
-function changeOf({ type, kv }: Event): KeyChange {
-  const nothing = new Uint8Array(0);
+/** Most changes are never shown, so bytes become text only at a look. */
+interface Kept extends Pick<KeyChange, 'type' | 'revision'> {
+  readonly key: Uint8Array;
+  /** Of the value: enough for its preview. */
+  readonly head: Uint8Array;
+}
+
+/** With copies, because a part of a message would keep all of it in memory. */
+function keptOf({ type, kv }: Event): Kept {
   return {
-    key: keyText(kv?.key ?? nothing),
+    key: new Uint8Array(kv?.key ?? []),
     type: type === Type.DELETE ? 'deleted' : kv?.version === 1n ? 'created' : 'changed',
     revision: Number(kv?.modRevision),
-    preview: previewOf(kv?.value ?? nothing),
+    head: new Uint8Array(kv?.value.subarray(0, PREVIEW_BYTES + 1) ?? []),
   };
+}
+
+function changeOf({ key, type, revision, head }: Kept): KeyChange {
+  return { key: keyText(key), type, revision, preview: previewOf(head) };
 }

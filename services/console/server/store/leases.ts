@@ -123,9 +123,9 @@ async function namesAmong(
   const upTo = (examined: number): { names: string[]; examined: number } => ({ names: [...names].sort(), examined });
   for (let at = 0; at < ids.length; at += LEASE_ROWS)
     for (const { ID, keys } of await leasesOf(client, ids.slice(at, at + LEASE_ROWS), signal)) {
-      const ending = `/${ID.toString(16)}`;
-      const own = keys.map(keyText).filter((key) => key.endsWith(ending));
-      for (const key of own.slice(0, LINE_ROWS)) names.add(key.slice(0, -ending.length));
+      const ending = Buffer.from(`/${ID.toString(16)}`);
+      const own = keys.filter((key) => ending.equals(key.subarray(-ending.length)));
+      for (const key of own.slice(0, LINE_ROWS)) names.add(keyText(key.subarray(0, -ending.length)));
       if (names.size >= LINE_ROWS) return upTo(ids.indexOf(ID) + 1);
     }
   return upTo(ids.length);
