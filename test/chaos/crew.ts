@@ -25,6 +25,8 @@ export const ANSWER_MS_MAX = 30_000;
 const POLL_MS = 20;
 /** A member that ended so often by itself is not started again. */
 const ENDS_MAX = 3;
+/** A member that starts between the two files of a renewal ends with these words, as it should, and its supervisor starts it again. */
+const BETWEEN_FILES = /^it ended with code 1: the key in .* does not fit the certificate/;
 
 /** Who it is, as in `acceptor 2`. */
 export const nameOf = ({ role, id }: Pick<Member, 'role' | 'id'>): string => `${role} ${id}`;
@@ -179,9 +181,11 @@ export class Crew {
     const pid = this.pid(member);
     void this.cluster.ended(member.role, member.id).then(() => {
       if (this.#stopping || (this.#hurt.get(nameOf(member)) ?? 0) > 0) return;
-      this.#options.onUnexpectedEnd(
-        `${nameOf(member)} (pid ${pid ?? 'unknown'}) ended although nothing was done to it: ${this.cluster.lastEnd(member.role, member.id)}. Its log ends: ${this.lastWords(member)}`,
-      );
+      const end = this.cluster.lastEnd(member.role, member.id);
+      if (!BETWEEN_FILES.test(end))
+        this.#options.onUnexpectedEnd(
+          `${nameOf(member)} (pid ${pid ?? 'unknown'}) ended although nothing was done to it: ${end}. Its log ends: ${this.lastWords(member)}`,
+        );
       const ends = (this.#ends.get(nameOf(member)) ?? 0) + 1;
       this.#ends.set(nameOf(member), ends);
       if (ends < ENDS_MAX) void this.back([member]);
