@@ -294,7 +294,7 @@ function reachedByProposers(members: readonly Member[]): { id: number; reached: 
 }
 
 /** Positions in the list of all ids, as quorum systems take them. */
-function maskOf(ids: readonly number[], some: readonly number[]): number {
+export function maskOf(ids: readonly number[], some: readonly number[]): number {
   return ids.reduce((mask, id, at) => (some.includes(id) ? mask | (1 << at) : mask), 0);
 }
 

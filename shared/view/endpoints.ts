@@ -184,6 +184,9 @@ export function parsePortBase(given: string, name: string): number {
   throw new UsageError(`${name} must be ${PORT_BASES}, not ${JSON.stringify(given)}`);
 }
 
+/** More closed ports in a row are not taken for members that are down: the open port above them may be another program's. */
+const GAP_MAX = 3;
+
 /** A local cluster: whoever listens, and whoever should. */
 async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<Endpoints> {
   const looked = await Promise.all(
@@ -194,8 +197,9 @@ async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<E
       }),
     ),
   );
-  const last = (role: RoleName): number =>
-    Math.max(USUAL[role], ...looked.filter((place) => place.role === role && place.listening).map(({ id }) => id));
-  const places = looked.filter(({ role, id }) => id <= last(role));
+  const last = { ...USUAL };
+  for (const { role, id, listening } of looked)
+    if (listening && id > last[role] && id - last[role] - 1 <= GAP_MAX) last[role] = id;
+  const places = looked.filter(({ role, id, listening }) => listening || id <= last[role]);
   return new Endpoints(places, `the local cluster on port base ${String(base)}`, new Map(), base);
 }

@@ -137,7 +137,7 @@ test('rows stand still while one has the focus, also after the pointer has left,
   const link = page.getByRole('link', { name: `held #${before}`, exact: true });
   await link.waitFor();
   await link.focus();
-  await page.getByText('Held while you point at it').waitFor();
+  await page.getByText('Held while you are in the list').waitFor();
   await page.locator('.proposals-list tbody').hover();
   await page.mouse.move(0, 0);
   const rows = await rowsOf(page);

@@ -3,7 +3,7 @@
  *
  *   node deploy/local/run.mjs test/console/watch.js --minutes 60                  "Proposals", on real processes under a light load
  *   node deploy/local/run.mjs test/console/watch.js --minutes 1 --events 1000     the same with so many events a second
- *   node deploy/local/run.mjs test/console/watch.js --kills 20                    how soon "Overview" tells a killed leader
+ *   node deploy/local/run.mjs test/console/watch.js --kills 20                    how soon "Overview" reports a killed leader
  *
  * It fails if the page has errors or stands still for a minute, or if the last minute takes more memory than minute 10: see GROWTH_MAX.
  *

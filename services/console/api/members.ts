@@ -1,11 +1,6 @@
 /** The view "members". Acceptors are named by their ids, sizes are bytes, times are milliseconds. */
 import type { Some, Trouble } from './overview.ts';
-import type { Act, Feed, Health, Nothing, Query, Role, Text } from './protocol.ts';
-
-export interface Verdict {
-  readonly health: Health;
-  readonly text: Text;
-}
+import type { Act, Feed, Health, Nothing, Query, Role, Text, Told } from './protocol.ts';
 
 export type Problem = Pick<Trouble, 'key' | 'health' | 'member' | 'title'>;
 
@@ -21,7 +16,7 @@ export interface Phase {
   readonly phase: 'phase1' | 'phase2' | 'fast';
   /** Who makes a quorum: `any 2 of 3`. */
   readonly rule: Text;
-  readonly verdict: Verdict;
+  readonly verdict: Told;
   /** The smallest quorums, each with those that it lacks. A sample: `more` are left out. */
   readonly quorums: readonly { readonly ids: readonly number[]; readonly lacks: readonly number[] }[];
   readonly more: number;
@@ -33,13 +28,13 @@ export interface Quorums {
   /** Only in a grid, which is filled row by row. */
   readonly columns: number | undefined;
   readonly phases: readonly Phase[];
-  readonly verdict: Verdict;
+  readonly verdict: Told;
 }
 
 /** All ways to lose `count` further acceptors. */
 export interface Losses {
   readonly count: number;
-  readonly verdict: Verdict;
+  readonly verdict: Told;
   /** good: all goes on. warn: leaders go on, and none can be elected. bad: nothing can be chosen. A sample: `more` are left out. */
   readonly ways: readonly { readonly ids: readonly number[]; readonly health: Health }[];
   readonly more: number;
@@ -50,7 +45,7 @@ export interface Certificate {
   readonly of: string;
   readonly issuer: string;
   readonly untilMs: number;
-  readonly verdict: Verdict;
+  readonly verdict: Told;
 }
 
 export interface QueueRow {
@@ -68,7 +63,7 @@ export interface MemberRow {
   readonly id: number;
   readonly address: string;
   /** As in the overview, except for spares. */
-  readonly state: Verdict;
+  readonly state: Told;
   /** In English, as the member says them. */
   readonly notes: readonly string[];
   /** Those that were injected; in English. */
@@ -117,10 +112,10 @@ export interface PastConfiguration {
 /** How far the last change has come. */
 export interface ChangeProgress {
   readonly stage: 'agreed' | 'closed' | 'done';
-  readonly verdict: Verdict;
+  readonly verdict: Told;
   readonly members: readonly {
     readonly id: number;
-    readonly verdict: Verdict;
+    readonly verdict: Told;
     readonly copied: number;
     readonly logs: number;
     readonly trouble: string;
@@ -128,11 +123,11 @@ export interface ChangeProgress {
 }
 
 export interface Members {
-  readonly verdict: Verdict;
+  readonly verdict: Told;
   /** Those of the overview. */
   readonly problems: Some<Problem>;
   /** What else an operator should know first. */
-  readonly remarks: readonly Verdict[];
+  readonly remarks: readonly Told[];
   /** Undefined: the members that answer do not report the quorum system. */
   readonly quorums: Quorums | undefined;
   readonly losses: readonly Losses[];
@@ -168,13 +163,13 @@ export interface Side {
   readonly acceptors: readonly number[];
   readonly quorum: string;
   /** With all acceptors, and with those that answer now. */
-  readonly survives: Verdict;
-  readonly survivesNow: Verdict;
+  readonly survives: Told;
+  readonly survivesNow: Told;
 }
 
 export interface Preview {
   readonly changes: readonly Text[];
-  readonly risks: readonly Verdict[];
+  readonly risks: readonly Told[];
   /** The same with synodctl. */
   readonly command: string;
 }

@@ -1,4 +1,4 @@
-/** The overview: whether the cluster can decide, and who is the trouble. Times named `…AtMs` or `sinceMs` are milliseconds since 1970. */
+/** The overview: whether the cluster can decide, and which member has a problem. Times named `…AtMs` or `sinceMs` are milliseconds since 1970. */
 import type { Feed, Health, Role, Text } from './protocol.ts';
 
 export interface Who {
@@ -27,7 +27,17 @@ export interface Since {
 }
 
 export type TroubleKind =
-  'down' | 'full' | 'cut' | 'slow-disk' | 'slow-link' | 'leaderless' | 'lag' | 'stopped' | 'not-ready';
+  | 'down'
+  | 'full'
+  | 'hung-disk'
+  | 'refuses'
+  | 'cut'
+  | 'slow-disk'
+  | 'slow-link'
+  | 'leaderless'
+  | 'lag'
+  | 'stopped'
+  | 'not-ready';
 
 export interface Trouble extends Since {
   /** The same for as long as the trouble lasts. */

@@ -1,6 +1,6 @@
 /** "Try to break it": faults by hand, a probe that shows what comes of them, and the guided tours. */
 import type { Overview, Who } from './overview.ts';
-import type { Act, Feed, Health, Nothing, Query, Text } from './protocol.ts';
+import type { Act, Feed, Nothing, Query, Text, Told } from './protocol.ts';
 
 /** Faults of the console end by themselves after this time, and so does a tour that waits for its reader. */
 export const FAULT_MINUTES = 5;
@@ -49,11 +49,6 @@ export interface Beat {
 /** The steps of the first task: lose an acceptor, lose the quorum, heal. */
 export const TASK_STEPS = ['spare', 'stop', 'heal', 'done'] as const;
 export type TaskStep = (typeof TASK_STEPS)[number];
-
-export interface Told {
-  readonly health: Health;
-  readonly text: Text;
-}
 
 export interface Playground {
   /** It comes with this feed, because a browser has few connections for all its windows. */

@@ -39,6 +39,8 @@ export interface Failure {
   readonly code: string;
   readonly message: string;
   readonly outcome: 'none' | 'unknown';
+  /** The page made it, in the user's language. It says nothing of the cluster. */
+  readonly isOwn?: boolean;
 }
 
 /** An empty object only says that the server is still there. */
@@ -49,6 +51,12 @@ export interface FeedLine<Output> {
 
 /** How something is doing. The page shows each with its own colour, shape and word. */
 export type Health = 'good' | 'warn' | 'bad' | 'unknown';
+
+/** A health, and the words for it. */
+export interface Told {
+  readonly health: Health;
+  readonly text: Text;
+}
 
 export type Role = 'proposer' | 'acceptor' | 'learner';
 

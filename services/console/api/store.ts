@@ -1,5 +1,5 @@
 /**
- * The view "store". A key is a text in which `\xNN` stands for a byte that is no visible UTF-8, and `\\` for a backslash. A lease is 16 hex
+ * The view "store". A key is a text in which `\xNN` stands for a byte that is not visible UTF-8, and `\\` for a backslash. A lease is 16 hex
  * digits. An empty `from` is the first page, and `next` is the `from` of the following one.
  */
 import type { Act, Feed, Nothing, Query } from './protocol.ts';

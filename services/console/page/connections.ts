@@ -1,14 +1,14 @@
 /**
  * Over HTTP/1.1 a browser opens six connections to one server for all its windows together, and a feed keeps one. If feeds had all six, an
- * act would wait without a word and be carried out at some later time. So the windows share fewer places for feeds, by Web Locks.
+ * act would wait without a word and be carried out at some later time. So the windows share fewer connections for feeds, by Web Locks.
  */
 
 export const FEEDS_MAX = 4;
 
-/** Enough for a feed that has just ended to give its place up. */
+/** Enough for a feed that has just ended to give its connection up. */
 const WAIT_MS = 2_000;
 
-/** Runs a feed while it holds a place. Resolves with false, and runs nothing, if it gets none. */
+/** Runs a feed while it holds a connection. Resolves with false, and runs nothing, if it gets none. */
 export async function withConnection(signal: AbortSignal, feed: () => Promise<void>): Promise<boolean> {
   if (!mustShare()) return feed().then(() => true);
   const found = new AbortController();

@@ -4,6 +4,7 @@ import { useId, useLayoutEffect, useRef, useState } from 'preact/hooks';
 import type { Failure } from '../api/protocol.ts';
 import { t } from './language.ts';
 import { Failed } from './parts/card.tsx';
+import { Notices } from './parts/notice.tsx';
 import { failureOf, signIn } from './requests.ts';
 import { useSession } from './session.ts';
 import { heldToken, holdToken } from './token.ts';
@@ -16,11 +17,7 @@ function TokenForm({ onCancel }: { readonly onCancel?: () => void }): VNode {
     event.preventDefault();
     // The whole address may be pasted, too.
     const token = (field.current?.value ?? '').trim().replace(/^http.*#token=/, '');
-    signIn(token).catch((error: unknown) => {
-      const { code, message, outcome } = failureOf(error);
-      const wrong = t('This is not the token of this console.', '这不是此控制台的令牌。');
-      setFailure({ code, outcome, message: code === 'UNAUTHENTICATED' ? wrong : message });
-    });
+    signIn(token).catch((error: unknown) => setFailure(failureOf(error)));
   };
   return (
     <form class="stack" onSubmit={submit}>
@@ -68,6 +65,7 @@ export function LoginPage({ why }: { readonly why: string }): VNode {
           {why}
         </details>
       </div>
+      <Notices />
     </main>
   );
 }

@@ -9,14 +9,18 @@ import { LoginButton, LoginPage } from './login.tsx';
 import { MembersView } from './members/view.tsx';
 import { OverviewView } from './overview/view.tsx';
 import { Await, Failed } from './parts/card.tsx';
-import { Notice } from './parts/notice.tsx';
+import { Notices, notify } from './parts/notice.tsx';
 import { PlayView } from './play/view.tsx';
 import { prefer, preferred } from './preferences.ts';
 import { ProposalsView } from './proposals/view.tsx';
-import { signIn, useQuery } from './requests.ts';
+import { failureOf, isFinal, signIn, useQuery } from './requests.ts';
 import { SessionContext } from './session.ts';
 import { StoreView } from './store/view.tsx';
 import { heldToken, onToken, takeFromAddress } from './token.ts';
+
+/** For the token of a link: the number of tries, and the milliseconds between two. */
+const SIGN_IN_TRIES = 3;
+const SIGN_IN_AGAIN_MS = 2_000;
 
 interface View {
   readonly name: string;
@@ -115,7 +119,7 @@ function Frame({ session }: { readonly session: Session }): VNode {
         ) : (
           <Guarded key={view.name} Body={view.Body} />
         )}
-        <Notice />
+        <Notices />
       </main>
     </SessionContext.Provider>
   );
@@ -142,8 +146,22 @@ function App(): VNode {
 /** Any site can send a browser here with a token, so one that the server does not take must leave the held one alone. */
 async function signInByAddress(): Promise<void> {
   const given = takeFromAddress();
-  if (given !== undefined) await signIn(given).catch(() => undefined);
+  if (given === undefined) return;
+  for (let tries = 1; ; tries++) {
+    const failure = await signIn(given).then(() => undefined, failureOf);
+    if (failure === undefined) return;
+    if (isFinal(failure) || tries === SIGN_IN_TRIES)
+      return notify(t('The link did not sign you in', '未能通过链接登录'), failure, false);
+    await new Promise((resolve) => setTimeout(resolve, SIGN_IN_AGAIN_MS));
+  }
 }
 
 addEventListener('hashchange', () => void signInByAddress());
-void signInByAddress().then(() => render(<App />, document.body.appendChild(document.createElement('div'))));
+const root = document.body.appendChild(document.createElement('div'));
+render(
+  <main>
+    <Await loaded={{}}>{() => null}</Await>
+  </main>,
+  root,
+);
+void signInByAddress().then(() => render(<App />, root));

@@ -11,8 +11,8 @@ const AGAIN_MS = 1_000;
 const AGAIN_MS_MAX = 5_000;
 /** Failures that another try does not mend. */
 const FINAL = ['INVALID_ARGUMENT', 'PERMISSION_DENIED', 'UNAUTHENTICATED'];
-/** Failures of a query that pass. */
-const PASSING = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED'];
+/** Temporary failures of a query. */
+const TEMPORARY = ['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'RESOURCE_EXHAUSTED'];
 /** The server writes a line at least every 5 s. */
 const SILENT_MS_MAX = 15_000;
 
@@ -28,7 +28,7 @@ export class RequestError extends Error {
 export function failureOf(error: unknown): Failure {
   if (error instanceof RequestError) return error.failure;
   const message = t('The console’s server does not answer.', '控制台的服务器没有应答。');
-  return { code: 'UNAVAILABLE', message, outcome: 'unknown' };
+  return { code: 'UNAVAILABLE', message, outcome: 'unknown', isOwn: true };
 }
 
 export function isFinal({ code }: Failure): boolean {
@@ -60,7 +60,14 @@ export async function request<Name extends NameOf<'query' | 'act'>>(
 
 /** Keeps the token if the server takes it. Rejects with an error for `failureOf`. */
 export async function signIn(token: string): Promise<void> {
-  await post('session', {}, null, token);
+  await post('session', {}, AbortSignal.timeout(SILENT_MS_MAX), token).catch((error: unknown) => {
+    const failure = failureOf(error);
+    if (failure.code !== 'UNAUTHENTICATED') throw error;
+    throw new RequestError({
+      ...failure,
+      message: t('This is not the token of this console.', '这不是此控制台的令牌。'),
+    });
+  });
   holdToken(token);
 }
 
@@ -73,10 +80,10 @@ async function follow(
 ): Promise<void> {
   if (await withConnection(signal, async () => readFeed(await post(name, input, signal), take))) return;
   const message = t(
-    `Too many windows of the console are open: a browser can keep ${FEEDS_MAX} live lists up to date, and a window has one or two. Close or hide a window.`,
-    `打开的控制台窗口太多：一个浏览器只能同时更新 ${FEEDS_MAX} 个实时列表，每个窗口有一到两个。请关闭或隐藏一个窗口。`,
+    `Too many windows of the console are open: a browser can keep ${FEEDS_MAX} live lists up to date, and a window has one or two. Close or hide a window, and this one goes on.`,
+    `打开的控制台窗口太多：一个浏览器只能同时更新 ${FEEDS_MAX} 个实时列表，每个窗口有一到两个。关闭或隐藏一个窗口后，此窗口会继续更新。`,
   );
-  throw new RequestError({ code: 'RESOURCE_EXHAUSTED', message, outcome: 'none' });
+  throw new RequestError({ code: 'RESOURCE_EXHAUSTED', message, outcome: 'none', isOwn: true });
 }
 
 async function readFeed({ body }: Response, take: (value: unknown) => void): Promise<void> {
@@ -108,7 +115,7 @@ export interface Loaded<T> {
 }
 
 /**
- * Asks again whenever the input or `version` changes, and after a failure that passes; `null` asks nothing. An answer to another input is
+ * Asks again whenever the input or `version` changes, and after a temporary failure; `null` asks nothing. An answer to another input is
  * never returned.
  */
 export function useQuery<Name extends NameOf<'query'>>(
@@ -129,7 +136,7 @@ export function useQuery<Name extends NameOf<'query'>>(
           if (stop.signal.aborted) return;
           const failure = failureOf(error);
           setLoaded({ key, failure });
-          if (PASSING.includes(failure.code)) setTimeout(ask, AGAIN_MS_MAX);
+          if (TEMPORARY.includes(failure.code)) setTimeout(ask, AGAIN_MS_MAX);
         },
       );
     };

@@ -74,7 +74,8 @@ const FILES = [
 const PROBES = ['/healthz', '/livez', '/readyz'];
 /** How long a stop waits for acts under way, whose faults must be there before they can be undone. Milliseconds. */
 const ACTS_MS = 2_500;
-const PATIENCE_MS = 10_000;
+/** `Setting.patienceMs`. It is long, because an acceptor asks the others before it answers about a change. */
+const PATIENCE_MS = 15_000;
 
 /** Throws a SynodError if a setting is wrong, the recording cannot be read, or the address is in use. The cluster need not run. */
 export async function startConsole(options: ConsoleOptions): Promise<RunningConsole> {

@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { z } from 'zod';
 import type { OverviewApi } from '../api/overview.ts';
 import { Asker } from './overview/asker.ts';
-import { Live } from './overview/live.ts';
+import { Live, forPage } from './overview/live.ts';
 import { recordedOverview } from './overview/recorded.ts';
 import { changes, shared } from './polled.ts';
 import type { Routes, Setting } from './route.ts';
@@ -25,7 +25,9 @@ export function overviewRoutes({ recording, overview: look }: Setting): Routes<O
       kind: 'feed',
       input: z.strictObject({ at: z.number().min(0).optional() }),
       run: ({ at }, { signal }) =>
-        recording === undefined ? changes(LOOK_MS, look, signal) : Readable.from([recordedOverview(recording, at)]),
+        recording === undefined
+          ? changes(LOOK_MS, async () => forPage(await look()), signal)
+          : Readable.from([recordedOverview(recording, at)]),
     },
   };
 }

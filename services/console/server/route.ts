@@ -19,7 +19,7 @@ export interface Processes {
 export interface Setting {
   /** The members as they are now. Cheap: the answer is kept for a moment. Rejects where a recording is shown. */
   readonly reach: () => Promise<Reach>;
-  /** What the overview shows of the cluster now, for views that must agree with it. As cheap as `reach`. */
+  /** What the overview shows of the cluster now, with all its troubles, for views that must agree with it. As cheap as `reach`. */
   readonly overview: () => Promise<Overview>;
   /** The time limit of a request to a member for an act, a preview or a read of the store. `reach` has a shorter one, for looks. Milliseconds. */
   readonly patienceMs: number;

@@ -136,6 +136,15 @@ test('states and problems are those of the overview, and a slow disk shows its s
   expect(memberIn(look, 'acceptor-2')).toMatchObject({ syncMs: 300, problems: [{ health: 'warn' }] });
 });
 
+test('a member has its problem on its own page, however many others come before it', () => {
+  const down = [1, 2, 3, 4, 5, 6].map((id) => ({ ...learner(id, {}), said: 'down' }));
+  const look = lookAt(...down, acceptor(1, true), acceptor(2, false), acceptor(3, true));
+  expect(memberIn(look, 'acceptor-2')?.problems).toHaveLength(1);
+  expect(standingOf(look)).toMatchObject({ out: [], full: [2] });
+  const { shown, total } = pictureOf(look).problems;
+  expect([shown.length, total]).toEqual([6, 7]);
+});
+
 function proposer(id: number, ...led: string[]): Member {
   const logs = led.map((log) => ({
     ...ProposerLog.decode(NOTHING),

@@ -2,13 +2,15 @@
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
+import { oldestKept } from '../../../services/acceptor/status.ts';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
+import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
-import { Endpoints } from '../../../shared/view/endpoints.ts';
+import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import type { RoleName } from '../../../shared/view/endpoints.ts';
 import { askPlace } from '../../../shared/view/gather.ts';
 import { ON_WIRE } from '../../../shared/view/hearing.ts';
@@ -38,6 +40,10 @@ interface World {
   readonly pending?: RegExp;
   /** Of one log, by the learners' names. */
   readonly applied?: Readonly<Record<string, number>>;
+  /** Further fields of their status, by the members' names. */
+  readonly says?: Readonly<Record<string, object>>;
+  /** What proposer 1 says of the same log. */
+  readonly claim?: object;
 }
 
 function cluster(world: World): Member[] {
@@ -65,8 +71,12 @@ function cluster(world: World): Member[] {
       speaks: true,
       lost: [],
       stopped: [],
+      ...world.says?.[name],
     };
-    const logs = name in applied ? [{ log: 'orders', applied: applied[name], seen: 0, waitsFor: '', stopped: '' }] : [];
+    const logs: object[] = [];
+    if (name in applied) logs.push({ log: 'orders', applied: applied[name], seen: 0, waitsFor: '', stopped: '' });
+    if (name === 'p1' && world.claim !== undefined)
+      logs.push({ log: 'orders', watermark: 4, inFlight: 0, queued: 0, stopped: '', ...world.claim });
     return { place, id, said: { role, status, logs } as unknown as Said };
   });
 }
@@ -187,6 +197,42 @@ test('a new leader is shown with the one before; one without a quorum, or withou
   expect(lineWith(2, { silent: /a.>p2/ })).toMatchObject({ health: 'bad', leader: 2, note: { en: 'no quorum' } });
   expect(lineWith(2, { silent: /l.>p2/ })).toMatchObject({ health: 'warn', leader: 2, note: { en: 'no learner' } });
   expect(lineWith(2, { pending: /p/, applied: { l1: 1 } })).toMatchObject({ health: 'unknown', leader: 2 });
+});
+
+const LED = { claim: { leading: Leading.LEADING_LEADS }, applied: { l1: 4, l2: 4 } };
+
+test('a log that has ended, and that a proposer still lists, is not green', () => {
+  expect(after(LED).logs.shown).toMatchObject([{ health: 'good' }]);
+  expect(after({ ...LED, applied: {} }).logs.shown).toMatchObject([{ health: 'unknown' }]);
+});
+
+test('acceptors at which a log has used its part are named, and the log is red if the others are no quorum', () => {
+  const keptBy = (hasUsedItsPart: boolean): object => {
+    const machine = { keepers: () => [{ log: 'orders', floor: 0, highest: 3, hasUsedItsPart }] };
+    return { journal: { hasRoom: true, keptBecause: oldestKept(machine as unknown as Acceptor, true) } };
+  };
+  const one = { ...LED, says: { a1: keptBy(true), a2: keptBy(false) } };
+  expect(titles(after(one, one))).toEqual(['acceptor 1 refuses new values for the log orders']);
+  expect(after(one, one).logs.shown).toMatchObject([{ health: 'good' }]);
+  const two = { ...LED, says: { a1: keptBy(true), a2: keptBy(true) } };
+  expect(after(two, two).logs.shown).toMatchObject([{ health: 'bad', note: { en: 'no room' } }]);
+});
+
+test.each([
+  [40_000_000, 'bad'],
+  [500, 'warn'],
+])('silent acceptors whose sync takes %i µs come before the proposer that they do not elect', (syncUs, health) => {
+  const silent = { speaks: false, silentBecause: 'a cause', journal: { hasRoom: true, keptBecause: '', syncUs } };
+  const world = { claim: { leading: Leading.LEADING_CANDIDATE }, says: { a2: silent, a3: silent } };
+  const { verdict, troubles } = after(world, world, world);
+  expect(verdict.why.en).toMatch(/Look at acceptors 2, 3\.$/);
+  expect(troubles.shown).toMatchObject([{ health }, { health }, { kind: 'leaderless' }]);
+});
+
+test('a stray open port makes no members of the ports below it', async () => {
+  const listens = (address: string): Promise<boolean> => Promise.resolve(/:7(204|220)$/.test(address));
+  const endpoints = await findEndpoints({}, { env: {}, listens });
+  expect(endpoints.of('proposer').map(({ id }) => id)).toEqual([1, 2, 3, 4, 20]);
 });
 
 test('the mark of the quorum follows the quorum system', () => {

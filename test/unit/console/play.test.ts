@@ -10,15 +10,16 @@ import { hintOf, outcomeOf, seatsOf, stepAfter } from '../../../services/console
 import type { Seats } from '../../../services/console/server/play/task.ts';
 import { withHealing } from '../../../services/console/server/play/tour.ts';
 import { hurtOf, idOf, lineOfHurt } from '../../../services/console/server/play/words.ts';
+import { lastKnown } from '../../../services/console/server/polled.ts';
 import { text } from '../../../services/console/server/route.ts';
-import type { Setting } from '../../../services/console/server/route.ts';
+import type { Processes, Setting } from '../../../services/console/server/route.ts';
 import { faults } from '../../../shared/client/faults.ts';
 import type { Fault } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { Stage } from '../../../shared/view/demo/stage.ts';
 import type { Teller } from '../../../shared/view/demo/teller.ts';
 import { parseEndpoints } from '../../../shared/view/endpoints.ts';
-import type { Said } from '../../../shared/view/member.ts';
+import type { Member, Said } from '../../../shared/view/member.ts';
 
 const acceptor = (id: number) => ({ role: 'acceptor', id }) as const;
 
@@ -102,8 +103,8 @@ describe('healing', () => {
   const ISOLATE: Hurt = { kind: 'isolate', member: acceptor(1) };
 
   /** Two acceptors. Calls to the first fail with `first.error`, once that is set. */
-  function played() {
-    const first: { error?: ClientError | undefined } = {};
+  function played(processes?: Processes) {
+    const first: { error?: ClientError | undefined; marks?: Pick<Member, 'spare'> } = {};
     const answer = <T>(address: string, value: T): Promise<T> =>
       address === 'one:1' && first.error !== undefined ? Promise.reject(first.error) : Promise.resolve(value);
     jest.spyOn(faults, 'add').mockImplementation((address, fault) => answer(address, fault as Fault));
@@ -111,12 +112,13 @@ describe('healing', () => {
       .spyOn(faults, 'list')
       .mockImplementation((address) => answer(address, { faults: [], messagesDropped: 0, messagesDelayed: 0 }));
     const heal = jest.spyOn(faults, 'heal').mockImplementation((address) => answer<Fault[]>(address, []));
-    const setting = { reach: () => Promise.resolve(reach), patienceMs: 1 } as unknown as Setting;
+    const setting = { reach: () => Promise.resolve(reach), patienceMs: 1, processes } as unknown as Setting;
     const said = { role: 'acceptor', status: { speaks: true, links: [] }, logs: [] } as unknown as Said;
     const hurts = new Hurts(setting, async (place) => ({
       place,
       id: place.id,
       said: await answer(place.address, said).catch(() => 'silent'),
+      ...(place.id === 1 && first.marks),
     }));
     return { first, heal, hurts };
   }
@@ -146,6 +148,38 @@ describe('healing', () => {
     expect(await hurts.heal()).toBe(false);
   });
 
+  test('is not switched off by an acceptor that has no faults at all', async () => {
+    const { hurts } = played();
+    const list = jest.spyOn(faults, 'list').mockRejectedValue(new ClientError('UNIMPLEMENTED', 'no method', 'none'));
+    expect(await hurts.look()).toMatchObject({ unwilling: [], silent: [] });
+    await expect(hurts.make(ISOLATE)).rejects.toThrow('acceptor 1 does not support faults');
+    list.mockRejectedValue(new ClientError('FAILED_PRECONDITION', 'switched off', 'none'));
+    expect((await hurts.look()).unwilling).toHaveLength(2);
+  });
+
+  test('of everything reaches an acceptor that was removed', async () => {
+    const { first, heal, hurts } = played();
+    first.marks = { spare: 'unlisted' };
+    await expect(hurts.make(ISOLATE)).rejects.toThrow('not a member');
+    await hurts.heal();
+    expect(heal.mock.calls.map(([address]) => address)).toEqual(['one:1', 'two:1']);
+  });
+
+  test('at the stop of the console reaches a paused member, and starts no killed one', async () => {
+    const hurt = new Map<number, 'kill' | 'pause'>();
+    const { heal, hurts } = played({
+      signal: (_, id, what) => Promise.resolve(void hurt.set(id, what)),
+      revive: (_, id) => Promise.resolve(void hurt.delete(id)),
+      hurt: () => Promise.resolve([...hurt].map(([id, what]) => ({ ...acceptor(id), what }))),
+    });
+    await hurts.make(ISOLATE);
+    await hurts.make({ kind: 'pause', member: acceptor(1) });
+    await hurts.make({ kind: 'kill', member: acceptor(2) });
+    await hurts.undo(true);
+    expect(heal.mock.calls.map((call) => call.slice(0, 2))).toEqual([['one:1', [idOf(ISOLATE)]]]);
+    expect([...hurt]).toEqual([[2, 'kill']]);
+  });
+
   test('is not reported for what was never in force, and no link is cut to a stranger', async () => {
     const { hurts } = played();
     expect(await hurts.heal(['console.kill.acceptor-9'])).toBe(false);
@@ -165,6 +199,15 @@ describe('healing', () => {
     await stage.close();
     expect(withHealing({ health: 'good', text: text('') }, stage.unhealed, stage.faultMs).text.en).toContain(words);
   });
+});
+
+test('a look that hangs holds up nobody while the last one is recent', async () => {
+  const looks = [Promise.resolve('first'), new Promise<string>(() => undefined)];
+  const look = lastKnown(Infinity, () => looks.shift()!);
+  expect([await look(), await look(), looks.length]).toEqual(['first', 'first', 0]);
+  let count = 0;
+  const neverRecent = lastKnown(0, () => Promise.resolve(++count));
+  expect([await neverRecent(), await neverRecent()]).toEqual([1, 2]);
 });
 
 test('the id of a fault says what it is, and the id of another fault says nothing', () => {

@@ -244,7 +244,7 @@ test('a member whose id is not its place in the list is one member, and hides no
   ]);
 });
 
-test('the lead of a clock is the most of the last seconds, so it ends when the clock is set right', () => {
+test('the lead of a clock is the maximum over the last few seconds, so it ends when the clock is set right', () => {
   const leadOf = clockLead();
   expect([leadOf(60_000, 0), leadOf(59_990, 4_000), leadOf(-1, 6_000)]).toEqual([60_000, 60_000, 60_000]);
   expect([leadOf(-1, 11_000), leadOf(900, 12_000), leadOf(-1, 60_000)]).toEqual([0, 900, 0]);

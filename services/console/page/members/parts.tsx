@@ -1,8 +1,8 @@
 /** Small parts that several cards of this view share. */
 import type { ComponentChildren, VNode } from 'preact';
-import type { MemberRow, Verb, Verdict } from '../../api/members.ts';
+import type { MemberRow, Verb } from '../../api/members.ts';
 import { keyOf } from '../../api/overview.ts';
-import type { Health } from '../../api/protocol.ts';
+import type { Health, Told } from '../../api/protocol.ts';
 import { linkTo } from '../address.ts';
 import { said, t } from '../language.ts';
 import { Scroll } from '../parts/card.tsx';
@@ -11,7 +11,7 @@ import { count, size } from '../units.ts';
 
 export const NONE = '–';
 
-export function Says({ verdict }: { readonly verdict: Verdict }): VNode {
+export function Says({ verdict }: { readonly verdict: Told }): VNode {
   return <State health={verdict.health}>{said(verdict.text)}</State>;
 }
 

@@ -1,5 +1,6 @@
 /** Who hears whom. A cell is one direction: from the member of its row to the member of its column. */
 import type { VNode } from 'preact';
+import { useState } from 'preact/hooks';
 import { keyOf } from '../../api/overview.ts';
 import type { Hearing, Overview, Who } from '../../api/overview.ts';
 import type { Health } from '../../api/protocol.ts';
@@ -38,7 +39,41 @@ function wordsOf({ from, to, state, roundTripMs }: Hearing): string {
   return roundTripMs === undefined ? words : `${words}, ${t('round trip', '往返')} ${duration(roundTripMs)}`;
 }
 
-function Cell({ hearing, onCell, isCut }: { readonly hearing: Hearing } & Omit<MatrixProps, 'overview'>): VNode {
+/** Rows and columns that a key moves by. */
+const ARROWS: Readonly<Record<string, readonly [number, number]>> = {
+  ArrowUp: [-1, 0],
+  ArrowDown: [1, 0],
+  ArrowLeft: [0, -1],
+  ArrowRight: [0, 1],
+};
+
+/** Moves the focus to the next button in the direction of an arrow key. */
+function moveFocus(event: KeyboardEvent): void {
+  const arrow = ARROWS[event.key];
+  const from = (event.target as Element).closest('td');
+  if (arrow === undefined || from === null || event.altKey || event.metaKey) return;
+  event.preventDefault();
+  const { rowIndex } = from.parentElement as HTMLTableRowElement;
+  for (let steps = 1; ; steps++) {
+    const cell = from.closest('table')?.rows[rowIndex + steps * arrow[0]]?.cells[from.cellIndex + steps * arrow[1]];
+    if (cell === undefined) return;
+    const button = cell.querySelector('button');
+    if (button !== null) return button.focus();
+  }
+}
+
+function pairOf({ from, to }: Pick<Hearing, 'from' | 'to'>): string {
+  return `${keyOf(from)} ${keyOf(to)}`;
+}
+
+interface CellProps extends Omit<MatrixProps, 'overview'> {
+  readonly hearing: Hearing;
+  /** The Tab key stops at one cell only. */
+  readonly isStop: boolean;
+  readonly onFocus: () => void;
+}
+
+function Cell({ hearing, onCell, isCut, isStop, onFocus }: CellProps): VNode {
   const { from, to, state, roundTripMs } = hearing;
   const cut = isCut?.(from, to) ?? false;
   const words = `${wordsOf(hearing)}${cut ? t(' (cut)', '（已切断）') : ''}`;
@@ -59,14 +94,23 @@ function Cell({ hearing, onCell, isCut }: { readonly hearing: Hearing } & Omit<M
   );
   if (onCell === undefined) return <div {...shared}>{inside}</div>;
   return (
-    <button type="button" {...shared} onClick={() => onCell(from, to)}>
+    <button
+      type="button"
+      {...shared}
+      tabIndex={isStop ? 0 : -1}
+      onFocus={onFocus}
+      onKeyDown={moveFocus}
+      onClick={() => onCell(from, to)}
+    >
       {inside}
     </button>
   );
 }
 
 export function Matrix({ overview: { members, hearings }, onCell, isCut }: MatrixProps): VNode {
-  const byPair = new Map(hearings.map((hearing) => [`${keyOf(hearing.from)} ${keyOf(hearing.to)}`, hearing]));
+  const byPair = new Map(hearings.map((hearing) => [pairOf(hearing), hearing]));
+  const [focused, setFocused] = useState('');
+  const stop = byPair.get(focused) ?? hearings[0];
   const edge = (at: number): string => (members[at]?.role === members[at - 1]?.role ? '' : 'ov-first');
   return (
     <Scroll label={t('The matrix of who hears whom', '谁听得到谁的矩阵')}>
@@ -90,10 +134,18 @@ export function Matrix({ overview: { members, hearings }, onCell, isCut }: Matri
                 <MemberName role={from.role} id={from.id} />
               </th>
               {members.map((to, at) => {
-                const hearing = byPair.get(`${keyOf(from)} ${keyOf(to)}`);
+                const hearing = byPair.get(pairOf({ from, to }));
                 return (
                   <td key={keyOf(to)} class={edge(at)}>
-                    {hearing !== undefined && <Cell hearing={hearing} onCell={onCell} isCut={isCut} />}
+                    {hearing !== undefined && (
+                      <Cell
+                        hearing={hearing}
+                        onCell={onCell}
+                        isCut={isCut}
+                        isStop={hearing === stop}
+                        onFocus={() => setFocused(pairOf(hearing))}
+                      />
+                    )}
                   </td>
                 );
               })}

@@ -1,4 +1,4 @@
-/** The overview: can the cluster decide, and who is the trouble. */
+/** The overview: can the cluster decide, and which member has a problem. */
 import type { VNode } from 'preact';
 import type { Overview } from '../../api/overview.ts';
 import { useAddress } from '../address.ts';

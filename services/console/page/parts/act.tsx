@@ -5,7 +5,7 @@ import { t } from '../language.ts';
 import { failureOf } from '../requests.ts';
 import { useSession } from '../session.ts';
 import { Failed } from './card.tsx';
-import { notify } from './notice.tsx';
+import { dismiss, notify } from './notice.tsx';
 
 interface ConfirmProps {
   readonly title: string;
@@ -30,8 +30,12 @@ export function Confirm({ title, label, run, onClose, children }: ConfirmProps):
     if (run === undefined || isBusy) return;
     setIsBusy(true);
     setFailure(undefined);
-    run().then(close, (error: unknown) => {
-      if (dialog.current?.open !== true) return notify(failureOf(error));
+    const done = (): void => {
+      dismiss(title);
+      close();
+    };
+    run().then(done, (error: unknown) => {
+      if (dialog.current?.open !== true) return notify(title, failureOf(error));
       setFailure(failureOf(error));
       setIsBusy(false);
     });
@@ -72,7 +76,8 @@ export function ActButton({ right, onClick, class: name, label, children }: ActB
     ? t('Sign in to do this.', '请先登录再执行此操作。')
     : t(`This needs the right "${right}": see --allow of the console.`, `这需要权限“${right}”：见控制台的 --allow。`);
   // A title alone reaches neither a keyboard nor a finger.
-  const refuse = (): void => notify({ code: 'PERMISSION_DENIED', message: why, outcome: 'none' });
+  const refuse = (): void =>
+    notify(t('Not allowed', '不允许'), { code: 'PERMISSION_DENIED', message: why, outcome: 'none' });
   return (
     <button
       type="button"

@@ -48,8 +48,15 @@ function Cause({ failure: { message } }: { readonly failure: Failure }): VNode {
   );
 }
 
-/** `isAct`: the request was to change something, so its outcome matters. */
-export function Failed({ failure, isAct = false }: { readonly failure: Failure; readonly isAct?: boolean }): VNode {
+interface FailedProps {
+  readonly failure: Failure;
+  /** What has failed, where nothing else says so. */
+  readonly title?: string;
+  /** The request was to change something, so its outcome matters. */
+  readonly isAct?: boolean;
+}
+
+export function Failed({ failure, title, isAct = false }: FailedProps): VNode {
   const outcome =
     failure.outcome === 'none'
       ? t('Nothing was changed.', '没有任何改动。')
@@ -59,6 +66,7 @@ export function Failed({ failure, isAct = false }: { readonly failure: Failure; 
         );
   return (
     <p class="failed" role="alert">
+      {title !== undefined && <strong>{title}</strong>}
       <Cause failure={failure} />
       {isAct && <span>{outcome}</span>}
     </p>

@@ -1,34 +1,64 @@
-/** The outcome of an act that has no dialog, or none any more. It belongs to the frame, so that it outlasts the view (R15). */
+/** The outcomes of acts that have no dialog, or none any more. They belong to the frame, so that they outlast the view (R15). */
 import type { VNode } from 'preact';
 import { useLayoutEffect, useState } from 'preact/hooks';
 import type { Failure } from '../../api/protocol.ts';
 import { t } from '../language.ts';
 import { failureOf } from '../requests.ts';
+import { onToken } from '../token.ts';
 import { Failed } from './card.tsx';
 
-let show: ((failure: Failure) => void) | undefined;
-
-export function notify(failure: Failure): void {
-  show?.(failure);
+interface Notice {
+  /** Names the act. A notice replaces one with the same title. */
+  readonly title: string;
+  readonly failure: Failure;
+  /** As for `Failed`. */
+  readonly isAct: boolean;
 }
 
-/** For an act without a question of its own. */
-export function attempt(act: Promise<unknown>): void {
-  act.catch((error: unknown) => notify(failureOf(error)));
+const NOTICES_MAX = 4;
+
+let notices: readonly Notice[] = [];
+let redraw: ((notices: readonly Notice[]) => void) | undefined;
+
+function show(next: readonly Notice[]): void {
+  notices = next;
+  redraw?.(next);
 }
 
-export function Notice(): VNode | null {
-  const [failure, setFailure] = useState<Failure>();
+onToken(() => show([]));
+
+export function notify(title: string, failure: Failure, isAct = true): void {
+  show([...notices.filter((each) => each.title !== title), { title, failure, isAct }].slice(-NOTICES_MAX));
+}
+
+export function dismiss(title: string): void {
+  show(notices.filter((each) => each.title !== title));
+}
+
+/** For an act without a question of its own. Its success ends the notice of an earlier try. */
+export function attempt(title: string, act: Promise<unknown>): void {
+  act.then(
+    () => dismiss(title),
+    (error: unknown) => notify(title, failureOf(error)),
+  );
+}
+
+export function Notices(): VNode | null {
+  const [, setShown] = useState(notices);
   useLayoutEffect(() => {
-    show = setFailure;
+    redraw = setShown;
   }, []);
-  if (failure === undefined) return null;
+  if (notices.length === 0) return null;
   return (
-    <div class="floating notice">
-      <Failed failure={failure} isAct />
-      <button type="button" onClick={() => setFailure(undefined)}>
-        {t('Close', '关闭')}
-      </button>
+    <div class="floating notices">
+      {notices.map(({ title, failure, isAct }) => (
+        <div key={title} class="notice">
+          <Failed title={title} failure={failure} isAct={isAct} />
+          <button type="button" onClick={() => dismiss(title)}>
+            {t('Close', '关闭')}
+          </button>
+        </div>
+      ))}
     </div>
   );
 }

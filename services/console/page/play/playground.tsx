@@ -42,9 +42,10 @@ export function PlaygroundView(): VNode {
 function Ground({ play }: { readonly play: Playground }): VNode {
   /** The click that waits for the user's yes. */
   const [asked, setAsked] = useState<Hurt | 'start'>();
-  const heal = (id?: string): void => attempt(request('play.heal', { id }));
-  const hurt = (what: Hurt): void => (isArmed ? attempt(request('play.hurt', what)) : setAsked(what));
-  const start = (): void => (isArmed ? attempt(request('play.start', {})) : setAsked('start'));
+  const heal = (id?: string): void => attempt(t('Heal', '修复'), request('play.heal', { id }));
+  const hurt = (what: Hurt): void =>
+    isArmed ? attempt(t('Inject a fault', '制造故障'), request('play.hurt', what)) : setAsked(what);
+  const start = (): void => (isArmed ? attempt(t('Start', '开始'), request('play.start', {})) : setAsked('start'));
   const hands = { play, hurt, heal };
   const tools = (
     <>
@@ -52,7 +53,7 @@ function Ground({ play }: { readonly play: Playground }): VNode {
         {play.isProbing ? t('Start over', '重新开始') : t('Start', '开始')}
       </ActButton>
       {play.isProbing && (
-        <ActButton right="faults" onClick={() => attempt(request('play.stop', {}))}>
+        <ActButton right="faults" onClick={() => attempt(t('Stop and heal', '停止并修复'), request('play.stop', {}))}>
           {t('Stop and heal', '停止并修复')}
         </ActButton>
       )}

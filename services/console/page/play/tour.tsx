@@ -174,7 +174,7 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
   const isOff = tour?.state === 'playing';
   const goOn = (): void => {
     if (isOff) return;
-    if (runs) attempt(request('tour.next', { played: tour?.scenes.length ?? 0 }));
+    if (runs) attempt(t('Next', '下一步'), request('tour.next', { played: tour?.scenes.length ?? 0 }));
     else setIsAsking(true);
   };
   const start = tour === null ? t('Start the tour', '开始导览') : t('Play it again', '再演一遍');
@@ -191,7 +191,7 @@ function Controls({ name, tour, refusal }: ControlsProps): VNode {
       </div>
       <div class="row">
         {runs && (
-          <ActButton right="faults" onClick={() => attempt(request('tour.stop', {}))}>
+          <ActButton right="faults" onClick={() => attempt(t('Stop the tour', '停止导览'), request('tour.stop', {}))}>
             {t('Stop and heal', '停止并修复')}
           </ActButton>
         )}

@@ -98,9 +98,10 @@ export function Transport({ places }: { readonly places: Listing['places'] | und
 }
 
 export function TestButton({ class: name = '' }: { readonly class?: string }): VNode {
+  const title = t('Propose a test value', '提议一个测试值');
   return (
-    <ActButton right="write" class={name} onClick={() => attempt(request('proposals.test', {}))}>
-      {t('Propose a test value', '提议一个测试值')}
+    <ActButton right="write" class={name} onClick={() => attempt(title, request('proposals.test', {}))}>
+      {title}
     </ActButton>
   );
 }

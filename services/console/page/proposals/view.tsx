@@ -124,7 +124,11 @@ function List({ rows: newest, more, places, query }: Pick<Listing, 'rows' | 'mor
   const spanMs = spanOf(rows);
   const tools =
     isLive &&
-    (isHeld ? <span class="hint">{t('Held while you point at it', '指向列表时暂不刷新')}</span> : <TestButton />);
+    (isHeld ? (
+      <span class="hint">{t('Held while you are in the list', '停留在列表中时暂不刷新')}</span>
+    ) : (
+      <TestButton />
+    ));
   return (
     <Card title={isLive ? t('Newest', '最新') : t('Up to this point', '到此为止')} tools={tools}>
       <table class="proposals-list">

@@ -19,7 +19,7 @@ export interface Editing {
   readonly edit: Edit | undefined;
   /** Undefined ends it. */
   readonly setEdit: (edit: Edit | undefined) => void;
-  /** Ends it, unless the user has typed on meanwhile. Returns whether it did. */
+  /** Ends it, unless the user has kept typing meanwhile. Returns whether it did. */
   readonly endIf: (text: string) => boolean;
 }
 

@@ -17,8 +17,7 @@ export function Answer<T>({
   readonly children: (value: T) => ComponentChildren;
 }): VNode {
   const { value, failure } = loaded;
-  // The silence of the console's own server says nothing about the store.
-  if (value !== undefined || failure === undefined || failure.message === failureOf(undefined).message)
+  if (value !== undefined || failure === undefined || failure.isOwn === true)
     return <Await loaded={loaded}>{children}</Await>;
   const isSilent = ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(failure.code);
   const refusals: Readonly<Record<string, string>> = {
@@ -38,7 +37,7 @@ export function Answer<T>({
       {isSilent && (
         <span>
           {t('Trying again. ', '正在重试。')}
-          <a href={linkTo('overview')}>{t('See whether the cluster can decide.', '查看集群能否做出决定。')}</a>
+          <a href={linkTo('overview')}>{t('See whether the cluster can decide.', '查看集群能否作出决定。')}</a>
         </span>
       )}
     </p>

@@ -8,7 +8,8 @@ import type { TlsFiles } from '../../../../shared/client/index.ts';
 import { parseHostPort } from '../../../../shared/platform/config/values.ts';
 import { namesIn } from '../../../../shared/platform/tls/identity.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
-import type { Certificate, Verdict } from '../../api/members.ts';
+import type { Certificate } from '../../api/members.ts';
+import type { Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 
 const DAY_MS = 86_400_000;
@@ -33,7 +34,7 @@ export function certificateReader(): (reach: Reach, addresses: readonly string[]
   };
 }
 
-export function expiryOf(untilMs: number, nowMs: number): Verdict {
+export function expiryOf(untilMs: number, nowMs: number): Told {
   if (untilMs <= nowMs) return verdict('bad', 'expired', '已过期');
   const days = Math.floor((untilMs - nowMs) / DAY_MS);
   if (days === 0) return verdict('warn', 'under a day', '剩余不到一天');

@@ -8,7 +8,8 @@ import { secretOf } from '../../../../shared/view/configuration/secret.ts';
 import { differencesOf, lossesOf, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
 import type { Difference, Remark, Risk } from '../../../../shared/view/configuration/words.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
-import type { ChangePreview, ChangeWish, Previewed, Side, Verdict } from '../../api/members.ts';
+import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
+import type { Told } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
@@ -107,7 +108,7 @@ function sideOf(configuration: Configuration, out: readonly number[]): Side {
   return { number, acceptors: idsOf(configuration), quorum, survives, survivesNow };
 }
 
-function lossVerdict(losses: number): Verdict {
+function lossVerdict(losses: number): Told {
   if (losses < 0) return verdict('bad', 'no quorum', '没有法定人数');
   if (losses === 0) return verdict('warn', 'not every loss', '并非任意一个');
   return verdict('good', `any ${losses} ${losses === 1 ? 'loss' : 'losses'}`, `任意 ${losses} 个`);

@@ -6,8 +6,8 @@ import { askToLead } from '../../../../shared/view/leader.ts';
 import type { Member } from '../../../../shared/view/member.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 import { readClientLog } from '../../../../shared/wire/codec/client.ts';
-import type { MovePreview, MoveWish, Verdict } from '../../api/members.ts';
-import type { Text } from '../../api/protocol.ts';
+import type { MovePreview, MoveWish } from '../../api/members.ts';
+import type { Text, Told } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { quoted } from './change.ts';
@@ -80,7 +80,7 @@ function takeoverOf(from: number, to: number, isKnown: boolean): Text {
   return text(`${now.en} Proposer ${to} becomes its leader.`, `${now.zh}提议者 ${to} 将成为它的领导者。`);
 }
 
-function risksOf(target: Member, mayLead: readonly number[], heard: Heard): Verdict[] {
+function risksOf(target: Member, mayLead: readonly number[], heard: Heard): Told[] {
   const { health, text: state } = rowOf(target, heard).state;
   const standing = standingOf(heard);
   return [

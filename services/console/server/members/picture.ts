@@ -6,16 +6,11 @@ import { legalSystems } from '../../../../shared/view/configuration/operator.ts'
 import { progressOf } from '../../../../shared/view/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/view/configuration/progress.ts';
 import { votersOf } from '../../../../shared/view/deciding.ts';
-import type {
-  Certificate,
-  ChangeProgress,
-  MemberDetail,
-  MemberRow,
-  Members,
-  Problem,
-  Verdict,
-} from '../../api/members.ts';
+import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members, Problem } from '../../api/members.ts';
+import type { Told } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
+import { SHOWN } from '../overview/live.ts';
+import { firstOf } from '../overview/words.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
 import type { Standing } from './quorums.ts';
 import { LOGS_MAX, detailOf, leadersOf, ledUnseen, rowOf } from './rows.ts';
@@ -38,9 +33,11 @@ export function pictureOf(look: Look): Members {
   const progress = view === undefined || view.present.number === 1 ? undefined : changeOf(view);
   const { canDecide, health, title } = overview.verdict;
   const leaders = leadersOf(members);
+  // The quorums say nothing of single logs.
+  const isRefusing = overview.troubles.shown.some(({ kind }) => kind === 'refuses');
   return {
-    verdict: canDecide === true && quorums !== undefined ? quorums.verdict : { health, text: title },
-    problems: { shown: problemsOf(look), total: overview.troubles.total },
+    verdict: canDecide === true && !isRefusing && quorums !== undefined ? quorums.verdict : { health, text: title },
+    problems: firstOf(problemsOf(look), SHOWN.troubles),
     remarks: [
       ...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]),
       ...remarksOf(rows, view),
@@ -138,14 +135,14 @@ function changeOf(view: View): ChangeProgress {
   };
 }
 
-function copyingOf({ state, copied, logs }: MemberProgress): Verdict {
+function copyingOf({ state, copied, logs }: MemberProgress): Told {
   if (state === 'silent') return verdict('bad', 'does not answer on its disk', '未以它的磁盘应答');
   if (state === 'waiting') return verdict('warn', 'has not begun', '尚未开始');
   if (logs === 0) return verdict('warn', 'lists the logs', '正在列出日志');
   return verdict('warn', `has copied ${copied} of ${logs} logs`, `已复制 ${logs} 个日志中的 ${copied} 个`);
 }
 
-function remarksOf(rows: readonly MemberRow[], view: View | undefined): Verdict[] {
+function remarksOf(rows: readonly MemberRow[], view: View | undefined): Told[] {
   const versions = [...new Set(rows.flatMap(({ version }) => version ?? []))].sort().join(', ');
   const expiring = rows
     .filter(({ certificate }) => certificate !== undefined && certificate.verdict.health !== 'good')

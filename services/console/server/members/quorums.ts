@@ -1,8 +1,8 @@
 /** Quorums and losses, given who is out. A cluster has at most 7 acceptors, so there are at most 128 sets to look at. */
 import { bitCount, membersOf } from '../../../../shared/paxos/quorum/quorum.ts';
 import type { QuorumPhase, QuorumSystem } from '../../../../shared/paxos/quorum/quorum.ts';
-import type { Losses, Phase, Quorums, Seat, Verdict } from '../../api/members.ts';
-import type { Health, Text } from '../../api/protocol.ts';
+import type { Losses, Phase, Quorums, Seat } from '../../api/members.ts';
+import type { Health, Text, Told } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 
 /** The acceptors of the configuration at one moment. */
@@ -18,7 +18,7 @@ export interface Standing {
 /** Sets that one list shows. */
 const SHOWN_MAX = 12;
 
-export function verdict(health: Health, en: string, zh?: string): Verdict {
+export function verdict(health: Health, en: string, zh?: string): Told {
   return { health, text: text(en, zh) };
 }
 
@@ -76,7 +76,7 @@ function healthOf(standing: Standing): Health {
   return hasQuorum(standing, 'phase1') ? 'good' : 'warn';
 }
 
-function verdictOf(standing: Standing): Verdict {
+function verdictOf(standing: Standing): Told {
   const health = healthOf(standing);
   if (health === 'bad') return verdict('bad', 'No quorum: nothing can be chosen.', '没有法定人数：无法选定任何值。');
   if (health === 'warn')
@@ -101,7 +101,7 @@ function verdictOf(standing: Standing): Verdict {
   );
 }
 
-function waysVerdict(healths: readonly Health[]): Verdict {
+function waysVerdict(healths: readonly Health[]): Told {
   const [good, warn] = [
     healths.filter((each) => each === 'good').length,
     healths.filter((each) => each === 'warn').length,

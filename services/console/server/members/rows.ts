@@ -4,9 +4,9 @@ import type { Member, Said } from '../../../../shared/view/member.ts';
 import type { JournalStatus } from '../../../../shared/wire/gen/synod/v1/acceptor.ts';
 import { Role as OnWire } from '../../../../shared/wire/gen/synod/v1/common.ts';
 import { Leading } from '../../../../shared/wire/gen/synod/v1/proposer.ts';
-import type { Certificate, MemberDetail, MemberRow, QueueRow, Verdict } from '../../api/members.ts';
+import type { Certificate, MemberDetail, MemberRow, QueueRow } from '../../api/members.ts';
 import type { Overview } from '../../api/overview.ts';
-import type { Role } from '../../api/protocol.ts';
+import type { Role, Told } from '../../api/protocol.ts';
 import { verdict } from './quorums.ts';
 
 /** The logs that are asked of each member, the first by name. */
@@ -86,7 +86,7 @@ export function ledUnseen(members: readonly Member[]): number {
 }
 
 /** The overview has one state for each id, and none for spares. */
-function stateOf({ place: { role }, id, said, spare }: Member, { members, overview }: Heard): Verdict {
+function stateOf({ place: { role }, id, said, spare }: Member, { members, overview }: Heard): Told {
   const isSilent = typeof said === 'string';
   if (spare !== undefined && isSilent) return verdict('unknown', 'not a member', '不是成员');
   if (spare === 'lost') return verdict('bad', 'lost its disk', '磁盘已丢失');

@@ -7,13 +7,13 @@ import type { Reach } from '../../../../shared/view/reach.ts';
 /** Logs that are looked at: the first by name. */
 export const LOGS_MAX = 100;
 /** How long a look waits for a request that it began. Milliseconds. */
-const PATIENCE_MS = 300;
-/** An older answer stands in for no new request. Milliseconds. */
+const WAIT_MS = 300;
+/** An older answer is not shown while a new one is awaited. Milliseconds. */
 const KEPT_MS = 4_000;
 
 const NO_ANSWER_YET = 'no answer yet';
 
-/** Its first request is still under way, so it is neither up nor down. */
+/** A request is under way and there is no recent answer, so it is neither up nor down. */
 export function isPending({ said }: Member): boolean {
   return said === NO_ANSWER_YET;
 }
@@ -39,7 +39,7 @@ export class Asker {
           this.#asking.delete(key);
           this.#answers.set(key, { member, at: performance.now() });
         });
-        await Promise.race([answered, sleep(PATIENCE_MS)]);
+        await Promise.race([answered, sleep(WAIT_MS)]);
       }
       return this.#answers.get(key)?.member ?? { place, id: place.id, said: NO_ANSWER_YET, absent: 'not asked' };
     });

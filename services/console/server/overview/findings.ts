@@ -17,6 +17,10 @@ export interface Finding extends Pick<Trouble, 'kind' | 'log' | 'title' | 'detai
 
 /** A disk counts as slow if a sync takes this long. Milliseconds. */
 const SLOW_SYNC_MS = 100;
+/** The disk of a silent acceptor hangs if a sync takes this long. Milliseconds. */
+const HUNG_SYNC_MS = 1_000;
+/** How `kept_because` of a journal names a log that gets no new slots. The status has no field for that. */
+const USED_ITS_PART = /^log ("(?:[^"\\]|\\.)*"): .*; it has used its part of the journal/s;
 
 interface Kind {
   readonly health: Trouble['health'];
@@ -30,9 +34,11 @@ interface Kind {
 const KINDS: Readonly<Record<TroubleKind, Kind>> = {
   down: { health: 'bad', word: text('down', '无应答'), afterMs: 0 },
   full: { health: 'bad', word: text('full', '已写满'), afterMs: 0 },
+  'hung-disk': { health: 'bad', word: text('disk hangs', '磁盘卡住'), afterMs: 0 },
   stopped: { health: 'bad', word: text('log stopped', '日志已停止'), afterMs: 0 },
   // A member that hangs looks cut off until the console's request to it has run out of time.
   cut: { health: 'bad', word: text('link cut', '链路中断'), afterMs: 4_000 },
+  refuses: { health: 'bad', word: text('refuses values', '拒绝新值'), afterMs: 1_000 },
   leaderless: { health: 'bad', word: text('no leader', '没有领导者'), afterMs: 1_500 },
   'slow-disk': { health: 'warn', word: text('slow disk', '磁盘慢'), afterMs: 1_000 },
   'slow-link': { health: 'warn', word: text('slow link', '链路慢'), afterMs: 2_000 },
@@ -40,9 +46,15 @@ const KINDS: Readonly<Record<TroubleKind, Kind>> = {
   'not-ready': { health: 'warn', word: text('not ready', '未就绪'), afterMs: 0 },
 };
 
-/** The findings that have lasted, the worst first. */
-export function troublesOf(findings: readonly Finding[], lasting: Pick<Lasting, 'since' | 'hasLasted'>): Trouble[] {
+/** The findings that have lasted, the worst first. Without a quorum, the lack of a leader is only an effect. */
+export function troublesOf(
+  findings: readonly Finding[],
+  lasting: Pick<Lasting, 'since' | 'hasLasted'>,
+  hasQuorum = true,
+): Trouble[] {
   const order = Object.keys(KINDS);
+  const rank = ({ kind }: Trouble): number =>
+    kind === 'leaderless' && !hasQuorum ? order.length : order.indexOf(kind);
   return findings
     .map(({ forMs, ...finding }): Trouble => {
       const { kind, member } = finding;
@@ -50,7 +62,7 @@ export function troublesOf(findings: readonly Finding[], lasting: Pick<Lasting, 
       return { ...finding, key, health: KINDS[kind].health, ...lasting.since(key, forMs) };
     })
     .filter((trouble) => lasting.hasLasted(trouble, KINDS[trouble.kind].afterMs))
-    .sort((a, b) => order.indexOf(a.kind) - order.indexOf(b.kind));
+    .sort((a, b) => rank(a) - rank(b));
 }
 
 /** Its worst trouble, if it has one. */
@@ -74,19 +86,44 @@ export function memberFindings(each: Member, hearings: readonly Hearing[], nowMs
       member,
       forMs: heardAt.length === 0 ? undefined : nowMs - Math.max(...heardAt),
       title: about(member, 'does not answer', '没有应答'),
-      detail: sentence(said.includes(place.address) ? said : `${place.address}: ${said}`),
+      detail: withStop(said.includes(place.address) ? said : `${place.address}: ${said}`),
     },
   ];
 }
 
 /** What a member said, with a full stop: a link follows it. */
-function sentence(said: string): Text {
+function withStop(said: string): Text {
   return text(quoted(said).replace(/(?<![.…])$/, '.'));
 }
 
-function diskFindings(member: Who, { status: { journal } }: Said & { role: 'acceptor' }): Finding[] {
+/** The log for which an acceptor takes no new values, though its journal has room. Of several, it names one. */
+export function refusedLog(said: Said | string): string | undefined {
+  if (typeof said === 'string' || said.role !== 'acceptor' || said.status.journal?.hasRoom !== true) return undefined;
+  const [, name] = USED_ITS_PART.exec(said.status.journal.keptBecause) ?? [];
+  try {
+    return name === undefined ? undefined : (JSON.parse(name) as string);
+  } catch {
+    return undefined;
+  }
+}
+
+function refusalFinding(member: Who, log: string): Finding {
+  return {
+    kind: 'refuses',
+    member,
+    title: about(member, `refuses new values for the log ${logName(log)}`, `拒绝日志 ${logName(log)} 的新值`),
+    detail: text(
+      'The log has used its part of the journal, and others may have, too. Votes are dropped only when enough learners hold their values (trim.holders).',
+      '该日志已用完它在 journal 中的份额，其他日志也可能如此。只有足够多的学习者持有这些值（trim.holders），投票才会被丢弃。',
+    ),
+  };
+}
+
+function diskFindings(member: Who, said: Said & { role: 'acceptor' }): Finding[] {
+  const { journal, speaks } = said.status;
   if (journal === undefined) return [];
-  const found: Finding[] = [];
+  const refused = refusedLog(said);
+  const found = refused === undefined ? [] : [refusalFinding(member, refused)];
   if (!journal.hasRoom) {
     const limit = bytesText(journal.bytesMax);
     const kept = journal.keptBecause === '' ? '' : ` Kept: ${quoted(journal.keptBecause)}.`;
@@ -98,7 +135,13 @@ function diskFindings(member: Who, { status: { journal } }: Said & { role: 'acce
     found.push({ kind: 'full', member, title: about(member, 'has a full journal', '的 journal 已写满'), detail });
   }
   const ms = (journal.syncUs ?? 0) / 1_000;
-  if (ms >= SLOW_SYNC_MS) {
+  if (!speaks && ms >= HUNG_SYNC_MS) {
+    const detail = text(
+      `A sync has taken ${msText(ms)}, and the acceptor does not vote.`,
+      `一次 fsync 已用时 ${msText(ms)}，该接受者不再投票。`,
+    );
+    found.push({ kind: 'hung-disk', member, title: about(member, 'has a disk that hangs', '的磁盘卡住了'), detail });
+  } else if (ms >= SLOW_SYNC_MS) {
     const detail = text(
       `A sync takes ${msText(ms)}, and each of its votes waits for one.`,
       `一次 fsync 需要 ${msText(ms)}，而它的每次投票都要等一次。`,
@@ -117,12 +160,12 @@ function stoppedFindings(member: Who, said: Said): Finding[] {
         : [];
   if (first === undefined) return [];
   const title = about(member, `has stopped the log ${logName(first.log)}`, `停止了日志 ${logName(first.log)}`);
-  return [{ kind: 'stopped', member, title, detail: sentence(first.reason) }];
+  return [{ kind: 'stopped', member, title, detail: withStop(first.reason) }];
 }
 
 function readinessFindings(member: Who, said: Said): Finding[] {
   const silent = said.role === 'acceptor' && !said.status.speaks ? [said.status.silentBecause] : [];
   const [reason] = [...silent, ...(said.status.process?.notReady ?? [])];
   if (reason === undefined) return [];
-  return [{ kind: 'not-ready', member, title: about(member, 'is not ready', '未就绪'), detail: sentence(reason) }];
+  return [{ kind: 'not-ready', member, title: about(member, 'is not ready', '未就绪'), detail: withStop(reason) }];
 }

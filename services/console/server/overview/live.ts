@@ -19,6 +19,11 @@ export const SHOWN = { troubles: 6, logs: 12, waits: 8 } as const;
 /** After so long without a look, what the last one saw says nothing of what lasts. Milliseconds. */
 const GAP_MS = 10_000;
 
+/** `Live` gives all troubles, and a page gets the first ones. */
+export function forPage(overview: Overview): Overview {
+  return { ...overview, troubles: firstOf(overview.troubles.shown, SHOWN.troubles) };
+}
+
 export class Live {
   #lasting = new Lasting();
   #logs = new LogWatch();
@@ -32,14 +37,14 @@ export class Live {
     // Only acceptors that have answered count.
     const voters = votersOf(all.map((member) => (isPending(member) ? { ...member, absent: 'missing' } : member)));
     const quorum = quorumOf(voters, pending);
-    const logs = this.#logs.look(members, nowMs, quorum.health === 'unknown' ? [] : voters.proposers);
+    const logs = this.#logs.look(members, nowMs, quorum.health === 'unknown' ? undefined : voters);
     const away = members.filter(isAway).map(whoOf);
     const findings = [
       ...members.flatMap((member) => memberFindings(member, hearings, nowMs)),
       ...linkFindings(hearings, away, nowMs),
       ...logs.findings,
     ];
-    const troubles = troublesOf(findings, this.#lasting);
+    const troubles = troublesOf(findings, this.#lasting, quorum.health !== 'bad');
     const lacking = voters.isEnough ? [] : members.filter(lacksAcceptors).map(whoOf);
     // Those that are not ready may only wait for those that have not answered.
     const causes = troubles.filter(
@@ -54,7 +59,7 @@ export class Live {
     return {
       atMs: nowMs,
       verdict: pending.length > 0 ? pendingVerdict(pending) : verdictOf(decidingOf(all, notFound), quorum, causes),
-      troubles: firstOf(causes, SHOWN.troubles),
+      troubles: { shown: causes, total: causes.length },
       members: members.map(stateFor),
       quorum,
       hearings,
@@ -64,7 +69,7 @@ export class Live {
   }
 }
 
-/** One for each role and id. Spares that are no members are left to the view "members". */
+/** One for each role and id. Spares that are not members are left to the view "members". */
 function membersOf(all: readonly Member[]): Member[] {
   const rank = ({ said, spare }: Member): number => (typeof said === 'string' ? 0 : spare === undefined ? 2 : 1);
   const listed = all.filter(({ spare }) => spare !== 'unlisted').sort((a, b) => rank(a) - rank(b));

@@ -1,5 +1,6 @@
 /** Who leads what, what waits, and which learners lag. It compares a look with those before, and keeps nothing of logs that are gone. */
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
+import { maskOf } from '../../../../shared/view/deciding.ts';
 import type { Voters } from '../../../../shared/view/deciding.ts';
 import { logRows } from '../../../../shared/view/log-rows.ts';
 import type { LogRow } from '../../../../shared/view/log-rows.ts';
@@ -12,6 +13,7 @@ import type { LogLine, Wait, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import { LOGS_MAX, isPending } from './asker.ts';
+import { refusedLog } from './findings.ts';
 import type { Finding } from './findings.ts';
 import { whoOf } from './hearings.ts';
 import type { Lasting } from './lasting.ts';
@@ -41,8 +43,8 @@ export class LogWatch {
   /** How far each log was chosen at earlier looks, the oldest first. */
   readonly #past: { readonly atMs: number; readonly chosen: ReadonlyMap<string, number> }[] = [];
 
-  /** `proposers`: those of which it is known whom they reach. */
-  look(members: readonly Member[], nowMs: number, proposers: Voters['proposers']): Logs {
+  /** `voters`: undefined while it is not known who can vote. */
+  look(members: readonly Member[], nowMs: number, voters: Voters | undefined): Logs {
     // Beyond these, a member's list may have ended.
     const rows = logRows(members)
       .slice(0, LOGS_MAX)
@@ -53,10 +55,7 @@ export class LogWatch {
     const claims = claimsOf(members);
     const lines = rows.map((row): LogLine => {
       const line = this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans);
-      const leader = proposers.find(({ id }) => id === line.leader);
-      if (leader?.isEnough === false) return { ...line, health: 'bad', note: text('no quorum', '达不到法定人数') };
-      if (leader?.lacksLearner === true) return { ...line, health: 'warn', note: text('no learner', '没有学习者') };
-      return line;
+      return { ...line, ...(voters && hindranceOf(line, row, members, voters)) };
     });
     const findings = leaderless(orphans);
     const lags = this.#lags(rows, members, nowMs, findings);
@@ -111,6 +110,27 @@ export class LogWatch {
     }
     return lags;
   }
+}
+
+/** Why a log does not go on, whatever its leader says. */
+function hindranceOf(
+  line: LogLine,
+  { log, applied }: LogRow,
+  members: readonly Member[],
+  { ids, voting, quorum, proposers }: Voters,
+): Pick<LogLine, 'health' | 'note'> | undefined {
+  const leader = proposers.find(({ id }) => id === line.leader);
+  if (leader?.isEnough === false) return { health: 'bad', note: text('no quorum', '达不到法定人数') };
+  const refusing = members.flatMap(({ id, said }) => (refusedLog(said) === log ? id : []));
+  const willing = (leader?.voting ?? voting).filter((id) => !refusing.includes(id));
+  if (refusing.length > 0 && quorum?.isPhase2(maskOf(ids, willing)) === false)
+    return { health: 'bad', note: text('no room', '没有空间') };
+  if (leader?.lacksLearner === true) return { health: 'warn', note: text('no learner', '没有学习者') };
+  const hasLearner = members.some(({ said }) => typeof said !== 'string' && said.role === 'learner');
+  // A proposer may still list a log that has ended.
+  if (line.health === 'good' && line.chosen > 0 && hasLearner && Object.keys(applied).length === 0)
+    return { health: 'unknown', note: text('ended, or not learned', '已结束，或尚未学到') };
+  return undefined;
 }
 
 /** Those without a leader first, then those with one, each by name. */

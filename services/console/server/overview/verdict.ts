@@ -31,10 +31,10 @@ export function verdictOf(
   const reason = code === 'OK' ? problemsText(troubles.length) : REASONS[code];
   const head =
     canDecide === null
-      ? text('It is not known whether the cluster can decide', '不知道集群能否做出决定')
+      ? text('It is not known whether the cluster can decide', '不知道集群能否作出决定')
       : canDecide
-        ? text('The cluster can decide', '集群可以做出决定')
-        : text('The cluster cannot decide', '集群无法做出决定');
+        ? text('The cluster can decide', '集群可以作出决定')
+        : text('The cluster cannot decide', '集群无法作出决定');
   const [en, zh] = canDecide === true ? [', but ', '，但'] : [': ', '：'];
   const title = reason === undefined ? head : text(head.en + en + reason.en, head.zh + zh + reason.zh);
   const said = `${quoted(rest.charAt(0).toUpperCase() + rest.slice(1).replace('; see below', ''))}.`;
@@ -52,7 +52,7 @@ export function pendingVerdict(pending: readonly Who[]): Verdict {
   return {
     health: 'unknown',
     canDecide: null,
-    title: text('Checking whether the cluster can decide', '正在检查集群能否做出决定'),
+    title: text('Checking whether the cluster can decide', '正在检查集群能否作出决定'),
     why: text(`No answer yet from ${names.en}.`, `${names.zh} 尚未应答。`),
   };
 }
@@ -77,7 +77,7 @@ export function quorumOf(
   const acceptors = ids.length;
   const can = text(`${voting} of ${acceptors} acceptors can vote`, `${acceptors} 个接受者中有 ${voting} 个可以投票`);
   if (quorum === undefined) {
-    const words = text('The members do not report one and the same quorum system.', '成员没有给出一致的法定人数。');
+    const words = text('The members do not agree on a quorum system.', '成员没有给出一致的法定人数。');
     return { health: 'unknown', acceptors, voting, needed: null, words };
   }
   const fewest = Math.min(...quorum.minimal('phase2').map(bitCount));

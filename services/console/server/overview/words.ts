@@ -7,7 +7,7 @@ import { text } from '../route.ts';
 export const NOTHING = text('');
 export const NO_ANSWER = text('no answer yet', '尚未应答');
 const ROLE_ORDER = ['proposer', 'acceptor', 'learner'] as const;
-const ROLES_ZH = { proposer: '提议者', acceptor: '接受者', learner: '学习者' } as const;
+export const ROLES_ZH = { proposer: '提议者', acceptor: '接受者', learner: '学习者' } as const;
 
 export function byRoleAndId(a: Who, b: Who): number {
   return ROLE_ORDER.indexOf(a.role) - ROLE_ORDER.indexOf(b.role) || a.id - b.id;

@@ -21,6 +21,8 @@ import { hurtOf, idOf, lineOfHurt } from './words.ts';
 const FAULT_MS = FAULT_MINUTES * 60_000;
 const ALL_MEMBERS = [{ role: undefined, id: undefined }];
 const STATUS = { all: false, logsMax: 0 };
+/** The part of the usual time limit that a member gets when the console stops, so that a failure is logged within --stop-grace. */
+const STOP_PART = 1 / 8;
 
 export interface Look {
   readonly faults: readonly FaultLine[];
@@ -29,6 +31,9 @@ export interface Look {
   /** The members that may run, and did not list their faults. Of these, `faults` has only what this console injected. */
   readonly silent: readonly Who[];
 }
+
+/** `isSpare`: it answers, and is not a member. One that was removed keeps its faults. */
+type Runner = Place & { readonly isSpare: boolean };
 
 type Listed = readonly Fault[] | 'unwilling' | 'silent';
 
@@ -57,6 +62,7 @@ export class Hurts {
     const silent: Place[] = [];
     for (const place of members) {
       const listed = lists.get(place.address) ?? (has(signalled, 'pause', place) ? 'silent' : []);
+      if (place.isSpare && typeof listed === 'string') continue;
       if (listed === 'unwilling') unwilling.push(keyOf(place));
       else if (listed === 'silent') silent.push(place);
       else for (const fault of listed) if (!lines.has(fault.id)) lines.set(fault.id, lineOf(fault, place));
@@ -72,7 +78,7 @@ export class Hurts {
     const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
     const members = await this.#members(reach, signalled);
     const placeOf = (who: Who): Place => {
-      const place = members.find((each) => keyOf(each) === keyOf(who));
+      const place = members.find((each) => !each.isSpare && keyOf(each) === keyOf(who));
       if (place !== undefined) return place;
       throw new SynodError('FAILED_PRECONDITION', `${nameOf(who).en} is not a member`);
     };
@@ -82,9 +88,15 @@ export class Hurts {
     // The id of a member that missed the look is only what the others say of its address.
     const { id: own, said } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
     if (typeof said === 'string' || own !== place.id)
-      throw new SynodError('FAILED_PRECONDITION', `${nameOf(place).en} does not answer, so it takes no fault`);
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `${nameOf(place).en} does not answer, so no fault can be injected there`,
+      );
     // Also where a signal would work: a member that allows no faults is not to be played with.
-    await faults.list(place.address, timeoutMs, reach.tls);
+    await faults.list(place.address, timeoutMs, reach.tls).catch((error: unknown) => {
+      if (!lacksFaults(error)) throw error;
+      throw new SynodError('FAILED_PRECONDITION', `${nameOf(place).en} does not support faults: choose another member`);
+    });
     if (hurt.kind === 'pause' || hurt.kind === 'kill') return this.#signal(hurt.member, hurt.kind);
     const id = idOf(hurt);
     this.#made.set(id, { hurt, place, endsAtMs: Date.now() + FAULT_MS });
@@ -104,19 +116,19 @@ export class Hurts {
     return (await this.#healMessages(ofMessages)) || signalled.length > 0;
   }
 
-  /** Heals what this console has done. `isStopping`: its processes stop with it, so none is started again. */
+  /** Heals what this console has done. `isStopping`: its processes may stop with it, so none is started again. */
   async undo(isStopping = false): Promise<void> {
     if (!isStopping) {
       await this.heal([...this.#made.keys(), ...this.#revivals.keys()]);
       return;
     }
     for (const { timer } of this.#revivals.values()) clearTimeout(timer);
-    for (const [id, { hurt }] of this.#made)
-      if (this.#revivals.has(idOf({ kind: 'pause', member: hurt.member }))) this.#made.delete(id);
-    await this.#healMessages([...this.#made.keys()]);
+    if (this.#made.size === 0) return;
+    for (const { id, hurt } of await this.#signalled()) if (hurt?.kind === 'pause') await this.#revive(id, hurt.member);
+    await this.#healMessages([...this.#made.keys()], Math.ceil(this.#setting.patienceMs * STOP_PART));
   }
 
-  async #healMessages(ids: readonly string[] | undefined): Promise<boolean> {
+  async #healMessages(ids: readonly string[] | undefined, timeoutMs = this.#setting.patienceMs): Promise<boolean> {
     if (ids?.length === 0) return false;
     const [reach, signalled] = await Promise.all([this.#setting.reach(), this.#signalled()]);
     const made = [...this.#made].filter(([id]) => ids?.includes(id) ?? true);
@@ -127,9 +139,9 @@ export class Hurts {
     const heal = async (place: Place): Promise<number> => {
       try {
         if (has(signalled, 'pause', place)) throw new Error('it is paused');
-        return (await faults.heal(place.address, ids, this.#setting.patienceMs, reach.tls)).length;
+        return (await faults.heal(place.address, ids, timeoutMs, reach.tls)).length;
       } catch (error) {
-        if (!isUnwilling(error) && !isDown(error)) throw error;
+        if (!isUnwilling(error) && !lacksFaults(error) && !isDown(error)) throw error;
         return 0;
       }
     };
@@ -146,7 +158,7 @@ export class Hurts {
       ),
     );
     if (failed.length === 0) return healed > 0;
-    const message = `faults may still be in force at ${failed.sort().join(', ')}: heal again when it answers`;
+    const message = `faults may still be in force at ${failed.sort().join(', ')}: heal again later`;
     throw new SynodError('UNAVAILABLE', message, 'unknown');
   }
 
@@ -185,18 +197,20 @@ export class Hurts {
     });
   }
 
-  /** All members under their own ids, also those that do not answer. `meanwhile` runs for each one that is asked. */
+  /** All members under their own ids, also those that do not answer, and the spares that do. `meanwhile` runs for each one that is asked. */
   async #members(
     reach: Reach,
     signalled: readonly FaultLine[],
     meanwhile?: (place: Place) => Promise<void>,
-  ): Promise<Place[]> {
+  ): Promise<Runner[]> {
     const all = await gather(reach, STATUS, async (place, _, within) => {
       const beside = canAnswer(place, signalled) ? meanwhile?.(place) : undefined;
       const [member] = await Promise.all([this.#asked(place, within, signalled), beside]);
       return member;
     });
-    return all.flatMap(({ place, id, spare }) => (spare === undefined ? [{ ...place, id }] : []));
+    return all.flatMap(({ place, id, said, spare }) =>
+      spare === undefined || typeof said !== 'string' ? [{ ...place, id, isSpare: spare !== undefined }] : [],
+    );
   }
 
   #asked(place: Place, reach: Reach, signalled: readonly FaultLine[]): Promise<Member> {
@@ -224,7 +238,7 @@ async function listOf({ address }: Place, timeoutMs: number, { tls }: Reach): Pr
     return (await faults.list(address, timeoutMs, tls)).faults;
   } catch (error) {
     if (isUnwilling(error)) return 'unwilling';
-    if (isDown(error)) return [];
+    if (lacksFaults(error) || isDown(error)) return [];
     if (error instanceof ClientError && worthRetrying(error)) return 'silent';
     throw error;
   }
@@ -247,9 +261,14 @@ function lineOf({ id, action, peers, direction, forMs }: Fault, at: Who): FaultL
   return hurt === null ? { id, hurt, text: text(other), cuts: [], secondsLeft } : lineOfHurt(hurt, secondsLeft);
 }
 
-/** Faults are switched off there, or it has none at all, like an acceptor in another language. */
+/** Faults are switched off there. */
 function isUnwilling(error: unknown): boolean {
-  return error instanceof ClientError && (error.code === 'FAILED_PRECONDITION' || error.code === 'UNIMPLEMENTED');
+  return error instanceof ClientError && error.code === 'FAILED_PRECONDITION';
+}
+
+/** It has no FaultService, like an acceptor in another language. */
+function lacksFaults(error: unknown): boolean {
+  return error instanceof ClientError && error.code === 'UNIMPLEMENTED';
 }
 
 /** Faults end with their process. Silence does not show that it has ended. */

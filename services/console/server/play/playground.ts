@@ -2,10 +2,11 @@
 import { SynodError, messageOf } from '../../../../shared/base/errors.ts';
 import { withPresentAcceptors } from '../../../../shared/view/gather.ts';
 import { BEATS_MAX } from '../../api/play.ts';
-import type { Beat, Hurt, Playground, TaskStep, Told } from '../../api/play.ts';
-import type { Text } from '../../api/protocol.ts';
+import type { Beat, Hurt, Playground, TaskStep } from '../../api/play.ts';
+import type { Text, Told } from '../../api/protocol.ts';
+import { forPage } from '../overview/live.ts';
 import { nameOf } from '../overview/words.ts';
-import { shared } from '../polled.ts';
+import { lastKnown, shared } from '../polled.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { Hurts } from './hurts.ts';
@@ -16,6 +17,8 @@ import type { Seats } from './task.ts';
 import { healedText, hurtOf, hurtText } from './words.ts';
 
 const LOOK_MS = 1_000;
+/** A member that hangs delays the list of faults. The overview beside it goes on with a list up to this old. */
+const KEPT_MS = 5_000;
 const STORY_MAX = 30;
 const FAULTS_MAX = 100;
 
@@ -53,7 +56,7 @@ export class Ground {
     }
     const names = nameOf(...silent);
     return {
-      overview,
+      overview: forPage(overview),
       refusal: refusalOf(unwilling, isTouring),
       hasProcesses: this.#setting.processes !== undefined,
       faults: faults.slice(0, FAULTS_MAX),
@@ -170,7 +173,10 @@ export class Ground {
   }
 
   #newLook(): () => Promise<Look> {
-    return shared(LOOK_MS, () => this.#hurts.look());
+    return lastKnown(
+      KEPT_MS,
+      shared(LOOK_MS, () => this.#hurts.look()),
+    );
   }
 }
 

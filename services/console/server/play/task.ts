@@ -1,7 +1,7 @@
 /** The first task: what the probe's beats mean, and how far the newcomer has come. Only beats move it on, never clicks. */
 import type { Overview } from '../../api/overview.ts';
-import type { Beat, FaultLine, Playground, TaskStep, Told } from '../../api/play.ts';
-import type { Text } from '../../api/protocol.ts';
+import type { Beat, FaultLine, Playground, TaskStep } from '../../api/play.ts';
+import type { Text, Told } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import { has } from './hurts.ts';
 

@@ -5,11 +5,11 @@ import type { Demo } from '../../../../shared/view/demo/demos.ts';
 import type { Stage } from '../../../../shared/view/demo/stage.ts';
 import type { Teller } from '../../../../shared/view/demo/teller.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
-import type { Who } from '../../api/overview.ts';
 import { keyOf } from '../../api/overview.ts';
+import type { Who } from '../../api/overview.ts';
 import { FAULT_MINUTES } from '../../api/play.ts';
-import type { ChartRow, Told, Tour, TourName, TourScene } from '../../api/play.ts';
-import type { Text } from '../../api/protocol.ts';
+import type { ChartRow, Tour, TourName, TourScene } from '../../api/play.ts';
+import type { Text, Told } from '../../api/protocol.ts';
 import { nameOf } from '../overview/words.ts';
 import { text } from '../route.ts';
 
@@ -38,7 +38,6 @@ export class RunningTour {
       name,
       state: 'playing',
       title: demo.about,
-
       lanes: [],
       scenes: [],
       next: null,

@@ -183,7 +183,10 @@ export class Joiner {
     };
     const overlaps = (story: Story): boolean =>
       story.log === log && Number(story.first) < first + count && first < Number(story.first) + story.count;
-    const own = [...this.#overtaken.values()].filter((story) => overlaps(story) && orderOf(story) === 0);
+    const own: Story[] = [];
+    for (const [number, story] of this.#overtaken)
+      if (number <= this.stories.forgotten) this.#overtaken.delete(number);
+      else if (overlaps(story) && orderOf(story) === 0) own.push(story);
     if (own.length > 0) return own;
     const found = this.stories.within(log, first, count);
     const isLate = kind === 'accept' && event.kind === 'sent' && found.some((story) => orderOf(story) > 0);

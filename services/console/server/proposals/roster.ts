@@ -3,7 +3,7 @@ import { memberShort } from '../../../../shared/client/trace.ts';
 import type { TraceMember } from '../../../../shared/client/trace.ts';
 import type { Place } from '../../../../shared/view/endpoints.ts';
 import type { Joiner } from './joiner.ts';
-import { nameOf, sentence } from './words.ts';
+import { memberNameOf, sentence } from './words.ts';
 
 /** A clock's lead is forgotten after one to two of these. Milliseconds. */
 const WINDOW_MS = 5_000;
@@ -35,7 +35,7 @@ export class Roster {
     this.#joiner.follows(member, true);
     this.#members.set(address, { ...member, isFollowed: true });
     this.#list();
-    const who = nameOf(member);
+    const who = memberNameOf(member);
     const told = sentence(`${who.en} is back`, `${who.zh}已恢复连接`);
     if (wasLost) this.#joiner.tell({ log: '', health: 'good', told, atMs: Date.now() });
   }
@@ -48,7 +48,7 @@ export class Roster {
     this.#lost.add(memberShort({ role, id }));
     this.#members.set(place.address, { role, id, isFollowed: false });
     this.#list();
-    const who = nameOf({ role, id });
+    const who = memberNameOf({ role, id });
     const told = sentence(`the console cannot follow ${who.en}: ${why}`, `控制台无法跟踪${who.zh}：${why}`);
     if (before === undefined) this.#unmet.set(place.address, told.en);
     this.#joiner.tell({ log: '', health: 'bad', told, atMs: Date.now() });
@@ -77,7 +77,7 @@ export class Roster {
 
 /**
  * For the events of one member: takes how many milliseconds after its arrival an event claims to have happened, and the monotonic time.
- * Returns the most of the last seconds, and at least 0. Older figures do not count, because either clock may have been set since.
+ * Returns the maximum over the last few seconds, and at least 0. Older figures do not count, because either clock may have been set since.
  */
 export function clockLead(): (aheadMs: number, nowMs: number) => number {
   let [last, before, most] = [-Infinity, 0, 0];

@@ -26,7 +26,7 @@ import {
 import type { StepKind, Story } from './story.ts';
 import { timelineOf } from './timeline.ts';
 import type { Timed } from './timeline.ts';
-import { STEP_NAMES, logNameOf, msText, nameOf, placeOf, sentence, toldOf } from './words.ts';
+import { STEP_NAMES, logNameOf, msText, memberNameOf, placeOf, sentence, toldOf } from './words.ts';
 
 const ROLES: readonly Role[] = ['proposer', 'acceptor', 'learner'];
 /** A difference of clocks below so many milliseconds is not worth a word. */
@@ -76,7 +76,7 @@ export function proposalOf(story: Story, key: string, known: Joiner['members'], 
 }
 
 function skewOf({ member, ms }: { member: TraceMember; ms: number }): Text {
-  const [who, by] = [nameOf(member), msText(Math.abs(ms))];
+  const [who, by] = [memberNameOf(member), msText(Math.abs(ms))];
   return sentence(
     `the clock of ${who.en} is about ${by} ${ms > 0 ? 'behind' : 'ahead'}; its lane is moved by that`,
     `${who.zh}的时钟${ms > 0 ? '慢' : '快'}了约 ${by}，它的泳道已相应平移`,
@@ -156,7 +156,8 @@ function sentenceOf(story: Story): Text {
   if (story.isChosen) return chosenSentence(story);
   const [log, record, refusal] = [placeOf(story.log), recordOf(story), refusalOf(story)];
   const proposer = record?.proposer ?? find(story, ({ member }) => member.role === 'proposer')?.member.id;
-  const who = proposer === undefined ? text('a proposer', '某个提议者') : nameOf({ role: 'proposer', id: proposer });
+  const who =
+    proposer === undefined ? text('a proposer', '某个提议者') : memberNameOf({ role: 'proposer', id: proposer });
   if (story.isOvertaken === true)
     return sentence(
       `${who.en} asked for votes in slot ${slotsOf(story)} of ${log.en}, but a higher ballot took over. It was not seen to be chosen at its own ballot; other rows show what became of the slots`,
@@ -231,12 +232,18 @@ function detourOf(story: Story): Text {
   if (has(story, 'collision')) return text('after a collision, ', '发生冲突之后，');
   const leader = eventsOf(story).findLast(({ kind }) => kind === 'leader');
   if (leader !== undefined)
-    return text(`after ${nameOf(leader.member).en} became the leader, `, `${nameOf(leader.member).zh}成为领导者之后，`);
+    return text(
+      `after ${memberNameOf(leader.member).en} became the leader, `,
+      `${memberNameOf(leader.member).zh}成为领导者之后，`,
+    );
   const reject = find(story, ({ kind, message }) => kind === 'sent' && message === 'reject');
   if (reject !== undefined)
-    return text(`despite a reject by ${nameOf(reject.member).en}, `, `尽管${nameOf(reject.member).zh}拒绝过，`);
+    return text(
+      `despite a reject by ${memberNameOf(reject.member).en}, `,
+      `尽管${memberNameOf(reject.member).zh}拒绝过，`,
+    );
   const forward = find(story, ({ kind, message }) => kind === 'sent' && message === 'forward');
   if (forward?.peer === undefined) return text('');
-  const [from, to] = [nameOf(forward.member), nameOf(forward.peer)];
+  const [from, to] = [memberNameOf(forward.member), memberNameOf(forward.peer)];
   return text(`passed by ${from.en} to ${to.en}, `, `经${from.zh}转发给${to.zh}，`);
 }

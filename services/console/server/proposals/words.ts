@@ -4,12 +4,13 @@ import { DEFAULT_STORE, STORE_LOG_PREFIX, isStoreLog } from '../../../../shared/
 import { formatBallot } from '../../../../shared/paxos/ballot.ts';
 import { showName } from '../../../../shared/view/text.ts';
 import type { Health, Text } from '../../api/protocol.ts';
+import { ROLES_ZH } from '../overview/words.ts';
 import { text } from '../route.ts';
 import type { StepKind } from './story.ts';
 
-const ROLES = { proposer: '提议者', acceptor: '接受者', learner: '学习者', client: '客户端' } as const;
+const ROLES = { ...ROLES_ZH, client: '客户端' } as const;
 
-export function nameOf({ role, id }: TraceMember): Text {
+export function memberNameOf({ role, id }: TraceMember): Text {
   return id === 0 ? text(`the ${role}s`, `各${ROLES[role]}`) : text(`${role} ${id}`, `${ROLES[role]} ${id} `);
 }
 
@@ -129,14 +130,14 @@ function deedOf(kind: StepKind, event: Traced): Text {
 export function toldOf(kind: StepKind, event: Traced): Text {
   const { en, zh } = deedOf(kind, event);
   if (event.kind !== 'received') return text(en, zh);
-  const from = nameOf(event.peer);
+  const from = memberNameOf(event.peer);
   return text(`hears that ${from.en} ${en}`, `得知${from.zh}${zh}`);
 }
 
 /** For an event that people want to hear of, whatever proposal it belongs to. */
 export function noticeOf(event: Traced): { health: Health; told: Text } | undefined {
   const say = (health: Health, words: (log: Text) => Text): { health: Health; told: Text } => {
-    const [who, { en, zh }] = [nameOf(event.member), words(placeOf(event.log))];
+    const [who, { en, zh }] = [memberNameOf(event.member), words(placeOf(event.log))];
     return { health, told: sentence(`${who.en} ${en}`, `${who.zh}${zh}`) };
   };
   const { why, word } = event;

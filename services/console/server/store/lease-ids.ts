@@ -1,6 +1,6 @@
 /** The API of etcd lists all leases of a store only in one piece. So all pages share a list, and a long one is asked for seldom. */
 
-/** A list is kept for a millisecond for so many leases: a few are always fresh, and 5,000 are a second old. */
+/** A list is kept for 1 ms per this many leases: a few are always fresh, and 5,000 are a second old. */
 const LEASES_PER_MS = 5;
 const KEPT_MS_MAX = 60_000;
 
