@@ -162,7 +162,7 @@ export interface Side {
   readonly number: number;
   readonly acceptors: readonly number[];
   readonly quorum: string;
-  /** With all acceptors, and with those that answer now. */
+  /** With all acceptors, and with those that can vote now. */
   readonly survives: Told;
   readonly survivesNow: Told;
 }

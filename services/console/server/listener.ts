@@ -40,12 +40,18 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
     () =>
       new Certificates({
         files: { cert, key, clientsCa: users?.ca },
-        onRenewed: () => server.setSecureContext(tls()),
+        onRenewed: () => {
+          server.setSecureContext(tls());
+          // A connection is checked only in its handshake, and would outlast the authority of its user.
+          if (users !== undefined && !certificates.clientsCa.equals(authorities)) server.closeAllConnections();
+          authorities = certificates.clientsCa;
+        },
         onTrouble: (error) => {
           log.error({ error: ownNames(error) }, 'new certificates cannot be used, and the old ones stay in use');
         },
       }),
   );
+  let authorities: Buffer = certificates.clientsCa;
   const tls = (): TlsOptions => ({
     cert: certificates.own?.cert,
     key: certificates.own?.key,

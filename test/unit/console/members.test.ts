@@ -1,13 +1,14 @@
 /** Goal: the view "members" judges quorums, losses and lag rightly. Method: cases that were worked out by hand. */
 import { expect, test } from '@jest/globals';
 import { expiryOf } from '../../../services/console/server/members/certificates.ts';
-import { quoted } from '../../../services/console/server/members/change.ts';
+import { previewOf, quoted } from '../../../services/console/server/members/change.ts';
 import { moveOf } from '../../../services/console/server/members/move.ts';
 import { memberIn, pictureOf, standingOf } from '../../../services/console/server/members/picture.ts';
 import type { Look } from '../../../services/console/server/members/picture.ts';
 import { lossesNow, quorumsOf } from '../../../services/console/server/members/quorums.ts';
 import type { Standing } from '../../../services/console/server/members/quorums.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
+import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import type { Member } from '../../../shared/view/member.ts';
 import { JournalStatus } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
@@ -164,6 +165,30 @@ test('acceptors that answer the console, and that no proposer reaches, are out',
   const acceptors = [1, 2, 3].map((id) => acceptor(id, true));
   expect(standingOf(lookAt(...acceptors))?.out).toEqual([]);
   expect(standingOf(lookAt(...acceptors, proposer(1)))?.out).toEqual([1, 2, 3]);
+});
+
+test('the preview of a change counts those out that answer, and that no proposer reaches', () => {
+  const on = (...disks: string[]) => ({
+    ...{ quorum: 'majority', by: '', change: '', atMs: 0 },
+    members: disks.map((disk) => ({ acceptor: parseInt(disk), disk, address: `${disk}:1`, isPinned: false })),
+  });
+  const present = { ...on('1', '2', '3', '4', '5'), number: 1, id: 'first', previous: '', origin: '' };
+  const previewWith = (out: number[], ...disks: string[]) => {
+    const plan = {
+      present,
+      successor: successorOf(present, on(...disks)),
+      silentNow: [],
+      silentThen: [],
+      fullThen: [],
+      noLearner: false,
+    };
+    const { before, after, risks } = previewOf(plan, { verb: 'remove', id: 1 }, out);
+    return [before.survivesNow.health, after.survivesNow.health, ...risks.map(({ text }) => text.en)];
+  };
+  expect(previewWith([], '2', '3', '4', '5')).toEqual(['good', 'good', expect.stringContaining('fewer losses')]);
+  expect(previewWith([2], '2', '3', '4', '5')).toEqual(['good', 'warn', expect.stringContaining('one more acceptor')]);
+  expect(previewWith([2, 4], '2', '3', '4', '5')).toEqual(['warn', 'bad', expect.stringContaining('stop the cluster')]);
+  expect(previewWith([2, 4], '1', '2b', '3', '4', '5')).toEqual(['warn', 'good']);
 });
 
 test('a learner does not lag in a log that has ended, and that a proposer still lists', () => {

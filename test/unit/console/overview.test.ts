@@ -229,6 +229,13 @@ test.each([
   expect(troubles.shown).toMatchObject([{ health }, { health }, { kind: 'leaderless' }]);
 });
 
+test('those that are not ready for lack of silent acceptors are not blamed', () => {
+  const silent = { speaks: false, silentBecause: 'a cause' };
+  const lacking = { process: { quorumSetting: 'majority', notReady: ['acceptors: too few'] } };
+  const says = { a2: silent, a3: silent, p1: lacking, l1: lacking };
+  expect(titles(after({ says }))).toEqual(['acceptor 2 is not ready', 'acceptor 3 is not ready']);
+});
+
 test('a stray open port makes no members of the ports below it', async () => {
   const listens = (address: string): Promise<boolean> => Promise.resolve(/:7(204|220)$/.test(address));
   const endpoints = await findEndpoints({}, { env: {}, listens });

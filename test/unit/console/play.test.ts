@@ -38,6 +38,7 @@ function seats(away: readonly number[], all = 3, isolated = away, needed = (all 
   return seatsOf(
     {
       members,
+      logs: { shown: [], total: 0 },
       quorum: { health, acceptors: all, voting, needed, words },
       verdict: { health, canDecide: voting >= needed, title: words, why: words },
     },
@@ -80,6 +81,11 @@ describe('the first task', () => {
     expect(stepAfter('stop', STUCK, linksCut)).toBe('heal');
     expect(outcomeOf(STUCK, linksCut).text.en).toContain('1 of 3 acceptors can vote');
     expect(outcomeOf(STUCK, seats([], 3, [2, 3])).health).toBe('warn');
+  });
+
+  test('does not blame the time to notice once the overview knows why the log is stuck', () => {
+    const { health, text: said } = outcomeOf(STUCK, { ...seats([3]), hindrance: text('no leader') });
+    expect([health, said.en]).toEqual(['bad', expect.stringContaining('stuck: no leader')]);
   });
 
   test('says that two quorums share an acceptor only where they do', () => {

@@ -179,7 +179,7 @@ function Sides({ preview: { before, after } }: { readonly preview: ChangePreview
     [t('Acceptors', '接受者'), ({ acceptors }) => acceptors.join(', ')],
     [t('Quorums', '法定人数'), ({ quorum }) => <code>{quorum}</code>],
     [t('Survives', '能容忍失去'), ({ survives }) => <Says verdict={survives} />],
-    [t('With those that answer', '只算有应答的'), ({ survivesNow }) => <Says verdict={survivesNow} />],
+    [t('With those that can vote', '只算能投票的'), ({ survivesNow }) => <Says verdict={survivesNow} />],
   ];
   const heads = [
     t('Configuration', '配置'),

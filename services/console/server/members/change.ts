@@ -1,15 +1,16 @@
 /** Previews and makes a change of the acceptors (R17), with the code of `synodctl acceptor`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
+import { idsOf, positionIn } from '../../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../../shared/paxos/membership/configuration.ts';
 import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuration/acceptors.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
 import { secretOf } from '../../../../shared/view/configuration/secret.ts';
-import { differencesOf, lossesOf, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
+import { differencesOf, lossesOf, names, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
 import type { Difference, Remark, Risk } from '../../../../shared/view/configuration/words.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
+import { NO_ANSWER } from '../overview/words.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
@@ -19,7 +20,15 @@ const CHANGE_MS = 120_000;
 
 export async function previewChange(setting: Setting, wish: ChangeWish, signal: AbortSignal): Promise<ChangePreview> {
   const reach = await setting.reach();
-  return previewOf(await planOf(operated(reach, setting, signal), reach, wish), wish);
+  const plan = await planOf(operated(reach, setting, signal), reach, wish);
+  const { members } = await setting.overview();
+  // Of an acceptor that has not answered the overview yet, the plan knows more.
+  const out = members.filter(({ role, counts, word }) => role === 'acceptor' && !counts && word !== NO_ANSWER);
+  return previewOf(
+    plan,
+    wish,
+    out.map(({ id }) => id),
+  );
 }
 
 /** Resolves with the number of the new configuration once it is agreed. It goes on if the page is closed. */
@@ -46,20 +55,36 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
   return (await acceptors.change(plan)).number;
 }
 
-export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
-  const { present, successor, silentNow } = plan;
+/** `out`: acceptors that cannot vote now. One that is cut off from the proposers may still answer for the plan. */
+export function previewOf(plan: Plan, wish: ChangeWish, out: readonly number[]): ChangePreview {
+  const { present, successor, silentNow, silentThen } = plan;
+  const staying = successor.members
+    .filter((member) => out.includes(member.acceptor) && positionIn(present, member) >= 0)
+    .map(({ acceptor }) => acceptor);
+  const withOut = { ...plan, silentThen: [...silentThen, ...staying] };
+  const isRefused = lossesOf(successor, outThen(plan)) < 0;
   return {
     changes: differencesOf(present, successor).map((each) =>
       text(sentence(each.text), differenceInChinese(each, plan)),
     ),
-    risks: risksOf(plan).map((each) =>
-      verdict(each.kind.startsWith('noQuorum') ? 'bad' : 'warn', sentence(each.text), riskInChinese(each)),
+    risks: risksOf(withOut).map((each) =>
+      each.kind === 'noQuorumThen' && !isRefused
+        ? stopsCluster(staying)
+        : verdict(each.kind.startsWith('noQuorum') ? 'bad' : 'warn', sentence(each.text), riskInChinese(each)),
     ),
-    before: sideOf(present, silentNow),
-    after: sideOf(successor, outThen(plan)),
+    before: sideOf(present, [...silentNow, ...out]),
+    after: sideOf(successor, outThen(withOut)),
     command: commandOf(wish),
     previewed: { present: present.id, successor: successor.id },
   };
+}
+
+function stopsCluster(out: readonly number[]): Told {
+  return verdict(
+    'bad',
+    `This change would stop the cluster: ${names(out)} cannot vote now, and the others are not a quorum afterwards.`,
+    `此变更会使集群停止：接受者 ${out.join('、')} 现在无法投票，而变更之后其余接受者不构成法定人数。`,
+  );
 }
 
 /** As a shell takes it. */

@@ -90,7 +90,8 @@ function isEffect({ member }: Trouble, troubles: readonly Trouble[], lacking: re
   if (member === undefined) return false;
   const causes = troubles.filter((other) => other.kind !== 'not-ready');
   if (causes.some((other) => isSame(other.member, member))) return true;
-  return causes.length > 0 && lacking.some((each) => isSame(each, member));
+  const hasCause = causes.length > 0 || troubles.some((other) => other.member?.role === 'acceptor');
+  return hasCause && lacking.some((each) => isSame(each, member));
 }
 
 function untroubled(member: Member): Pick<MemberState, 'health' | 'word'> {

@@ -1,5 +1,6 @@
 /** The first task: what the probe's beats mean, and how far the newcomer has come. Only beats move it on, never clicks. */
 import type { Overview } from '../../api/overview.ts';
+import { PROBE_LOG } from '../../api/play.ts';
 import type { Beat, FaultLine, Playground, TaskStep } from '../../api/play.ts';
 import type { Text, Told } from '../../api/protocol.ts';
 import { text } from '../route.ts';
@@ -10,10 +11,12 @@ export interface Seats extends Pick<Overview, 'quorum' | 'verdict'> {
   readonly acceptors: Playground['acceptors'];
   /** The number of acceptors that are neither cut off, paused nor killed. */
   readonly untouched: number;
+  /** Why the log of the probe does not go on, if the overview knows. */
+  readonly hindrance: Text | undefined;
 }
 
 export function seatsOf(
-  { members, quorum, verdict }: Pick<Overview, 'members' | 'quorum' | 'verdict'>,
+  { members, logs, quorum, verdict }: Pick<Overview, 'members' | 'logs' | 'quorum' | 'verdict'>,
   faults: readonly FaultLine[],
 ): Seats {
   const all = members.filter(({ role }) => role === 'acceptor');
@@ -22,7 +25,8 @@ export function seatsOf(
     (each) => !(['isolate', 'pause', 'kill'] as const).some((kind) => has(faults, kind, each)),
   );
   const acceptors = all.map((each) => ({ id: each.id, isAway: !each.counts || !untouched.includes(each) }));
-  return { acceptors, untouched: untouched.length, quorum, verdict };
+  const hindrance = logs.shown.find(({ log, health }) => log === PROBE_LOG && health === 'bad')?.note;
+  return { acceptors, untouched: untouched.length, hindrance, quorum, verdict };
 }
 
 /** The acceptors that are away, if the value was chosen without any of them. */
@@ -99,7 +103,10 @@ function chosenText({ value, voters, waitedMs }: Beat, { quorum: { needed } }: S
   };
 }
 
-function stuckText({ value }: Beat, { quorum: { health, voting, acceptors, needed }, verdict }: Seats): Told {
+function stuckText(
+  { value }: Beat,
+  { quorum: { health, voting, acceptors, needed }, verdict, hindrance }: Seats,
+): Told {
   const stuck = ({ en, zh }: Text): Told => ({
     health: 'bad',
     text: text(`Value ${value} is stuck${en}.`, `值 ${value} 卡住了${zh}。`),
@@ -116,6 +123,8 @@ function stuckText({ value }: Beat, { quorum: { health, voting, acceptors, neede
       ),
     );
   if (verdict.canDecide === false) return stuck(text(`. ${verdict.title.en}`, `。${verdict.title.zh}`));
+  if (hindrance !== undefined)
+    return stuck(text(`: ${hindrance.en}. ${verdict.title.en}`, `：${hindrance.zh}。${verdict.title.zh}`));
   return {
     health: 'warn',
     text: text(
