@@ -1,5 +1,6 @@
 /** The overview: can the cluster decide, and which member has a problem. */
 import type { VNode } from 'preact';
+import { useEffect, useState } from 'preact/hooks';
 import type { Overview } from '../../api/overview.ts';
 import { useAddress } from '../address.ts';
 import { t } from '../language.ts';
@@ -15,7 +16,13 @@ export function OverviewView(): VNode {
   const { params } = useAddress();
   const wanted = Number(params['at'] ?? NaN);
   const at = useSession().source === 'recording' && wanted >= 0 && Number.isFinite(wanted) ? wanted : undefined;
-  const { value, failure } = useFeed('overview', { at });
+  // The server works through a whole recording for each moment, so the next one is asked for only after the answer.
+  const [asked, setAsked] = useState(at);
+  const { value, failure } = useFeed('overview', { at: asked });
+  const isAnswered = (value ?? failure) !== undefined;
+  useEffect(() => {
+    if (isAnswered) setAsked(at);
+  }, [at, asked, isAnswered]);
   // While the slider moves, the moment before stays until the next has come.
   const kept = useKept(value);
   return (
