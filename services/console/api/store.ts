@@ -112,7 +112,8 @@ export interface LeaseRow {
   readonly granted: number;
   /** The first of `keyCount`. */
   readonly keys: readonly string[];
-  readonly keyCount: number;
+  /** Null: too many to list. */
+  readonly keyCount: number | null;
 }
 
 export interface Leases {

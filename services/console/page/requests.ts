@@ -78,7 +78,8 @@ async function follow(
   signal: AbortSignal,
   take: (value: unknown) => void,
 ): Promise<void> {
-  if (await withConnection(signal, async () => readFeed(await post(name, input, signal), take))) return;
+  const feed = async (): Promise<void> => readFeed(await within(SILENT_MS_MAX, post(name, input, signal)), take);
+  if (await withConnection(signal, feed)) return;
   const message = t(
     `Too many windows of the console are open: a browser can keep ${FEEDS_MAX} live lists up to date, and a window has one or two. Close or hide a window, and this one goes on.`,
     `打开的控制台窗口太多：一个浏览器只能同时更新 ${FEEDS_MAX} 个实时列表，每个窗口有一到两个。关闭或隐藏一个窗口后，此窗口会继续更新。`,

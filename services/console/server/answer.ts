@@ -13,7 +13,7 @@ import type { AnyRoute, Call } from './route.ts';
 type Kind = AnyRoute['kind'];
 
 export interface Limits {
-  /** Requests at a time. Each kind has its own, so that those who only look cannot keep an operator from acting. */
+  /** Requests at a time. Each kind has its own, so that those who only look cannot take the places of acts. */
   readonly running: Readonly<Record<Kind, number>>;
   /** Of a request. An act may hold a value of the store, written out as text. */
   readonly bytes: Readonly<Record<Kind, number>>;

@@ -1,5 +1,6 @@
 /** Goal: the view "members" judges quorums, losses and lag rightly. Method: cases that were worked out by hand. */
 import { expect, test } from '@jest/globals';
+import type { Trouble } from '../../../services/console/api/overview.ts';
 import { expiryOf } from '../../../services/console/server/members/certificates.ts';
 import { previewOf, quoted } from '../../../services/console/server/members/change.ts';
 import { moveOf } from '../../../services/console/server/members/move.ts';
@@ -165,6 +166,14 @@ test('acceptors that answer the console, and that no proposer reaches, are out',
   const acceptors = [1, 2, 3].map((id) => acceptor(id, true));
   expect(standingOf(lookAt(...acceptors))?.out).toEqual([]);
   expect(standingOf(lookAt(...acceptors, proposer(1)))?.out).toEqual([1, 2, 3]);
+});
+
+test('the headline is not green while a link is cut that the quorums do not count', () => {
+  const look = lookAt(...[1, 2, 3].map((id) => acceptor(id, true)));
+  const cut = { kind: 'cut', health: 'bad', key: 'cut' } as Trouble;
+  const verdict = { ...look.overview.verdict, health: 'warn' } as const;
+  const overview = { ...look.overview, verdict, troubles: { shown: [cut], total: 1 } };
+  expect([look, { ...look, overview }].map((each) => pictureOf(each).verdict.health)).toEqual(['good', 'warn']);
 });
 
 test('the preview of a change counts those out that answer, and that no proposer reaches', () => {

@@ -81,10 +81,11 @@ export function Leases(): VNode {
 }
 
 function LeaseKeys({ lease, params }: { readonly lease: LeaseRow; readonly params: Params }): VNode {
-  const more = lease.keyCount - lease.keys.length;
+  const more = (lease.keyCount ?? 0) - lease.keys.length;
   return (
     <div class="store-attached">
       {lease.keyCount === 0 && <span class="muted">{t('no keys', '没有键')}</span>}
+      {lease.keyCount === null && <span class="muted">{t('too many keys to list', '键太多，无法列出')}</span>}
       {lease.keys.map((key) => (
         <a key={key} class="mono store-name" href={linkIn(params, { key })}>
           {key}

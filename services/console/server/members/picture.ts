@@ -9,6 +9,7 @@ import { votersOf } from '../../../../shared/view/deciding.ts';
 import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members, Problem } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
+import type { TroubleKind } from '../../api/overview.ts';
 import { SHOWN } from '../overview/live.ts';
 import { firstOf } from '../overview/words.ts';
 import { lossesNow, quorumsOf, verdict } from './quorums.ts';
@@ -33,10 +34,11 @@ export function pictureOf(look: Look): Members {
   const progress = view === undefined || view.present.number === 1 ? undefined : changeOf(view);
   const { canDecide, health, title } = overview.verdict;
   const leaders = leadersOf(members);
-  // The quorums say nothing of single logs.
-  const isRefusing = overview.troubles.shown.some(({ kind }) => kind === 'refuses');
+  const has = (kind: TroubleKind): boolean => overview.troubles.shown.some((each) => each.kind === kind);
+  // The quorums say nothing of single logs, nor of the links to learners.
+  const isTooGood = has('refuses') || (has('cut') && quorums?.verdict.health === 'good');
   return {
-    verdict: canDecide === true && !isRefusing && quorums !== undefined ? quorums.verdict : { health, text: title },
+    verdict: canDecide === true && !isTooGood && quorums !== undefined ? quorums.verdict : { health, text: title },
     problems: firstOf(problemsOf(look), SHOWN.troubles),
     remarks: [
       ...(progress === undefined || progress.stage === 'done' ? [] : [progress.verdict]),

@@ -1,4 +1,5 @@
 /** Leases, and the locks and elections that hang on them. The API of etcd lists all keys of a lease only in one piece. */
+import { messageOf } from '../../../../shared/base/errors.ts';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { firstOf, lineOf } from '../../../../shared/client/store/line.ts';
 import { read } from '../../../../shared/client/store/store.ts';
@@ -46,13 +47,15 @@ export function followLeases(
     const { ids: listed, total } = await idsFrom(client, wish, signal, all);
     // A link may name a lease that is newer than the list.
     const ids = wish.from === '' ? listed : [...new Set([BigInt.asIntN(64, readLease(wish.from)), ...listed])];
-    const rows = (await leasesOf(client, ids.slice(0, LEASE_ROWS), signal)).map(({ ID, TTL, grantedTTL, keys }) => ({
-      id: leaseText(ID),
-      left: Number(TTL),
-      granted: Number(grantedTTL),
-      keys: keys.slice(0, KEYS_SHOWN).map(keyText),
-      keyCount: keys.length,
-    }));
+    const rows = (await leasesOf(client, ids.slice(0, LEASE_ROWS), signal)).map(
+      ({ ID, TTL, grantedTTL, keys, hasTooMany }) => ({
+        id: leaseText(ID),
+        left: Number(TTL),
+        granted: Number(grantedTTL),
+        keys: keys.slice(0, KEYS_SHOWN).map(keyText),
+        keyCount: hasTooMany ? null : keys.length,
+      }),
+    );
     return { rows, total, next: textAt(ids, LEASE_ROWS) };
   };
   return live({ stamp: () => Promise.resolve(performance.now()), look, everyMs: 1_000 }, signal);
@@ -101,14 +104,21 @@ function textAt(ids: readonly bigint[], at: number): string | undefined {
   return id === undefined ? undefined : leaseText(id);
 }
 
+/** `hasTooMany`: the names of its keys do not fit into one message, so `keys` is empty. */
+type Lease = LeaseTimeToLiveResponse & { readonly hasTooMany: boolean };
+
 /** Without those that have ended meanwhile. */
-async function leasesOf(
-  client: StoreClient,
-  ids: readonly bigint[],
-  signal: AbortSignal,
-): Promise<LeaseTimeToLiveResponse[]> {
+async function leasesOf(client: StoreClient, ids: readonly bigint[], signal: AbortSignal): Promise<Lease[]> {
+  const ask = async (ID: bigint, keys: boolean): Promise<Lease> => ({
+    ...(await client.ask(LeaseService.leaseTimeToLive, { ID, keys }, { effect: 'none', signal })),
+    hasTooMany: !keys,
+  });
   const asked = ids.map((ID) =>
-    client.ask(LeaseService.leaseTimeToLive, { ID, keys: true }, { effect: 'none', signal }),
+    ask(ID, true).catch((error: unknown) => {
+      // Its code is that of an overloaded store, too.
+      if (!messageOf(error).includes('larger than max')) throw error;
+      return ask(ID, false);
+    }),
   );
   return (await Promise.all(asked)).filter(({ TTL }) => TTL >= 0n);
 }
