@@ -8,12 +8,46 @@ import type * as Playwright from 'playwright-core';
 import { RIGHTS } from '../../services/console/api/protocol.ts';
 import { startConsole } from '../../services/console/server/console.ts';
 import type { ConsoleOptions, RunningConsole } from '../../services/console/server/console.ts';
-import { ROOT } from '../e2e/cluster.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { eventually, ROOT } from '../e2e/cluster.ts';
 
 const require = createRequire(import.meta.url);
 
 /** Only ends what hangs. */
 export const HANGS_MS = 240_000;
+
+/** Every repeat is printed, so that one which hides a bug shows in the output of a run that passes. */
+export function noteRepeat(cause: unknown): void {
+  process.stderr.write(`A step is repeated after: ${String(cause)}\n`);
+}
+
+/** Repeats work that may be done twice while it is late. A cluster gives its start up after 60 s, whatever the caller allows. */
+export async function patiently<T>(work: () => Promise<T>): Promise<T> {
+  const ifLate = (error: unknown): undefined => {
+    const isLate = error instanceof SynodError && (error.outcome === 'unknown' || error.code === 'DEADLINE_EXCEEDED');
+    if (!isLate) throw error;
+    noteRepeat(error);
+    return undefined;
+  };
+  return (await eventually('the cluster is in time', () => work().then((value) => ({ value }), ifLate))).value;
+}
+
+/** Whether Playwright has waited in vain. */
+export function isTimeout(error: unknown): boolean {
+  return (error as Error).name === 'TimeoutError';
+}
+
+/** Whether it appears within `timeout` milliseconds. For attempts that a stall can spoil, and that are made again then. */
+export async function appears(locator: Playwright.Locator, timeout: number): Promise<boolean> {
+  try {
+    await locator.waitFor({ timeout });
+    return true;
+  } catch (error) {
+    if (!isTimeout(error)) throw error;
+    noteRepeat(error);
+    return false;
+  }
+}
 
 /** A console with all rights on a free port, and without a login. */
 export function testConsole(

@@ -1,7 +1,7 @@
 /**
  * Goal: the view "members" tells the truth, and its acts do what was previewed and nothing else. Method: a real browser before real
- * processes with TLS; the members themselves are asked what happened. Under load, members may
- * take one another for silent and leaders may move, so previews and acts are repeated until the cluster takes them.
+ * processes with TLS; the members themselves are asked what happened. Under load, members may take one another for silent and leaders
+ * may move, so previews and acts are repeated until the cluster takes them.
  */
 import { X509Certificate } from 'node:crypto';
 import { readFileSync, rmSync } from 'node:fs';
@@ -17,10 +17,8 @@ import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
 import { ask } from '../../shared/view/reach.ts';
 import { ProposerServiceService as Proposer } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { Harness, eventually } from '../e2e/cluster.ts';
-import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, testConsole } from './browser.ts';
 
-/** Only ends what hangs. */
-const HANGS_MS = 240_000;
 let browser: Browser;
 let harness: Harness;
 let served: RunningConsole;
@@ -201,11 +199,7 @@ test('a leader is moved as previewed, and not if another one leads than the prev
   });
   const row = page.locator('.members-leader', { hasText: 'orders' });
   await eventually('the page shows the leader', async () => {
-    const shown = row.getByText(`proposer ${await leaderOfOrders()}`);
-    return shown.waitFor({ timeout: 3_000 }).then(
-      () => true,
-      () => false,
-    );
+    return appears(row.getByText(`proposer ${await leaderOfOrders()}`).first(), 3_000);
   });
   expect(troubles).toEqual([]);
   await page.close();

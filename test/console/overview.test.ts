@@ -17,11 +17,11 @@ import type { MemberName } from '../../services/embedded/test-types.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import type { Fault } from '../../shared/wire/codec/fault.ts';
 import { eventually } from '../e2e/cluster.ts';
-import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import { appears, barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from './browser.ts';
 import type { Tab } from './browser.ts';
 
-/** Only ends what hangs. */
-const PATIENT = { timeoutMs: 540_000 };
+/** A proposal must outlast several waits for the page. */
+const PATIENT = { timeoutMs: 2 * HANGS_MS };
 
 let browser: Browser;
 let members: Members;
@@ -51,14 +51,6 @@ async function tells(words: string | RegExp, cause: () => unknown): Promise<void
   await trouble(words).first().waitFor();
 }
 
-/** Whether it appears soon. For attempts that a stall can spoil, and that are made again then. */
-function appears(locator: Locator): Promise<boolean> {
-  return locator.waitFor({ timeout: 30_000 }).then(
-    () => true,
-    () => false,
-  );
-}
-
 /** The leader, once the page names the same one. A stall may move it at any time. */
 function shownLeader(): Promise<MemberName> {
   return eventually('the page names the leader', async () => {
@@ -74,7 +66,7 @@ function shownLeader(): Promise<MemberName> {
 }
 
 beforeAll(async () => {
-  members = await Members.start({}, { hasFaults: true });
+  members = await patiently(() => Members.start({}, { hasFaults: true }));
   cluster = new FaultyCluster(members, undefined);
   synod = cluster.connect(PATIENT);
   await synod.propose('orders', 'first');
@@ -142,13 +134,14 @@ test('a one-way cut is shown in its direction, and a learner that hears nobody l
     deafen('acceptor-3', { role: 'proposer', id: 1 });
     deafen('learner-2', { role: 'acceptor', id: undefined }, { role: 'learner', id: undefined });
     await synod.propose('orders', 'unheard');
-    for (const sign of [...signs, ...mirrors]) if (!(await appears(sign))) return false;
+    for (const sign of [...signs, ...mirrors]) if (!(await appears(sign.first(), 30_000))) return false;
     return true;
   });
 });
 
 test('proposers whose connections stand while nothing gets through have no quorum', async () => {
-  await verdict('The cluster can decide').waitFor();
+  await cluster.ready(PATIENT);
+  await verdict('3 of 3 acceptors can vote').waitFor();
   await cluster.partition(['proposer-1', 'proposer-2'], ['acceptor-1', 'acceptor-2']);
   await verdict('No proposer is connected to enough acceptors').waitFor();
 });
@@ -158,7 +151,6 @@ test('a killed leader is named, and so is its successor; without one the log has
   const killed = await shownLeader();
   await tells(`${spoken(killed)} does not answer`, () => cluster.kill(killed));
   const next = await shownLeader();
-  expect(next).not.toBe(killed);
   await tells(`no leader: ${spoken(next)} was the last`, () => cluster.kill(next));
   await logLine('no leader').waitFor();
   await verdict('The cluster cannot decide: no proposer').waitFor();

@@ -13,10 +13,8 @@ import { faults } from '../../shared/client/faults.ts';
 import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
 import { parseEndpoints } from '../../shared/view/endpoints.ts';
 import { eventually } from '../e2e/cluster.ts';
-import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import { barriersOf, HANGS_MS, launchBrowser, noteRepeat, openTab, patiently, testConsole } from './browser.ts';
 
-/** Only ends what hangs. */
-const HANGS_MS = 240_000;
 const SMALL = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' } as const;
 const WIDE = { width: 2560, height: 1440 };
 
@@ -25,7 +23,8 @@ let cluster: TestCluster;
 const consoles: RunningConsole[] = [];
 
 beforeAll(async () => {
-  [browser, cluster] = await Promise.all([launchBrowser(), startTestCluster({ proposers: 2, learners: 2 })]);
+  browser = await launchBrowser();
+  cluster = await patiently(() => startTestCluster({ proposers: 2, learners: 2 }));
 });
 
 afterEach(async () => {
@@ -140,7 +139,8 @@ async function toldOf(page: Page, words: string): Promise<boolean> {
   await controls.getByText(words).or(controls.getByText('The tour has failed')).waitFor();
   const told = await controls.innerText();
   if (told.includes(words)) return true;
-  expect(told).toMatch(/has a gap|did not happen within|in time|overloaded/);
+  expect(told).toMatch(/has a gap|were lost on the way|did not happen within|in time/);
+  noteRepeat(told);
   return false;
 }
 

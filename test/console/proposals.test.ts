@@ -12,10 +12,18 @@ import { mergeTraces } from '../../shared/client/trace.ts';
 import { parseEndpoints } from '../../shared/view/endpoints.ts';
 import { jsonLine } from '../../shared/view/trace/recording.ts';
 import { eventually, scratch } from '../e2e/cluster.ts';
-import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import {
+  barriersOf,
+  HANGS_MS,
+  isTimeout,
+  launchBrowser,
+  noteRepeat,
+  openTab,
+  patiently,
+  testConsole,
+} from './browser.ts';
 
-/** Only ends what hangs. */
-const PATIENT = { timeoutMs: 240_000 };
+const PATIENT = { timeoutMs: HANGS_MS };
 const { path: folder, remove } = scratch();
 
 let browser: Browser;
@@ -27,9 +35,7 @@ let troubles: string[];
 
 beforeAll(async () => {
   browser = await launchBrowser();
-  // A start gives up after a minute, which an overloaded machine can take.
-  const start = (): Promise<TestCluster> => startTestCluster({ proposers: 2, learners: 2 });
-  cluster = await start().catch(start).catch(start);
+  cluster = await patiently(() => startTestCluster({ proposers: 2, learners: 2 }));
   client = cluster.connect(PATIENT);
   served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
 });
@@ -52,23 +58,25 @@ afterAll(async () => {
 });
 
 /** Opens the view, and waits until no event can be missed. */
-async function show(query: string, { url } = served): Promise<void> {
+async function show(query: string, { url = served.url, timeout = HANGS_MS } = {}): Promise<void> {
   await page.mouse.move(0, 0);
-  await page.goto(`${url}#/proposals?${query}`);
-  await page.locator('[aria-busy="false"]').waitFor();
-  await page.getByText('Following 7 of 7 members').waitFor();
+  await page.goto(`${url}#/proposals?${query}`, { timeout });
+  await page.locator('[aria-busy="false"]').waitFor({ timeout });
+  await page.getByText('Following 7 of 7 members').waitFor({ timeout });
 }
 
 /**
  * A stall of this process can move a leader, drop events, or fill the list of notices, and the view then rightly shows something else. So a
- * scene that fails is played again, in a new log and with more patience.
+ * scene that waits in vain is played again, in a new log and with more patience.
  */
 async function scene(name: string, play: (log: string, wait: { timeout: number }) => Promise<void>): Promise<void> {
   for (const timeout of [10_000, 20_000, 40_000, 80_000]) {
     try {
       await play(`${name}-${timeout}`, { timeout });
       return;
-    } catch {
+    } catch (error) {
+      if (!isTimeout(error)) throw error;
+      noteRepeat(error);
       await cluster.restart();
     }
   }
@@ -87,13 +95,17 @@ test('a write from before the view was opened is found by its id, and a button p
     await show('log=console-test', fresh);
     await page.getByText('No proposal that the console holds matches.').waitFor();
     await scene('early', async (_, wait) => {
-      await show('', fresh);
-      await page.getByRole('button', { name: 'Propose a test value' }).click(wait);
-      await show('log=console-test', fresh);
+      const there = { url: fresh.url, ...wait };
+      await show('', there);
+      await page.getByRole('button', { name: 'Propose a test value' }).first().click(wait);
+      await show('log=console-test', there);
       const row = page.getByRole('row', { name: /console-test #\d+ “hello from the console”.*chosen/ });
       await row.first().waitFor(wait);
-      await show(`id=${formatProposalId(id)}`, fresh);
-      await page.getByRole('row', { name: new RegExp(`early #${slot} .*chosen`) }).waitFor(wait);
+      await show(`id=${formatProposalId(id)}`, there);
+      await page
+        .getByRole('row', { name: new RegExp(`early #${slot} .*chosen`) })
+        .first()
+        .waitFor(wait);
     });
   } finally {
     await fresh.close();
@@ -102,19 +114,19 @@ test('a write from before the view was opened is found by its id, and a button p
 
 test('the page of a proposal has its slot, its id, and the steps of every member', async () => {
   await scene('orders', async (log, wait) => {
-    await show(`log=${log}`);
+    await show(`log=${log}`, wait);
     await client.propose(log, 'finds a leader');
     const { id, slot } = await client.propose(log, '<b>pear</b>');
-    await show(`log=${log}&id=%23${slot}`);
-    const row = page.getByRole('row', { name: /“<b>pear<\/b>”/ });
+    await show(`log=${log}&id=%23${slot}`, wait);
+    const row = page.getByRole('row', { name: /“<b>pear<\/b>”/ }).first();
     await row.waitFor(wait);
     await row.getByRole('link').click(wait);
-    await page.getByText(formatProposalId(id)).waitFor(wait);
+    await page.getByText(formatProposalId(id)).first().waitFor(wait);
     const sentence = `in slot ${slot} of log ${log} with 3 votes, applied by 2 learners, and answered`;
     await page.getByText(sentence).first().waitFor(wait);
     for (const step of ['propose takes it', 'acceptor 3 vote votes', 'chosen has a quorum', 'learner 2 applied'])
       await page.getByRole('row', { name: step }).first().waitFor(wait);
-    await page.getByRole('button', { name: 'Next step' }).click();
+    await page.getByRole('button', { name: 'Next step' }).click(wait);
     await page.getByRole('status').getByText('takes it from a client').waitFor(wait);
   });
   expect(await barriersOf(page)).toEqual([]);
@@ -134,7 +146,8 @@ test('a write to the store shows, and its value does not', async () => {
 test('rows stand still while one has the focus, also after the pointer has left, but not for another filter', async () => {
   await show('log=held');
   const { slot: before } = await client.propose('held', 'pear');
-  const link = page.getByRole('link', { name: `held #${before}`, exact: true });
+  // If the leader moves, a slot has two rows: one overtaken, one chosen.
+  const link = page.getByRole('link', { name: `held #${before}`, exact: true }).first();
   await link.waitFor();
   await link.focus();
   await page.getByText('Held while you point at it').waitFor();
@@ -147,7 +160,10 @@ test('rows stand still while one has the focus, also after the pointer has left,
   expect(await rowsOf(page)).toEqual(rows);
   await show('log=held&outcome=chosen');
   await page.getByRole('heading', { level: 1 }).click();
-  await page.getByRole('link', { name: `held #${slot}`, exact: true }).focus();
+  await page
+    .getByRole('link', { name: `held #${slot}`, exact: true })
+    .first()
+    .focus();
   await show('log=marker');
   await eventually('the rows of the other log', async () => (await rowsOf(page))[0]?.startsWith('marker'));
 });
@@ -208,7 +224,7 @@ test('a recording shows its proposals one after the other', async () => {
 
 test('a killed leader, its successor and its return are told', async () => {
   await scene('led', async (log, wait) => {
-    await show(`log=${log}`);
+    await show(`log=${log}`, wait);
     await client.propose(log, 'before');
     const killed = await cluster.killLeader(log, PATIENT);
     const [id, other] = killed === 'proposer-1' ? [1, 2] : [2, 1];
@@ -223,7 +239,7 @@ test('a killed leader, its successor and its return are told', async () => {
 
 test('a proposal without a quorum waits, and is chosen when there is one again', async () => {
   await scene('stuck', async (log, wait) => {
-    await show(`log=${log}`);
+    await show(`log=${log}`, wait);
     await client.propose(log, 'before');
     await page
       .getByRole('row', { name: /chosen/ })
@@ -238,6 +254,9 @@ test('a proposal without a quorum waits, and is chosen when there is one again',
       .waitFor(wait);
     await cluster.restart('acceptor-2');
     const { slot } = await proposing;
-    await page.getByRole('row', { name: new RegExp(`${log} #${slot} .*chosen`) }).waitFor(wait);
+    await page
+      .getByRole('row', { name: new RegExp(`${log} #${slot} .*chosen`) })
+      .first()
+      .waitFor(wait);
   });
 });

@@ -2,21 +2,25 @@
  * Goal: the view "store" shows what a store holds, at any size, and changes only what the user saw. Method: a real browser before a real
  * cluster. SYNOD_CONSOLE_KEYS sets the number of keys, and has the times of a page and a search printed.
  */
-import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { once } from 'node:events';
+import { createServer, request } from 'node:http';
+import type { AddressInfo } from 'node:net';
+import { afterAll, afterEach, beforeAll, expect, jest, test } from '@jest/globals';
 import type { Browser, BrowserContextOptions, Locator, Page, Route } from 'playwright-core';
 import type { RunningConsole } from '../../services/console/server/console.ts';
 import { SEARCH_KEYS, listKeys, seekOf } from '../../services/console/server/store/tree.ts';
 import type { Seek } from '../../services/console/server/store/tree.ts';
 import { startTestCluster } from '../../services/embedded/testing.ts';
 import type { TestCluster } from '../../services/embedded/testing.ts';
-import { SynodError } from '../../shared/base/errors.ts';
+import { Commands } from '../../services/learner/commands.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { storeOf } from '../../shared/client/store/store.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
+import { Barrier } from '../../shared/node/learner/barrier.ts';
 import { AuthService, AuthUserAddRequest, KVService, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { eventually, scratch } from '../e2e/cluster.ts';
-import { barriersOf, launchBrowser, openTab, testConsole } from './browser.ts';
+import { scratch } from '../e2e/cluster.ts';
+import { barriersOf, HANGS_MS, launchBrowser, openTab, patiently, testConsole } from './browser.ts';
 import type { Tab } from './browser.ts';
 import { POD } from './pod.ts';
 
@@ -25,7 +29,6 @@ const KEYS = Number(WANTED ?? 20_000);
 /** With so many keys, each folder has more than a page. */
 const [FOLDERS, FEW] = [60, 3_600];
 const [TRANSACTION_KEYS, WRITERS] = [128, 8];
-const PATIENT_MS = 240_000;
 const WIDE: BrowserContextOptions = { viewport: { width: 2_560, height: 1_200 } };
 const SMALL: BrowserContextOptions = { viewport: { width: 360, height: 740 }, colorScheme: 'dark' };
 
@@ -37,15 +40,35 @@ let browser: Browser;
 let served: RunningConsole;
 const tabs: Tab[] = [];
 
+/**
+ * A learner gives a call of the store up after 7 s, whatever the caller allows, and a write whose outcome is unknown cannot simply be
+ * repeated. So the learner of this file waits as long as the test does.
+ */
+function liftLimitsOfLearner(): void {
+  const propose = Reflect.get(Commands.prototype, 'propose');
+  jest.spyOn(Commands.prototype, 'propose').mockImplementation(function (this: Commands, log, command) {
+    return propose.call(this, log, command, HANGS_MS);
+  });
+  const applied = Reflect.get(Barrier.prototype, 'applied');
+  jest.spyOn(Barrier.prototype, 'applied').mockImplementation(function (this: Barrier, log, next, _, waiter) {
+    return applied.call(this, log, next, HANGS_MS, waiter);
+  });
+  const linearizable = Reflect.get(Barrier.prototype, 'linearizable');
+  jest.spyOn(Barrier.prototype, 'linearizable').mockImplementation(function (this: Barrier, log, to, _, waiter) {
+    return linearizable.call(this, log, to, HANGS_MS, waiter);
+  });
+}
+
 beforeAll(async () => {
+  liftLimitsOfLearner();
   // Times are taken on disk, as in production: rows in memory are counted in no time, and each new one takes longer to insert.
   const folder = WANTED === undefined ? undefined : data.path;
   const start = (): Promise<TestCluster> =>
     startTestCluster({ clock: 'virtual', data: folder, proposers: 1, learners: 1 });
   cluster = await patiently(start);
   browser = await launchBrowser();
-  synod = cluster.connect({ timeoutMs: PATIENT_MS });
-  raw = new StoreClient({ addresses: cluster.stores, tls: undefined, user: undefined, timeoutMs: PATIENT_MS });
+  synod = cluster.connect({ timeoutMs: HANGS_MS });
+  raw = new StoreClient({ addresses: cluster.stores, tls: undefined, user: undefined, timeoutMs: HANGS_MS });
   served = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints });
 });
 
@@ -63,7 +86,7 @@ afterAll(async () => {
   data.remove();
 });
 
-async function open(query: string, options: BrowserContextOptions = {}, { url } = served): Promise<Page> {
+async function open(query: string, options: BrowserContextOptions = {}, url = served.url): Promise<Page> {
   const tab = await openTab(browser, `${url}#/store?${query}`, options);
   tabs.push(tab);
   return tab.page;
@@ -86,17 +109,7 @@ const textOf = async (key: string | Uint8Array): Promise<string | undefined> => 
 const keyOf = (at: number): string =>
   `many/team-${String(at % FOLDERS).padStart(2, '0')}/item-${String(at).padStart(7, '0')}`;
 
-/** The store gives a write up after 7 s, and the cluster its start after 60 s, whatever the caller allows. */
-async function patiently<T>(work: () => Promise<T>): Promise<T> {
-  const ifLate = (error: unknown): undefined => {
-    if (error instanceof SynodError && (error.outcome === 'unknown' || error.code === 'DEADLINE_EXCEEDED'))
-      return undefined;
-    throw error;
-  };
-  return (await eventually('the cluster is in time', () => work().then((value) => ({ value }), ifLate))).value;
-}
-
-const put: SynodClient['store']['put'] = (...wish) => patiently(() => synod.store.put(...wish));
+const put: SynodClient['store']['put'] = (...wish) => synod.store.put(...wish);
 
 async function fill(first: number, end: number, nameOf = keyOf): Promise<void> {
   let next = first;
@@ -128,8 +141,8 @@ async function savedLate(page: Page): Promise<() => Promise<void>> {
 /** What the first page of a folder asks of the store. */
 async function workFor(folder: string): Promise<{ requests: number; keys: number }> {
   const work = { requests: 0, keys: 0 };
-  const seek: Seek = async (...request) => {
-    const answer = await seekOf(raw, raw.closed)(...request);
+  const seek: Seek = async (...wish) => {
+    const answer = await seekOf(raw, raw.closed)(...wish);
     work.requests++;
     work.keys += answer.kvs.length;
     return answer;
@@ -153,7 +166,7 @@ test('keys come and go as they are written, also one that is no UTF-8, and a Pod
   await put(odd, 'odd');
   await put('live/pod', POD);
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor();
-  await patiently(() => synod.store.delete(odd));
+  await synod.store.delete(odd);
   await rowsOf(page).filter({ hasText: '\\xff<b>' }).waitFor({ state: 'detached' });
   await page.getByRole('listitem').filter({ hasText: 'deleted' }).getByRole('link').click();
   await press(page, 'Restore this value');
@@ -257,6 +270,31 @@ test('a key is created and deleted, and history that is compacted is said to be'
   expect(await textOf('old/key')).toBeUndefined();
 });
 
+test('one click deletes once, though a relay breaks the connection in place of the answer and the browser asks again', async () => {
+  const statuses: unknown[] = [];
+  // A browser repeats a request only on a connection that it has used before, so the relay keeps those open.
+  const relay = createServer({ keepAliveTimeout: 0 }, (asked, answer) => {
+    const { method, headers, url: path = '' } = asked;
+    const passed = request(new URL(path, served.url), { method, headers, agent: false }, (got) => {
+      if (path === '/api/store.delete' && statuses.push(got.statusCode) === 1) answer.destroy();
+      else got.pipe(answer.writeHead(got.statusCode ?? 502, got.headers));
+    });
+    asked.pipe(passed.on('error', () => answer.destroy()));
+    answer.on('close', () => passed.destroy());
+  }).unref();
+  await once(relay.listen(0, '127.0.0.1'), 'listening');
+  await put('once/key', 'x');
+  const page = await open('key=once/key', {}, `http://127.0.0.1:${(relay.address() as AddressInfo).port}/`);
+  await press(page, 'Delete');
+  // This leaves a used connection free for the act.
+  await page.evaluate(`fetch('healthz').then((answer) => answer.text())`);
+  await Promise.all([page.waitForResponse('**/api/store.delete'), press(page.getByRole('dialog'), 'Delete')]);
+  // A second run would be refused, because the key is gone.
+  expect(statuses).toEqual([200, 200]);
+  expect(await textOf('once/key')).toBeUndefined();
+  relay.close().closeAllConnections();
+});
+
 test('a lease counts down, and is shown with its key', async () => {
   await raw.call(LeaseService.leaseGrant, { ID: 1n, TTL: 3_600n });
   await put('visitor', 'here', { lease: '1' });
@@ -319,7 +357,7 @@ test('a page takes as many requests and keys with many keys as with few, and a s
     await shows(name);
   });
   await expectReproduced(page, '1 match in');
-  await patiently(() => synod.store.delete(last));
+  await synod.store.delete(last);
   await rowsOf(page).waitFor({ state: 'detached' });
 });
 
@@ -327,10 +365,10 @@ test('a watch that cannot follow says how much it has skipped', async () => {
   await fill(0, 3_000, (at) => `burst/${at < 100 ? 'few' : 'many'}/${String(at)}`);
   const page = await open('in=burst/');
   await page.getByText('0 changes since').waitFor();
-  await patiently(() => synod.store.transaction({ then: [{ delete: 'burst/few/', prefix: true }] }));
+  await synod.store.transaction({ then: [{ delete: 'burst/few/', prefix: true }] });
   await page.getByText('These are the latest 50.').waitFor();
   expect(await page.getByText('the console skipped').count()).toBe(0);
-  await patiently(() => synod.store.transaction({ then: [{ delete: 'burst/many/', prefix: true }] }));
+  await synod.store.transaction({ then: [{ delete: 'burst/many/', prefix: true }] });
   await page.getByText('the console skipped').waitFor();
 });
 
@@ -359,7 +397,7 @@ test('a store that wants a login, refuses a user or does not answer is said to',
   ] as const;
   for (const [user, words] of logins) {
     const other = await testConsole({ SYNOD_ENDPOINTS: cluster.endpoints, SYNOD_USER: user });
-    const page = await open('', {}, other);
+    const page = await open('', {}, other.url);
     await page.getByText(words).first().waitFor().finally(other.close);
     await page.close();
   }

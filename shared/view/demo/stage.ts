@@ -412,11 +412,11 @@ function within(row: Row, lanes: readonly string[]): Row[] {
   return !lanes.includes(row.from) || (row.to.length > 0 && to.length === 0) ? [] : [{ ...row, to }];
 }
 
-/** If events are missing, nothing is confirmed. `lost`: why a trace has a gap. */
+/** If events are missing, nothing is confirmed, and a check that fails may have failed for that reason. `lost`: why a trace has a gap. */
 export function judged(check: Verdict, dropped: number, lost: string | undefined): Verdict {
-  if (!check.holds) return check;
-  if (dropped > 0) return { holds: false, because: `${String(dropped)} events were lost on the way` };
-  return lost === undefined ? check : { holds: false, because: lost };
+  const gap = dropped > 0 ? `${String(dropped)} events were lost on the way` : lost;
+  if (gap === undefined) return check;
+  return { holds: false, because: check.holds ? gap : `${check.because}; but ${gap}` };
 }
 
 export function contradiction(text: string, { because }: Verdict): DemoError {

@@ -281,7 +281,7 @@ describe('a claim', () => {
     expect(judged(good, 0, undefined)).toEqual(good);
     expect(judged(good, 3, undefined)).toEqual({ holds: false, because: '3 events were lost on the way' });
     expect(judged(good, 0, 'a1 was not followed')).toEqual({ holds: false, because: 'a1 was not followed' });
-    expect(judged(claims.verdict(false, 'seen'), 3, 'x').because).toBe('seen');
+    expect(judged(claims.verdict(false, 'seen'), 3, 'x').because).toBe('seen; but 3 events were lost on the way');
   });
 
   test('that is contradicted ends the demonstration with exit code 1, and is named with what was seen instead', () => {
