@@ -52,12 +52,13 @@ export class Stores {
   }
 
   async #created(): Promise<readonly StoreEntry[]> {
-    const { endpoints, tls } = await this.#setting.reach();
+    const { reach, patienceMs, stopping } = this.#setting;
+    const { endpoints, tls } = await reach();
     if (!endpoints.roles.includes('learner')) return [];
     const learners = endpoints.reachable('learner');
-    const client = connect({ learners, timeoutMs: this.#setting.patienceMs, ...(tls === undefined ? {} : { tls }) });
+    const client = connect({ learners, timeoutMs: patienceMs, ...(tls === undefined ? {} : { tls }) });
     try {
-      return (decodeJson(await client.ask('stores', encodeJson({}))) as StoresList).stores;
+      return (decodeJson(await client.ask('stores', encodeJson({}), { signal: stopping })) as StoresList).stores;
     } finally {
       client.close();
     }
