@@ -29,13 +29,22 @@ export function withConfigured(members: readonly Member[], endpoints: Pick<Endpo
     if (!endpoints.roles.includes(role)) return ofRole;
     const known = knownOf(role, members);
     const later = role === 'acceptor' ? laterOf(members) : undefined;
-    if (later === undefined) return known === undefined ? ofRole : matched(role, ofRole, known, endpoints.source);
+    const stray = role === 'acceptor' && members.some(namesAcceptors) ? ({ spare: 'unlisted' } as const) : {};
+    if (later === undefined)
+      return known === undefined ? ofRole : matched(role, ofRole, known, endpoints.source, stray);
     // R17: the settings, and members that are behind, may name acceptors that were removed.
     const present = later.members.map(
       ({ acceptor, address }) => [acceptor, known?.get(acceptor) ?? { address, heardBy: undefined }] as const,
     );
     return matched(role, ofRole, new Map(present), endpoints.source, { spare: 'unlisted' });
   });
+}
+
+/** An acceptor in another language may name none. */
+function namesAcceptors({ said, spare }: Member): boolean {
+  return (
+    typeof said !== 'string' && spare === undefined && said.status.links.some(({ role }) => role === ON_WIRE.acceptor)
+  );
 }
 
 /** `stray`: how an address is marked at which nobody answers, and no member is expected. */

@@ -174,10 +174,11 @@ export interface Preview {
   readonly command: string;
 }
 
-/** The ids of the two configurations of a preview. */
+/** The ids of the two configurations of a preview, and the kinds of its risks. Without `risks`, a change is made in spite of any. */
 export interface Previewed {
   readonly present: string;
   readonly successor: string;
+  readonly risks?: readonly string[] | undefined;
 }
 
 export interface ChangePreview extends Preview {

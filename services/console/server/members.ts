@@ -80,7 +80,11 @@ export function membersRoutes(setting: Setting): Routes<MembersApi> {
       right: 'operate',
       input: z.strictObject({
         wish: WISH,
-        previewed: z.strictObject({ present: CONFIGURATION, successor: CONFIGURATION }),
+        previewed: z.strictObject({
+          present: CONFIGURATION,
+          successor: CONFIGURATION,
+          risks: z.array(z.string().max(32)).max(32).optional(),
+        }),
       }),
       run: async ({ wish, previewed }) => ({ number: await makeChange(setting, wish, previewed) }),
     },

@@ -231,6 +231,14 @@ test('the preview of a move says that a log has no leader only if all proposers 
   expect(silent).toContain('Proposer 2 does not answer, and may be the leader.');
 });
 
+test('the preview of a move is red while no learner answers', () => {
+  const isRed = (one: Member): boolean =>
+    moveOf(lookAt(proposer(1, 'a'), proposer(2), one), { log: 'a', to: 2 }).risks.some(
+      ({ health, text }) => health === 'bad' && text.en.includes('no learner'),
+    );
+  expect([learner(1, { a: 4 }), { ...learner(1, {}), said: 'down' }].map(isRed)).toEqual([false, true]);
+});
+
 test('a certificate warns in its last 14 days', () => {
   expect([14, 13.9, 0].map((days) => expiryOf(days * 86_400_000, 0).health)).toEqual(['good', 'warn', 'bad']);
 });

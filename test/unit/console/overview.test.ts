@@ -9,6 +9,7 @@ import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
+import { withConfigured } from '../../../shared/view/configured.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import type { RoleName } from '../../../shared/view/endpoints.ts';
@@ -234,6 +235,15 @@ test('those that are not ready for lack of silent acceptors are not blamed', () 
   const lacking = { process: { quorumSetting: 'majority', notReady: ['acceptors: too few'] } };
   const says = { a2: silent, a3: silent, p1: lacking, l1: lacking };
   expect(titles(after({ says }))).toEqual(['acceptor 2 is not ready', 'acceptor 3 is not ready']);
+});
+
+test('something silent at the port of a further acceptor does not count in the quorum', () => {
+  const place = { role: 'acceptor', id: 4, address: 'a4', listening: true } as const;
+  const members = withConfigured([...cluster({}), { place, id: 4, said: 'timed out' }], {
+    roles: ['acceptor'],
+    source: '',
+  });
+  expect(new Live().overview(members, new Map(), START_MS).quorum).toMatchObject({ acceptors: 3, needed: 2 });
 });
 
 test('a stray open port makes no members of the ports below it', async () => {

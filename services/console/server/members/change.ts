@@ -21,13 +21,14 @@ const CHANGE_MS = 120_000;
 export async function previewChange(setting: Setting, wish: ChangeWish, signal: AbortSignal): Promise<ChangePreview> {
   const reach = await setting.reach();
   const plan = await planOf(operated(reach, setting, signal), reach, wish);
+  return previewOf(plan, wish, await outNow(setting));
+}
+
+async function outNow(setting: Setting): Promise<number[]> {
   const { members } = await setting.overview();
   // Of an acceptor that has not answered the overview yet, the plan knows more.
-  const out = members.filter(({ role, counts, word }) => role === 'acceptor' && !counts && word !== NO_ANSWER);
-  return previewOf(
-    plan,
-    wish,
-    out.map(({ id }) => id),
+  return members.flatMap(({ role, id, counts, word }) =>
+    role === 'acceptor' && !counts && word !== NO_ANSWER ? id : [],
   );
 }
 
@@ -52,6 +53,10 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
       'ABORTED',
       'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again',
     );
+  const { risks = [] } = previewOf(plan, wish, await outNow(setting)).previewed;
+  // "Weaker" is told only while nothing worse is.
+  if (risks.some((kind) => kind !== 'weaker' && previewed.risks?.includes(kind) === false))
+    throw new SynodError('ABORTED', 'the change has a risk that its preview did not show: preview it again');
   return (await acceptors.change(plan)).number;
 }
 
@@ -75,7 +80,7 @@ export function previewOf(plan: Plan, wish: ChangeWish, out: readonly number[]):
     before: sideOf(present, [...silentNow, ...out]),
     after: sideOf(successor, outThen(withOut)),
     command: commandOf(wish),
-    previewed: { present: present.id, successor: successor.id },
+    previewed: { present: present.id, successor: successor.id, risks: risksOf(withOut).map(({ kind }) => kind) },
   };
 }
 

@@ -1,5 +1,6 @@
 /** Previews and makes the move of a leader, with the code of `synodctl leader move`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
+import { votersOf } from '../../../../shared/view/deciding.ts';
 import { gather } from '../../../../shared/view/gather.ts';
 import { laterOf } from '../../../../shared/view/later.ts';
 import { askToLead } from '../../../../shared/view/leader.ts';
@@ -47,10 +48,23 @@ export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
         '已选定的值、接受者及其能容忍的失效都保持不变。',
       ),
     ],
-    risks: risksOf(target, mayLead, heard),
+    risks: [...learnerRisks(members, to), ...risksOf(target, mayLead, heard)],
     command: `synodctl leader move ${quoted(log)} ${to}`,
     previewed: { from, number: laterOf(members)?.number ?? 1 },
   };
+}
+
+function learnerRisks(members: readonly Member[], to: number): Told[] {
+  const learners = members.filter(({ place, absent }) => place.role === 'learner' && absent !== 'not asked');
+  const areSilent = learners.length > 0 && learners.every(({ said }) => typeof said === 'string');
+  if (!areSilent && !votersOf(members).proposers.some(({ id, lacksLearner }) => id === to && lacksLearner)) return [];
+  return [
+    verdict(
+      'bad',
+      `Proposer ${to} reaches no learner. A new leader needs one, so afterwards the log takes no values until one is back.`,
+      `提议者 ${to} 联系不到学习者。新的领导者需要学习者，所以迁移之后，在学习者恢复之前该日志不接收值。`,
+    ),
+  ];
 }
 
 /** Resolves with the new leader. Proposers take no condition, so a change between this check and the move goes unnoticed. */
