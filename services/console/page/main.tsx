@@ -150,8 +150,10 @@ async function signInByAddress(): Promise<void> {
   for (let tries = 1; ; tries++) {
     const failure = await signIn(given).then(() => undefined, failureOf);
     if (failure === undefined) return;
-    if (isFinal(failure) || tries === SIGN_IN_TRIES)
-      return notify(t('The link did not sign you in', '未能通过链接登录'), failure, false);
+    if (isFinal(failure) || tries === SIGN_IN_TRIES) {
+      notify(t('The link did not sign you in', '未能通过链接登录'), failure, false);
+      return;
+    }
     await new Promise((resolve) => setTimeout(resolve, SIGN_IN_AGAIN_MS));
   }
 }

@@ -1,4 +1,5 @@
 /** The console's server: the files of the page, the probes, and the requests of `api/`. See docs/console/security.md. */
+import { setMaxListeners } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage, ServerResponse } from 'node:http';
 import { join } from 'node:path';
@@ -82,6 +83,8 @@ export async function startConsole(options: ConsoleOptions): Promise<RunningCons
   const { host = HOST, patienceMs = PATIENCE_MS, https, env, recording, processes, log } = options;
   const rights = recording === undefined ? options.rights : [];
   const stop = new AbortController();
+  // Many requests may listen at once; `LIMITS` bounds them.
+  setMaxListeners(0, stop.signal);
   const undos: (() => Promise<unknown>)[] = [];
   const { reach, source, name } = await sourceOf(options);
   const onStop: Setting['onStop'] = (undo) => void undos.push(undo);

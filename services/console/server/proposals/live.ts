@@ -174,7 +174,7 @@ class Following {
           ...(changed ?? reach).endpoints.of('acceptor'),
           ...reach.endpoints.places.filter(({ role }) => role !== 'acceptor'),
         ];
-        if (!signal.aborted) this.roster.keepOnly(places);
+        if (!this.#stop.signal.aborted) this.roster.keepOnly(places);
         const tried = Promise.all(places.map((place) => this.#try(place, reach)));
         const [records] = await Promise.all([
           this.#histories(reach),

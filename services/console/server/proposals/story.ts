@@ -47,7 +47,10 @@ export class Steps extends Map<string, Traced> {
 
   /** `of`: tells steps of one kind at one member apart; default: the ballot. */
   add(event: Traced, of = event.ballot === undefined ? '' : formatBallot(event.ballot)): void {
-    const key = stepKey(event.member, stepOf(event), of, event.kind === 'received' ? event.peer : undefined);
+    const kind = stepOf(event);
+    // Only a damaged recording has such an event here.
+    if (kind === undefined) return;
+    const key = stepKey(event.member, kind, of, event.kind === 'received' ? event.peer : undefined);
     if (this.has(key)) return;
     if (this.size < STEPS_MAX) this.set(key, event);
     else this.isCut = true;
