@@ -93,6 +93,18 @@ test('an fsync that did not release the vote is not drawn', () => {
   expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, vote 4');
 });
 
+test('a damaged event that is not a step is left out', () => {
+  const drafts = write(7).map(([ms, member, kind, fields]): Draft => {
+    return [
+      ms,
+      member,
+      kind,
+      kind === 'synced' && member === A1 ? { ...fields, message: 'heartbeat' } : (fields ?? {}),
+    ];
+  });
+  expect(laneOf(newest(sourceOf(eventsOf(drafts))), A1)).toBe('accept 2, vote 4');
+});
+
 test('phase 1 belongs to the proposal that waited for it, and not to the next', () => {
   const next = write(1).map(([ms, ...rest]): Draft => [ms - 60, ...rest]);
   const source = sourceOf(eventsOf([[0, P1, 'leader', { ballot, word: 'taken' }], ...write(0), ...next]));

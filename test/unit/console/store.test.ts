@@ -151,6 +151,12 @@ test('values that are cut off, too deep or too long are shown in part, and say s
   expect(shown('x'.repeat(70_000)).draft).toBeUndefined();
 });
 
+test('the limit for a text counts its escapes', () => {
+  const { text, isCut } = shown('\u202e'.repeat(65_000), 'text');
+  expect([text.length < 80_000, isCut]).toEqual([true, true]);
+  expect(shown('a'.repeat(65_000), 'text').isCut).toBe(false);
+});
+
 test('JSON keeps its large numbers, and what a text field would change is edited in hex', () => {
   expect(shown('{"id":12345678901234567890,"a":[],"b":"\\",{"}').text).toBe(
     '{\n  "id": 12345678901234567890,\n  "a": [],\n  "b": "\\",{"\n}',

@@ -1,4 +1,5 @@
 /** How the feeds of this view stay up to date. */
+import { hash } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { StoreClient } from '../../../../shared/client/store/client.ts';
 import { spanOf } from '../../../../shared/client/store/keys.ts';
@@ -25,9 +26,10 @@ export async function* live<T>({ stamp, look, everyMs = LOOK_MS }: Looking<T>, s
     const now = await stamp();
     const value = now === stamped ? undefined : await look();
     const tookMs = performance.now() - start;
-    const json = value === undefined ? sent : JSON.stringify(value);
-    if (value !== undefined && json !== sent) yield value;
-    [stamped, sent] = [now, json];
+    // A feed keeps only a digest, because there may be many, each with a large value.
+    const digest = value === undefined ? sent : hash('sha256', JSON.stringify(value));
+    if (value !== undefined && digest !== sent) yield value;
+    [stamped, sent] = [now, digest];
     await sleep(Math.max(everyMs - tookMs, Math.min(REST * tookMs, REST_MS_MAX)), undefined, { signal });
   }
 }

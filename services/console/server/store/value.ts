@@ -9,7 +9,7 @@ import type { Draft, Field, Form, Version } from '../../api/store.ts';
 import { bufferOf } from './bytes.ts';
 import { kubernetesOf } from './kubernetes.ts';
 
-/** Characters that are shown. */
+/** About so many characters are shown. */
 const SHOWN_MAX = 65_536;
 const HEX_BYTES_MAX = 8_192;
 const ROW_BYTES = 16;
@@ -55,8 +55,14 @@ function jsonOf(text: string | undefined): unknown {
   }
 }
 
-function cut(text: string): Pick<Version, 'text' | 'isCut'> {
-  return { text: text.slice(0, SHOWN_MAX).replaceAll(/[^\t\n]+/g, showLine), isCut: text.length > SHOWN_MAX };
+/** Piece by piece, because an escape is several times as long as its character. */
+function cut(whole: string): Pick<Version, 'text' | 'isCut'> {
+  let text = '';
+  for (const [piece] of whole.matchAll(/[^]{1,1024}/gu)) {
+    if (text.length >= SHOWN_MAX) return { text, isCut: true };
+    text += piece.replaceAll(/[^\t\n]+/g, showLine);
+  }
+  return { text, isCut: false };
 }
 
 /** Token by token: parsing would round large numbers, and drop repeated names. It stops once there is too much to show. */
@@ -67,7 +73,7 @@ function indented(json: string): string {
     text += token === ':' ? ': ' : token;
     if (token === '{' || token === '[') depth++;
     if (['{', '[', ','].includes(token)) text += `\n${'  '.repeat(depth)}`;
-    if (text.length > SHOWN_MAX) break;
+    if (text.length > 2 * SHOWN_MAX) break;
   }
   return text;
 }
