@@ -82,7 +82,7 @@ export function memberIn(look: Look, name: string, at?: string): MemberDetail | 
   };
 }
 
-/** Who can vote is as the overview says. Undefined where the members report no quorum system, or several, or it is not known yet who can vote. */
+/** Takes the voting acceptors from the overview. Undefined until it knows them, and if the members report no quorum system, or several. */
 export function standingOf({ members, overview }: Heard): Standing | undefined {
   const { ids, quorum: system } = votersOf(members);
   const isOpen = overview.members.some(
