@@ -1,4 +1,5 @@
 /** The calls of one connection, as far as its caller sends: from header blocks and data to whole requests, within the windows. */
+import { BusyMap } from '../base/busy-map.ts';
 import type { Answers } from './answers.ts';
 import { Call } from './call.ts';
 import type { Carrier, Route } from './call.ts';
@@ -67,7 +68,7 @@ const GRPC = /^application\/grpc($|[+;])/;
 const NO_ROUTE: Route = { kind: 'single', handle: () => undefined };
 
 export class Requests {
-  readonly calls = new Map<number, Call>();
+  readonly calls = new BusyMap<Call>();
   /** The greatest stream that the caller has used. */
   lastStream = 0;
   /** Milliseconds of `performance.now()` when the last bytes came. */
@@ -150,7 +151,7 @@ export class Requests {
       receiveWindow: limits.streamWindowBytes,
     });
     call.hasEnded = hasEnded;
-    this.calls.set(stream, call);
+    this.calls.add(stream, call);
     const isGrpc = GRPC.test(headers.contentType);
     if (headers.method !== 'POST' || !isGrpc) call.httpStatus = headers.method === 'POST' ? '415' : '405';
     const refusal = call.httpStatus === undefined ? refusalOf(headers, route) : undefined;

@@ -9,7 +9,7 @@ import { ROOT, filesOf, importsOf, isTypeScript } from './source.ts';
 /** Which shared rooms a room may import. What is not named here may not be. */
 const BELOW: Readonly<Record<string, readonly string[]>> = {
   base: [],
-  'grpc-server': [],
+  'grpc-server': ['base'],
   paxos: ['base'],
   machine: ['base'],
   ports: ['paxos', 'machine', 'base'],

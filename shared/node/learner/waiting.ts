@@ -1,4 +1,5 @@
 /** Callers that wait until a log is applied up to a slot: reads and session tables (limited, R14), and subscribers. */
+import { BusyMap } from '../../base/busy-map.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 
@@ -21,7 +22,8 @@ export class Waiting {
   readonly #max: number;
   readonly #waiters = new Map<string, Set<Waiter>>();
   /** The waiters that hold a place, the oldest first. */
-  readonly #placed = new Set<Waiter>();
+  readonly #placed = new BusyMap<Waiter>();
+  #lastWaiter = 0;
   readonly #listeners = new Map<string, Set<() => void>>();
   #count = 0;
   #refused = 0;
@@ -54,7 +56,7 @@ export class Waiting {
         'RESOURCE_EXHAUSTED',
         `${String(this.#count)} reads wait here and reads.waiting.max is ${String(this.#max)}; try again later or at another learner`,
       );
-      const [oldest] = this.#placed;
+      const [oldest] = this.#placed.values();
       if (oldest === undefined || oldest.log === log || this.#clock.now() - oldest.since < PATIENCE_MS) throw full;
       oldest.end(full);
     }
@@ -72,17 +74,18 @@ export class Waiting {
    */
   until(log: string, next: number, ms: number, wanted: boolean, hasPlace = false): Promise<boolean> {
     return new Promise((resolve, reject) => {
+      const number = ++this.#lastWaiter;
       const end: Waiter['end'] = (result) => {
         cancel?.();
         remove(this.#waiters, log, waiter);
-        this.#placed.delete(waiter);
+        this.#placed.delete(number);
         if (typeof result === 'boolean') resolve(result);
         else reject(result);
       };
       const cancel = Number.isFinite(ms) ? this.#clock.after(ms, end.bind(undefined, false)) : undefined;
       const waiter: Waiter = { log, next, since: this.#clock.now(), wanted, end };
       add(this.#waiters, log, waiter);
-      if (hasPlace) this.#placed.add(waiter);
+      if (hasPlace) this.#placed.add(number, waiter);
     });
   }
 

@@ -1,4 +1,5 @@
 /** Proposals on their way into the machine, and the callers that wait for their answers. */
+import { BusyMap } from '../../base/busy-map.ts';
 import { SynodError } from '../../base/errors.ts';
 import { Shares } from '../../base/shares.ts';
 import { isStoreLog } from '../../machine/stores.ts';
@@ -91,7 +92,7 @@ export interface IntakePorts {
 
 export class Intake {
   readonly #ports: IntakePorts;
-  readonly #callers = new Map<number, Caller>();
+  readonly #callers = new BusyMap<Caller>();
   #next = 1;
 
   constructor(ports: IntakePorts) {
@@ -108,7 +109,7 @@ export class Intake {
     const { log, entry, retry, timeoutMs } = demand;
     const { pacing } = this.#ports;
     const token = this.#next++;
-    this.#callers.set(token, caller);
+    this.#callers.add(token, caller);
     const source = demand.origin?.source ?? '';
     if (pacing?.holds(log, source, entry.length) === true)
       pacing.add({
@@ -175,7 +176,7 @@ export class Intake {
   move(log: string, to: number): { token: number; answer: Promise<Answer> } {
     const token = this.#next++;
     const answer = new Promise<Answer>((resolve) => {
-      this.#callers.set(token, {
+      this.#callers.add(token, {
         onAnswer: (_token, said) => {
           resolve(said);
         },

@@ -1,4 +1,5 @@
 /** Proposals that this proposer gave to another one, which leads their log or may come to. */
+import { BusyMap } from '../../base/busy-map.ts';
 import type { Forward, Forwarded, ForwardedProgress } from '../peers.ts';
 import { tell } from './proposals.ts';
 import { note, type Context, type Proposal } from './types.ts';
@@ -20,7 +21,7 @@ const KEPT_TIMEOUTS = 10;
 export class Forwarding {
   readonly #ctx: Context;
   /** By the number that each sending has for the peer. */
-  readonly #outgoing = new Map<number, Outgoing>();
+  readonly #outgoing = new BusyMap<Outgoing>();
   /** Others do not know where the numbers begin, so nobody can answer in the place of a peer. */
   #nextId: number | undefined;
 
@@ -45,7 +46,7 @@ export class Forwarding {
       timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
       progress: proposal.progress,
     };
-    this.#outgoing.set(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now });
+    this.#outgoing.add(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now });
     // R15: until the peer answers, it may have proposed it.
     proposal.sent = true;
     proposal.rounds++;
@@ -75,7 +76,7 @@ export class Forwarding {
   /** Takes proposals back from peers. They may have been proposed there, so they go on as retries. */
   takeBack(which: (outgoing: Outgoing) => boolean): Proposal[] {
     const back: Proposal[] = [];
-    for (const [id, outgoing] of this.#outgoing) {
+    for (const [id, outgoing] of this.#outgoing.entries()) {
       if (!which(outgoing)) continue;
       this.#outgoing.delete(id);
       if (outgoing.proposal.done) continue;

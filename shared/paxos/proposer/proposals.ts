@@ -37,7 +37,7 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
     earlierSlot: -1,
     rounds: 0,
   };
-  ctx.pending.set(token, proposal);
+  ctx.pending.add(token, proposal);
   ctx.pendingBytes += proposal.entry.length;
   ctx.shares.count(proposal, ctx.options.hasReserve(proposal.log), 1);
   if (isWatched) ctx.watched++;

@@ -1,4 +1,5 @@
 /** What the parts of a proposer share: its options, events and effects, and the context of the present step. */
+import { BusyMap } from '../../base/busy-map.ts';
 import { LIMITS } from '../../base/limits.ts';
 import { ballotIn, CLASSIC, ownedBy, type Ballot, type Owner } from '../ballot.ts';
 import type { FromAcceptor, Rejected, ToAcceptor } from '../messages.ts';
@@ -244,7 +245,7 @@ export interface Context {
   /** This proposer is shutting down: it takes nothing new, and leads only what no other proposer can lead. */
   isDraining: boolean;
   /** Proposals that wait for their answer, by token. */
-  readonly pending: Map<number, Proposal>;
+  readonly pending: BusyMap<Proposal>;
   /** Their bytes. */
   pendingBytes: number;
   /** How many of them, and of their bytes, each caller has. */
@@ -275,7 +276,7 @@ export function createContext(
     usedRounds: new Rounds(),
     down: 0,
     isDraining: false,
-    pending: new Map(),
+    pending: new BusyMap(),
     pendingBytes: 0,
     shares: new CallerShares(),
     watched: 0,

@@ -12,6 +12,7 @@ import type {
   handleUnaryCall,
   sendUnaryData,
 } from '@grpc/grpc-js';
+import { BusyMap } from '../../base/busy-map.ts';
 import { InvariantError } from '../../base/assert.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { Shares } from '../../base/shares.ts';
@@ -92,7 +93,8 @@ export class Guard {
   /** Members' calls need no places, so that clients cannot shut members out. */
   readonly #places: { readonly calls: Places; readonly streams: Places };
   /** Unary calls whose handlers are at work, with what answers each. */
-  readonly #calls = new Map<CallContext, (error: unknown) => void>();
+  readonly #calls = new BusyMap<{ readonly context: CallContext; readonly answer: (error: unknown) => void }>();
+  #lastCall = 0;
   /** What callers without a place of their own ask for: members need not wait for it. */
   readonly #slices = new Slices();
   /** Streams with a message that waits for its turn, and the line in which it does. */
@@ -129,10 +131,11 @@ export class Guard {
       const { caller, place, memory } = admitted;
       const answer = this.#answerOnce(call, callback);
       const context = new CallContext(call, answer.deadline, caller);
-      this.#calls.set(context, answer);
+      const number = ++this.#lastCall;
+      this.#calls.add(number, { context, answer });
       const finish = (error: unknown, value?: Res): void => {
         // The place is given back when the work ends, not when the caller goes: a flood of cancelled calls is held too.
-        this.#calls.delete(context);
+        this.#calls.delete(number);
         memory.giveBack();
         if (place !== undefined) this.#places.calls.giveBack(place);
         this.#options.onHandled?.(call, caller, error);
@@ -203,12 +206,12 @@ export class Guard {
   drain(): void {
     this.#draining = true;
     for (const context of [...this.#streams]) context.fail(stopping());
-    for (const context of [...this.#calls.keys()]) context.stop();
+    for (const { context } of [...this.#calls.values()]) context.stop();
   }
 
   /** Answers the calls in progress, which have had their time. */
   cutOff(): void {
-    for (const answer of this.#calls.values()) answer(stopping());
+    for (const { answer } of this.#calls.values()) answer(stopping());
   }
 
   /** Answers at most once, at the latest at the deadline. */
