@@ -7,12 +7,27 @@ import type { Passed, Row } from '../machine/state-machine.ts';
 import { Changes, merge } from './changes.ts';
 import type { Rows, RowSnapshot } from './rows.ts';
 
+/** How many rows are kept after they were read from disk, and the bytes of the largest, with its key. */
+const KEPT = { rows: 8_192, bytes: 1_024 };
+
 export class RowBuffer {
   readonly #rows: Rows;
   /** Changes since the last transaction began. */
   #fresh = new Changes();
   /** The changes of the transaction that is being committed. They are read from here until it is done. */
   #leaving = new Changes();
+  /** Rows as they were read from disk, by the texts of their keys; null for one that is not there. */
+  readonly #kept = new Map<string, Uint8Array | null>();
+
+  /**
+   * The same rows for the reads of clients, which ask for the same ones again and again: small rows that `get` finds on disk are kept in
+   * memory. Only for rows that change through `put` alone. Commands read the disk, and so notice damage to it.
+   */
+  readonly cached: Pick<RowBuffer, 'get' | 'range' | 'pass'> = {
+    get: (key) => this.#getAndKeep(key),
+    range: (from, below) => this.range(from, below),
+    pass: (from, below, most) => this.pass(from, below, most),
+  };
 
   constructor(rows: Rows) {
     this.#rows = rows;
@@ -25,13 +40,27 @@ export class RowBuffer {
 
   /** Writes a row, or removes it if the value is undefined. Neither key nor value may change afterwards. */
   put(key: Uint8Array, value: Uint8Array | undefined): void {
-    this.#fresh.put(key, value);
+    const text = textOfBytes(key);
+    this.#kept.delete(text);
+    this.#fresh.put(key, value, text);
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
     const text = textOfBytes(key);
     const change = this.#fresh.get(text) ?? this.#leaving.get(text);
     return change === undefined ? this.#rows.get(key) : change.value;
+  }
+
+  #getAndKeep(key: Uint8Array): Uint8Array | undefined {
+    const text = textOfBytes(key);
+    const kept = this.#kept.get(text);
+    if (kept !== undefined) return kept ?? undefined;
+    const change = this.#fresh.get(text) ?? this.#leaving.get(text);
+    if (change !== undefined) return change.value;
+    const value = this.#rows.get(key);
+    if (this.#kept.size >= KEPT.rows) this.#kept.clear();
+    if (key.length + (value?.length ?? 0) <= KEPT.bytes) this.#kept.set(text, value ?? null);
+    return value;
   }
 
   /** Rows with from ≤ key < below, ascending. Finish or leave the loop before anything else reads or writes. */

@@ -8,11 +8,15 @@ import type { Change } from './rows.ts';
 /** What a change needs in memory beyond its key and value, roughly. */
 const CHANGE_BYTES = 200;
 
-interface Entry {
+export interface TextChange extends Change {
   /** The key as text: nothing else is looked up or compared as fast. */
   readonly text: string;
-  readonly key: Uint8Array;
-  readonly value: Uint8Array | undefined;
+}
+
+interface Entry extends TextChange {
+  value: Uint8Array | undefined;
+  /** It is in a run, and a range may hold it: so it does not change any more. */
+  isSorted: boolean;
 }
 
 /** How much longer than the next one a run is at least. */
@@ -26,12 +30,13 @@ export class Changes {
    * one and asks for the order again.
    */
   #runs: Entry[][] = [];
-  /** Those that came since somebody asked for an order, by their texts. */
-  #unsorted = new Map<string, Entry>();
+  /** Those that came since somebody asked for an order, and the greatest of their texts. */
+  #unsorted: Entry[] = [];
+  #greatest = '';
   bytes = 0;
 
   /** All changes, in no particular order. */
-  get all(): readonly Change[] {
+  get all(): readonly TextChange[] {
     return [...this.#byText.values()];
   }
 
@@ -47,15 +52,17 @@ export class Changes {
     return this.#byText.get(text);
   }
 
-  put(key: Uint8Array, value: Uint8Array | undefined): void {
-    const text = textOfBytes(key);
+  put(key: Uint8Array, value: Uint8Array | undefined, text = textOfBytes(key)): void {
     const known = this.#byText.get(text);
-    const entry = { text, key: known?.key ?? key, value };
-    this.#byText.set(text, entry);
     this.bytes += (value?.length ?? 0) - (known?.value?.length ?? 0);
-    if (known === undefined) this.bytes += key.length + CHANGE_BYTES;
-    if (known === undefined || this.#unsorted.has(text)) this.#unsorted.set(text, entry);
-    else this.#replace(entry);
+    if (known === undefined) {
+      const entry = { text, key, value, isSorted: false };
+      this.#byText.set(text, entry);
+      this.#unsorted.push(entry);
+      if (text > this.#greatest) this.#greatest = text;
+      this.bytes += key.length + CHANGE_BYTES;
+    } else if (known.isSorted) this.#replace({ text, key: known.key, value, isSorted: true });
+    else known.value = value;
   }
 
   /** These rows with the changes of from ≤ key < below as they are now, ascending. Without `below`, to the last one. */
@@ -76,9 +83,10 @@ export class Changes {
 
   /** What each run has of this range, if anything. */
   #between(from: Uint8Array, below: Uint8Array | undefined): readonly Entry[][] {
-    const runs = this.#inOrder();
-    if (runs.length === 0) return runs;
+    if (this.#byText.size === 0) return [];
     const [first, end] = [textOfBytes(from), below === undefined ? undefined : textOfBytes(below)];
+    // After each command, a store looks for leases that are due. Their rows come after those of its keys, which need no order for that.
+    const runs = this.#greatest < first ? this.#runs : this.#inOrder();
     return runs
       .map((run) => run.slice(lowerBound(run, first), end === undefined ? run.length : lowerBound(run, end)))
       .filter((run) => run.length > 0);
@@ -86,6 +94,7 @@ export class Changes {
 
   /** Whatever goes through a range keeps the earlier one. */
   #replace(entry: Entry): void {
+    this.#byText.set(entry.text, entry);
     for (const run of this.#runs) {
       const at = lowerBound(run, entry.text);
       if (run[at]?.text !== entry.text) continue;
@@ -95,9 +104,11 @@ export class Changes {
   }
 
   #inOrder(): readonly Entry[][] {
-    if (this.#unsorted.size === 0) return this.#runs;
-    let latest = [...this.#unsorted.values()].sort(byText);
-    this.#unsorted = new Map();
+    if (this.#unsorted.length === 0) return this.#runs;
+    let latest = this.#unsorted.sort(byText);
+    for (const entry of latest) entry.isSorted = true;
+    this.#unsorted = [];
+    this.#greatest = '';
     for (
       let run = this.#runs.at(-1);
       run !== undefined && run.length < LONGER * latest.length;

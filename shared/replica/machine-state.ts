@@ -51,8 +51,8 @@ export class MachineState {
     const difference = new RowSum();
     let left = READ_AT_ONCE;
     const { changes } = draft;
-    for (const { key, value } of changes) {
-      const before = draft.before(key);
+    for (const { key, value, text } of changes) {
+      const before = draft.before(key, text);
       if (before !== undefined) difference.remove({ key, value: before });
       if (value !== undefined) difference.add({ key, value });
       if (left-- > 0) continue;
@@ -258,7 +258,7 @@ class Draft implements WritableRows {
   }
 
   /** The row as it was before the command. */
-  before(key: Uint8Array, text = textOfBytes(key)): Uint8Array | undefined {
+  before(key: Uint8Array, text: string): Uint8Array | undefined {
     const known = this.#read.get(text);
     if (known !== undefined || this.#read.has(text)) return known;
     const value = this.#rows.get(key);

@@ -357,7 +357,7 @@ export class LearnerStore {
    * FAILED_PRECONDITION if the log is stopped; otherwise the errors of `read`.
    */
   view<T>(log: string, read: (rows: ReadableRows) => T): T {
-    return this.#reading(log, ({ number }) => read(new LogRows(this.#buffer, log, number)));
+    return this.#reading(log, ({ number }) => read(new LogRows(this.#buffer.cached, log, number)));
   }
 
   /** The same rows, whatever is applied later. */
