@@ -30,7 +30,7 @@ import type {
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { RefusedError } from '../../shared/node/proposer/intake.ts';
 import type { Intake, OnProgress, Origin, ProposalRoom } from '../../shared/node/proposer/intake.ts';
-import type { OwnSessions } from '../../shared/node/proposer/own-sessions.ts';
+import type { OwnAnswer, OwnSessions } from '../../shared/node/proposer/own-sessions.ts';
 import type { NewLogs } from './new-logs.ts';
 
 /** What unary calls and streams of clients have in common. */
@@ -233,7 +233,7 @@ export class Propose {
         retry ? 'unknown' : 'none',
       );
     const own = bytesEqual(chosen.entry, entry);
-    return { ...this.#responseOf(log, chosen, client, 0, 0), ...wayOf(protocol, chosen), payload: value.payload, own };
+    return { ...this.#responseOf(demand, chosen, { client, session: 0, sequence: 0 }), payload: value.payload, own };
   }
 
   /** All who wait for a decree hear of it at once, and each answer has a copy of its value, however short the request was. */
@@ -254,7 +254,7 @@ export class Propose {
     const entry = encodeEntry({ kind: 'command', client, session, sequence, acknowledged, payload });
     const asked = { log, entry, protocol, retry, timeoutMs, origin } as const;
     const chosen = this.#chosen(await this.#ports.intake.ask(asked, onProgress));
-    return { ...this.#responseOf(log, chosen, client, session, sequence), ...wayOf(protocol, chosen) };
+    return this.#responseOf(demand, chosen, place);
   }
 
   async #unnamed(
@@ -273,9 +273,7 @@ export class Propose {
       protocol === 'fast' ? 'fast' : 'multi',
       origin,
     );
-    const { answer, client, session, sequence } = own;
-    const chosen = this.#chosen(answer);
-    return { ...this.#responseOf(log, chosen, client, session, sequence), ...wayOf(protocol, chosen) };
+    return this.#responseOf(demand, this.#chosen(own.answer), own);
   }
 
   /** Throws RefusedError if the proposal was refused. */
@@ -284,7 +282,11 @@ export class Propose {
     throw new RefusedError(answer, answer.leader === undefined ? undefined : this.#ports.addressOf(answer.leader));
   }
 
-  #responseOf(log: string, chosen: Chosen, client: string, session: number, sequence: number): ProposeResponse {
+  #responseOf(
+    { log, protocol }: ProposeDemand,
+    chosen: Chosen,
+    { client, session, sequence }: Omit<OwnAnswer, 'answer'>,
+  ): ProposeResponse {
     const { slot, ballot, leader } = chosen;
     return {
       log,
@@ -296,8 +298,8 @@ export class Propose {
       client: bytesOf(client, ID_BYTES, 'client'),
       session,
       sequence,
-      path: Path.PATH_UNSPECIFIED,
-      rounds: 0,
+      path: protocol === 'fast' ? PATHS[chosen.path ?? 'classic'] : Path.PATH_UNSPECIFIED,
+      rounds: chosen.rounds ?? 0,
       leaderAddress: leaderElsewhere(leader, this.#ports),
     };
   }
@@ -320,12 +322,6 @@ export function leaderElsewhere(
 }
 
 const PATHS = { fast: Path.PATH_FAST, recovered: Path.PATH_RECOVERED, classic: Path.PATH_CLASSIC } as const;
-
-/** How a FAST proposal was chosen, and how many ballots any proposal took. */
-function wayOf(protocol: ProposeDemand['protocol'], chosen: Chosen): Pick<ProposeResponse, 'path' | 'rounds'> {
-  const path = protocol === 'fast' ? PATHS[chosen.path ?? 'classic'] : Path.PATH_UNSPECIFIED;
-  return { path, rounds: chosen.rounds ?? 0 };
-}
 
 /** Any client may have proposed the entry. If its bytes cannot be decoded, it is no decree, and the caller made no mistake. */
 function readable(bytes: Uint8Array): ReturnType<typeof decodeEntry> | undefined {

@@ -11,7 +11,8 @@ import { readHistoryRequest } from '../../shared/wire/codec/history.ts';
 import { readFinish } from '../../shared/wire/codec/peers.ts';
 import type { FinishRequest, FinishResponse } from '../../shared/wire/gen/synod/v1/peer_service.ts';
 import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.ts';
-import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { busy } from '../../shared/wire/encoded.ts';
+import { ProposeResponse, ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { raw, served } from '../../shared/wire/raw.ts';
 import { proposerActivity } from './metrics.ts';
 import type { ProposerNode } from '../../shared/node/proposer/node.ts';
@@ -22,6 +23,7 @@ import type { Propose } from './propose.ts';
 import { logsResponse, statusResponse } from './status.ts';
 import type { StatusParts } from './status.ts';
 
+const CLIENT_DEFINITION = { ...ProposerServiceService, propose: busy(ProposerServiceService.propose, ProposeResponse) };
 const BOTH_WAYS = { requestStream: true, responseStream: true } as const;
 const PEER_DEFINITION = {
   ...served(PeerServiceService),
@@ -49,7 +51,7 @@ function proposerService({ host, node, propose, streams, status }: ServiceParts)
     ...statusResponse(status()),
     activity: await proposerActivity(host.metrics),
   }));
-  return service(served(ProposerServiceService), {
+  return service(served(CLIENT_DEFINITION), {
     propose: decoded((request, call) => propose.propose(request, call)),
     proposeWithProgress: (request, stream, call) => propose.proposeWithProgress(request, stream, call),
     openSession: decoded((request, call) => propose.openSession(request, call)),

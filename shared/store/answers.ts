@@ -6,7 +6,7 @@ import { compareBytes } from '../base/batch.ts';
 import { partitionPoint } from '../base/search.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest, RequestOp } from '../wire/gen-store/etcd/rpc.ts';
+import type { PutRequest, RangeRequest, RequestOp } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
 import { boundsOf, eachKey, stateOf } from './reading.ts';
 import type { AnswerRows, Bounds, Found } from './reading.ts';
@@ -154,6 +154,11 @@ export class Answers {
   }
 }
 
+/** The answer to a put, or the value that it copies. */
+export function bytesOfPut(rows: ReadableRows, { key, prevKv, ignoreValue }: PutRequest): number {
+  return prevKv || ignoreValue ? sizeOfKey(key, stateOf(rows, key)?.size ?? 0) : 0;
+}
+
 /** The answers to these operations, at most, with the values that they copy. */
 export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly RequestOp[]): Steps<Size> {
   let bytes = 0;
@@ -162,8 +167,8 @@ export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly Requ
   const written: Written[] = [];
   for (const { request } of ops) {
     if (request?.$case !== 'requestPut') continue;
-    const { key, value, prevKv, ignoreValue } = request.value;
-    if (prevKv || ignoreValue) bytes += sizeOfKey(key, stateOf(rows, key)?.size ?? 0);
+    const { key, value, ignoreValue } = request.value;
+    bytes += bytesOfPut(rows, request.value);
     if (!ignoreValue) written.push({ key, size: sizeOfKey(key, value.length) });
   }
   const writtenIn = sizesWithin(written);

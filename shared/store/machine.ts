@@ -8,7 +8,7 @@ import { AlarmRequest_AlarmAction, AlarmType, RangeRequest, RangeResponse } from
 import type { AlarmMember, AlarmRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
 import { Command, Outcome } from '../wire/gen-store/synod/store/v1/store.ts';
 import type { Request, Result } from '../wire/gen-store/synod/store/v1/store.ts';
-import { Answers, sizeOf } from './answers.ts';
+import { Answers, bytesOfPut, sizeOf } from './answers.ts';
 import { compact, sweep } from './compaction.ts';
 import { Refusal } from './errors.ts';
 import { readHead, writeHead } from './head.ts';
@@ -233,7 +233,7 @@ function* changeKeys({ rows, head, answers }: State, request: KeyChange): Steps<
   const writing = new Writing(looked, head);
   let response: Response;
   if (request.$case === 'put') {
-    answers.take(yield* sizeOf(rows, head.revision, [{ request: { $case: 'requestPut', value: request.value } }]));
+    answers.take({ bytes: bytesOfPut(rows, request.value), deleted: 0 });
     response = { $case: 'put', value: put(writing, request.value) };
   } else if (request.$case === 'deleteRange') {
     const { rangeEnd, prevKv } = request.value;

@@ -61,6 +61,12 @@ export function* range(
   return { header: revisionHeader(now.revision), kvs, more: found.length > limit, count: BigInt(count) };
 }
 
+/** Whether the request asks for one key as it is now, with its value and nothing else. Most reads do. */
+export function isPlainGet(request: RangeRequest): boolean {
+  const { rangeEnd, revision, keysOnly, countOnly } = request;
+  return rangeEnd.length === 0 && revision === 0n && !keysOnly && !countOnly && !hasFilters(request);
+}
+
 function revisionOf(wanted: bigint, { revision, compacted }: Readable): number {
   if (wanted > revision) throw new Refusal('mvcc: required revision is a future revision');
   const at = wanted <= 0n ? revision : Number(wanted);

@@ -5,16 +5,16 @@ import { DELETED_MAX } from '../../../shared/store/answers.ts';
 import { checkPut, checkRange, checkTxn, requireKey } from '../../../shared/store/checks.ts';
 import { isSwept } from '../../../shared/store/compaction.ts';
 import { Refusal } from '../../../shared/store/errors.ts';
-import { range } from '../../../shared/store/range.ts';
-import { boundsOf, keyAfterRows } from '../../../shared/store/reading.ts';
+import { isPlainGet, range } from '../../../shared/store/range.ts';
+import { boundsOf, find, keyAfterRows } from '../../../shared/store/reading.ts';
 import { isReadOnly, txn } from '../../../shared/store/txn.ts';
-import { KVService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { busy } from '../../../shared/wire/encoded.ts';
+import { KVService, PutResponse, RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
   DeleteRangeRequest,
   DeleteRangeResponse,
   RangeRequest,
   TxnRequest,
-  TxnResponse,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { served } from '../../../shared/wire/raw.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
@@ -25,15 +25,18 @@ import { streamRange } from './range-stream.ts';
 /** Operations of one transaction, as in etcd. */
 const OPS_MAX = 128;
 
+const DEFINITION = {
+  ...KVService,
+  range: busy(KVService.range, RangeResponse),
+  put: busy(KVService.put, PutResponse),
+  txn: busy(KVService.txn, TxnResponse),
+};
+
 export function kvService(store: ServedStore): ServedService {
-  return service(served(KVService), {
-    range: async (request, call) => {
+  return service(served(DEFINITION), {
+    range: (request, call) => {
       checkRange(request);
-      const response = await store.read(call, request.serializable, (rows, head, permits) => {
-        permits.read(request.key, request.rangeEnd);
-        return range(rows, head, request, store.answerable(rows));
-      });
-      return { ...response, header: store.header(response.header?.revision) };
+      return isPlainGet(request) ? get(store, request, call) : getRange(store, request, call);
     },
     rangeStream: (request, stream, call) => streamRange(store, request, stream, call),
     put: async (request, call) => {
@@ -64,6 +67,28 @@ export function kvService(store: ServedStore): ServedService {
       return { header: store.header(revision) };
     },
   });
+}
+
+/** The same answer as that of `getRange`, for a fraction of the work. */
+function get(
+  store: ServedStore,
+  { key, rangeEnd, serializable }: RangeRequest,
+  call: CallContext,
+): Promise<RangeResponse> {
+  return store.look(call, serializable, (rows, head, permits) => {
+    permits.read(key, rangeEnd);
+    const found = find(store.answerable(rows), key);
+    const kvs = found === undefined ? [] : [found];
+    return { header: store.header(BigInt(head.revision)), kvs, more: false, count: BigInt(kvs.length) };
+  });
+}
+
+async function getRange(store: ServedStore, request: RangeRequest, call: CallContext): Promise<RangeResponse> {
+  const response = await store.read(call, request.serializable, (rows, head, permits) => {
+    permits.read(request.key, request.rangeEnd);
+    return range(rows, head, request, store.answerable(rows));
+  });
+  return { ...response, header: store.header(response.header?.revision) };
 }
 
 async function deleteRange(

@@ -17,6 +17,7 @@ import type { Advance } from '../../store/leases.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
 import { MEMBERS_VERSION, versionFor } from '../../store/members.ts';
 import { opsIn } from '../../store/work.ts';
+import { encoded } from '../../wire/encoded.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Budget, Result } from '../../wire/gen-store/synod/store/v1/store.ts';
 import type { Timekeeper } from './timekeeper.ts';
@@ -139,8 +140,9 @@ export class Proposals {
 
   /** `caller`: who shares places with others. Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
   submit(request: Partial<Request>, caller: string): Promise<Result> {
-    const whole = { user: '', authRevision: 0n, request: undefined, ...request };
-    const bytes = Request.encode(whole).finish();
+    const { user = '', authRevision = 0n, login } = request;
+    const whole = { user, authRevision, login, request: request.request };
+    const bytes = encoded(Request, whole);
     const isTooLarge = (size: number): boolean => size > REQUEST_BYTES_MAX;
     if (
       isTooLarge(bytes.length) &&

@@ -1,0 +1,30 @@
+/** Encoding for what is sent with every call. A new writer needs a new buffer, which costs more than the encoding of a small message. */
+import { BinaryWriter } from '@bufbuild/protobuf/wire';
+
+/** The part of a generated message that is used here. */
+interface Encoder<T> {
+  encode(message: T, writer: BinaryWriter): BinaryWriter;
+}
+
+/** A writer keeps the buffer of its longest message, so it is not used again after one above this size. */
+const KEPT_BYTES_MAX = 64 * 1024;
+
+let idle: BinaryWriter | undefined;
+
+/** The bytes of a message, in memory of their own. */
+export function encoded<T>(type: Encoder<T>, message: T): Uint8Array {
+  const writer = idle ?? new BinaryWriter();
+  // If the message cannot be encoded, the writer holds a part of it.
+  idle = undefined;
+  const bytes = type.encode(message, writer).finish();
+  if (bytes.length <= KEPT_BYTES_MAX) idle = writer;
+  return bytes;
+}
+
+/** The same method, whose answers are `encoded`. */
+export function busy<M extends { readonly responseSerialize: (message: T) => Buffer }, T>(
+  method: M,
+  answer: Encoder<T>,
+): M {
+  return { ...method, responseSerialize: (message: T) => Buffer.from(encoded(answer, message)) };
+}
