@@ -11,7 +11,7 @@ import { encodeJson } from '../../shared/machine/json.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { STREAMS } from './cases.ts';
-import { mib } from './report.ts';
+import { isBounded, mib } from './report.ts';
 import { runLoad, wait } from './workers.ts';
 import type { Target } from './target.ts';
 
@@ -28,15 +28,14 @@ export interface DisksResult {
 /** What learners are started with, so that the store is compacted. */
 export const KEPT = ['--store-keep-revisions', '10000'];
 
+/** Of a log of plain values. */
+export const KEPT_BYTES = 64 * 1024 * 1024;
+
 const LOG = 'bench-disks';
-const KEPT_BYTES = 64 * 1024 * 1024;
 const VALUE_BYTES = 64;
 const LANES = 20;
 const KEYS = 10_000;
 const LOOK_MS = 5_000;
-/** The second half of the run may need so much more than the first. */
-const GROWTH_MAX = 1.25;
-const SMALL_BYTES = 16 * 1024 * 1024;
 
 export async function measureDisks(
   target: Target,
@@ -104,12 +103,8 @@ export async function measureDisks(
     const rows = cluster.members.flatMap(({ role, id, data }) =>
       data === undefined ? [] : [rowOf(`${role} ${String(id)}`, samples)],
     );
-    for (const { member, quarters } of rows) {
-      const [first = 0, second = 0, third = 0, last = 0] = quarters;
-      const before = Math.max(first, second, SMALL_BYTES);
-      if (Math.max(third, last) > before * GROWTH_MAX)
-        faults.push(`the disk of ${member} grew from ${mib(before)} to ${mib(Math.max(third, last))}`);
-    }
+    for (const { member, quarters } of rows)
+      if (!isBounded(quarters)) faults.push(`the disk of ${member} grew: ${quarters.map(mib).join(', ')}`);
     return { minutes, values, commands, puts, rows, faults };
   } finally {
     client.close();
@@ -150,7 +145,8 @@ function rowOf(
   return { member, quarters };
 }
 
-function sizes(cluster: Cluster): Map<string, number> {
+/** Bytes on disk by member, such as `acceptor 1`. */
+export function sizes(cluster: Cluster): Map<string, number> {
   const sized = new Map<string, number>();
   for (const { role, id, data } of cluster.members)
     if (data !== undefined) sized.set(`${role} ${String(id)}`, sizeOf(data));

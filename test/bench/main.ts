@@ -11,18 +11,19 @@ import { makeFolder } from '../../shared/platform/make-folder.ts';
 import { measureAgainst, measureTls } from './against.ts';
 import { casesOf, runCase, warmCluster } from './cases.ts';
 import type { CaseResult } from './cases.ts';
+import { measureCompare } from './compare.ts';
 import { measureCopy } from './copy.ts';
 import { KEPT, measureDisks } from './disks.ts';
-import { measureEtcd } from './etcd.ts';
 import { measureFailover } from './failover.ts';
 import { measureFast } from './fast.ts';
+import { compareLines, comparePlot } from './goals.ts';
 import { measureKeys } from './keys.ts';
 import { measureMemory } from './memory.ts';
 import { HELP, readOptions } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { measurePropose } from './propose.ts';
 import { measureReplace, REPLACING } from './replace.ts';
-import { etcdPlot, fastPlot, faultsOf, ratioText, report } from './report.ts';
+import { fastPlot, faultsOf, ratioText, report } from './report.ts';
 import type { Results } from './report.ts';
 import { measureServers, serverTable } from './server.ts';
 import { syncTime } from './sync-time.ts';
@@ -67,8 +68,10 @@ async function main(): Promise<number> {
     if (options.what === 'fast') results = { ...begun, fast: await measureFast(folder, options, abort.signal, say) };
     else if (options.what === 'copy') results = { ...begun, copy: await measureCopy(folder, options.to, say) };
     else if (options.what === 'tls') results = { ...begun, tls: await measureTls(folder, options, abort.signal, say) };
-    else if (options.what === 'etcd')
-      results = { ...begun, etcd: await measureEtcd(folder, options, abort.signal, say) };
+    else if (options.what === 'compare')
+      results = { ...begun, compare: await measureCompare(folder, options, abort.signal, say) };
+    else if (options.what === 'memory')
+      results = { ...begun, memory: await measureMemory(folder, options, abort.signal, say) };
     else if (options.other !== undefined)
       results = { ...begun, against: await measureAgainst(options.other, folder, options, abort.signal, say) };
     else {
@@ -83,18 +86,26 @@ async function main(): Promise<number> {
       const measured = await Promise.race([measure(cluster, options, abort.signal), given(abort.signal)]);
       results = { ...begun, ...measured };
     }
-    const file = options.out ?? join('results', `bench-${when}.json`);
-    write(file, `${JSON.stringify(results, null, 2)}\n`);
-    if (options.svg !== undefined && results.fast !== null) write(options.svg, fastPlot(results.fast));
-    if (options.svg !== undefined && results.etcd !== null) write(options.svg, etcdPlot(results.etcd));
-    if (options.json) console.log(JSON.stringify(results));
-    else for (const line of report(results, options.goals)) console.log(line);
-    say(`Results in ${file}`);
+    show(results, options);
     return faultsOf(results).length === 0 ? 0 : 1;
   } finally {
     await cluster?.stop();
     rmSync(folder, { recursive: true, force: true });
   }
+}
+
+function show(results: Results, options: BenchOptions): void {
+  const { when, fast, compare } = results;
+  const file = options.out ?? join('results', `bench-${when}.json`);
+  write(file, `${JSON.stringify(results, null, 2)}\n`);
+  const lines = [...report(results, options.goals), ...(compare === null ? [] : compareLines(compare))];
+  console.log(options.json ? JSON.stringify(results) : lines.join('\n'));
+  say(`Results in ${file}`);
+  const svg = compare === null ? fast && fastPlot(fast) : comparePlot(compare);
+  if (typeof svg !== 'string') return;
+  const picture = options.svg ?? `${file.replace(/\.json$/, '')}.svg`;
+  write(picture, svg);
+  say(`Plot in ${picture}`);
 }
 
 /** What a run fills in. */
@@ -111,7 +122,7 @@ const NOTHING = {
   copy: null,
   against: null,
   tls: null,
-  etcd: null,
+  compare: null,
   replace: null,
 } as const;
 
@@ -129,7 +140,7 @@ async function measure(
   cluster: Cluster,
   options: BenchOptions,
   signal: AbortSignal,
-): Promise<Pick<Results, 'cases' | 'failover' | 'memory' | 'disks' | 'keys' | 'trace' | 'replace'>> {
+): Promise<Pick<Results, 'cases' | 'failover' | 'disks' | 'keys' | 'trace' | 'replace'>> {
   const target = new Target(cluster);
   try {
     const cases: CaseResult[] = [];
@@ -149,7 +160,6 @@ async function measure(
     return {
       cases,
       failover: withFailover ? await measureFailover(target, options.failovers, say) : null,
-      memory: options.what === 'memory' ? await measureMemory(target, options, say) : null,
       disks: options.what === 'disks' ? await measureDisks(target, options.minutes, signal, say) : null,
       keys: options.what === 'keys' ? await measureKeys(cluster, options.to, say) : null,
       replace: options.what === 'replace' ? await measureReplace(target, options, say) : null,

@@ -1,90 +1,163 @@
-/** Is memory flat? Anonymous memory of acceptors and learners after so many and after five times as many proposals. */
+/**
+ * Is memory flat, and are disks bounded? One cluster gets plain values in a log that is trimmed, another one puts to a store that is
+ * compacted. Both are written as fast as they can be.
+ */
+import { join } from 'node:path';
+import { startCluster } from '../../deploy/local/cluster.ts';
+import type { Cluster } from '../../deploy/local/cluster.ts';
+import { connect } from '../../shared/client/index.ts';
+import { encodeJson } from '../../shared/machine/json.ts';
+import { KEPT_BYTES, sizes } from './disks.ts';
+import { median } from './histogram.ts';
+import { prepareStore, PUT, putsTogether, storeLoad, streamLoad } from './loads.ts';
+import type { Meter } from './loads.ts';
 import type { BenchOptions } from './options.ts';
 import { usageOf } from './resources.ts';
-import { STREAMS } from './cases.ts';
-import type { Target, Verdict } from './target.ts';
-import { runLoad } from './workers.ts';
+import { synodSide } from './sides.ts';
+import { Target } from './target.ts';
+import { given, wait } from './workers.ts';
 
 export interface MemoryRow {
   readonly member: string;
+  /** Anonymous memory around `from` writes, and before `to`. */
   readonly fromBytes: number;
   readonly toBytes: number;
   /** How much larger it is at the end: 0.2 is 20 per cent. */
   readonly growth: number;
+  /** The greatest size on disk in each quarter of the writes. Empty for a proposer. */
+  readonly diskBytes: readonly number[];
 }
 
 export interface MemoryResult {
+  /** What was written, for a person. */
+  readonly writes: string;
   readonly from: number;
   readonly to: number;
   readonly perSecond: number;
   readonly rows: readonly MemoryRow[];
-  /** Anonymous bytes by member, at about every twentieth of the run. */
-  readonly samples: readonly { readonly acknowledged: number; readonly bytes: Readonly<Record<string, number>> }[];
-  readonly verdict: Verdict;
+  readonly faults: readonly string[];
 }
 
-const VALUE_BYTES = 64;
+const LOG = 'bench-memory';
+const LOOK_MS = 100;
+/** With a time, learners compact every second. With a number of revisions, they would do so once a minute. */
+const COMPACTED = ['--store-keep-time', '1s'];
 
+/** `folder`: an empty one, on the disk that is measured. */
 export async function measureMemory(
-  target: Target,
+  folder: string,
   options: BenchOptions,
+  signal: AbortSignal,
   say: (line: string) => void,
-): Promise<MemoryResult> {
-  const { from, to } = options;
-  const log = 'bench-memory';
-  const samples: { acknowledged: number; bytes: Record<string, number> }[] = [];
-  let nextSay = 0;
-  const began = performance.now();
-  const result = await runLoad({
-    kind: 'stream',
-    log,
-    valueBytes: VALUE_BYTES,
-    lanes: STREAMS,
-    processes: options.processes,
-    clientsEach: 2,
-    warmUpMs: 0,
-    measureMs: 0,
-    total: to,
-    proposers: () => target.cluster.addresses('proposer'),
-    onProgress: (acknowledged) => {
-      // Memory moves with every collection of garbage: many looks, and their median, say more than one.
-      samples.push({ acknowledged, bytes: look(target) });
-      if (acknowledged < nextSay) return;
-      nextSay = acknowledged + (to - from) / 20;
-      say(`${String(acknowledged)} of ${String(to)} proposals`);
-    },
-  });
-  const seconds = (performance.now() - began) / 1_000;
-  await target.drained(log, 600_000);
-  const around = (count: number): typeof samples =>
-    samples.filter(({ acknowledged }) => acknowledged >= count * 0.9 && acknowledged <= count * 1.1);
-  const members = Object.keys(samples[0]?.bytes ?? {});
-  const rows = members.map((member): MemoryRow => {
-    const fromBytes = median(around(from).map(({ bytes }) => bytes[member] ?? 0));
-    const toBytes = median(around(to).map(({ bytes }) => bytes[member] ?? 0));
-    return { member, fromBytes, toBytes, growth: fromBytes === 0 ? 0 : toBytes / fromBytes - 1 };
-  });
-  const every = Math.max(1, Math.floor(samples.length / 20));
-  return {
-    from,
-    to,
-    perSecond: to / seconds,
-    rows,
-    samples: samples.filter((_, at) => at % every === 0),
-    verdict: await target.verify(log, result.workers),
-  };
+): Promise<MemoryResult[]> {
+  const { from, to, batch, only } = options;
+  const puts = `puts to 1,000 keys, ${batch} in a call, with revisions kept for a second`;
+  const kinds = [
+    { name: 'values', writes: `values, of which ${KEPT_BYTES / 2 ** 20} MiB are kept`, each: 1, load: writeValues },
+    { name: 'puts', writes: puts, each: batch, load: writePuts },
+  ].filter(({ name }) => only?.test(name) ?? true);
+  const results: MemoryResult[] = [];
+  for (const { name, writes, each, load } of kinds) {
+    say(`Starting a cluster for ${name} …`);
+    const roleArguments = { learner: COMPACTED };
+    const cluster = await startCluster({ data: join(folder, name), portBase: 'free', signal, roleArguments });
+    try {
+      const sampler = new Sampler(cluster, to, each, say);
+      const faults = await Promise.race([load(cluster, sampler, batch), given(signal)]);
+      results.push({ writes, from, to, perSecond: sampler.perSecond, rows: sampler.rows(from), faults });
+    } finally {
+      await cluster.stop();
+    }
+  }
+  return results;
 }
 
-function look(target: Target): Record<string, number> {
-  return Object.fromEntries(
-    target.cluster.members.map(({ role, id }) => [
-      `${role} ${String(id)}`,
-      usageOf(target.cluster.pid(role, id)).anonymousBytes,
-    ]),
-  );
+/** Most of the values are trimmed, so only their slots can be counted. */
+async function writeValues(cluster: Cluster, meter: Meter): Promise<string[]> {
+  const proposers = cluster.addresses('proposer');
+  const client = connect({ proposers, learners: cluster.addresses('learner') });
+  const target = new Target(cluster);
+  try {
+    await client.execute('retention', encodeJson({ keep: LOG, bytes: KEPT_BYTES }));
+    const values = (await streamLoad(proposers, LOG, meter)).reduce((sum, { proposed }) => sum + proposed, 0);
+    await target.drained(LOG, 600_000);
+    const applied = Math.min(...(await target.progress(LOG)).applied);
+    return applied >= values ? [] : [`a learner applied ${applied} slots, and ${values} values were acknowledged`];
+  } finally {
+    client.close();
+    target.close();
+  }
 }
 
-function median(numbers: readonly number[]): number {
-  const sorted = [...numbers].sort((a, b) => a - b);
-  return sorted[Math.floor(sorted.length / 2)] ?? 0;
+async function writePuts(cluster: Cluster, meter: Meter, batch: number): Promise<string[]> {
+  const addresses = await synodSide(cluster).addresses();
+  await prepareStore(addresses[0] ?? '');
+  return batch === 1
+    ? storeLoad(addresses, PUT, 1_000, meter)
+    : storeLoad(addresses, putsTogether(batch), 50, meter);
+}
+
+interface Sample {
+  readonly writes: number;
+  /** Bytes by member. */
+  readonly memory: ReadonlyMap<string, number>;
+  readonly disk: ReadonlyMap<string, number>;
+}
+
+/** Holds a load until `to` writes are acknowledged, `each` with one answer, and looks at the members meanwhile. */
+class Sampler implements Meter {
+  perSecond = 0;
+  readonly #cluster: Cluster;
+  readonly #to: number;
+  readonly #each: number;
+  readonly #say: (line: string) => void;
+  readonly #samples: Sample[] = [];
+  #writes = 0;
+
+  constructor(cluster: Cluster, to: number, each: number, say: (line: string) => void) {
+    this.#cluster = cluster;
+    this.#to = to;
+    this.#each = each;
+    this.#say = say;
+  }
+
+  answered(): void {
+    this.#writes += this.#each;
+  }
+
+  async hold(): Promise<void> {
+    const [began, before] = [performance.now(), this.#writes];
+    let told = 0;
+    do {
+      await wait(LOOK_MS);
+      const memory = this.#cluster.members.map(
+        ({ role, id }) => [`${role} ${id}`, usageOf(this.#cluster.pid(role, id)).anonymousBytes] as const,
+      );
+      this.#samples.push({ writes: this.#writes, memory: new Map(memory), disk: sizes(this.#cluster) });
+      if (this.#writes - told < this.#to / 10) continue;
+      told = this.#writes;
+      this.#say(`  ${told} of ${this.#to}`);
+    } while (this.#writes < this.#to);
+    this.perSecond = (1_000 * (this.#writes - before)) / (performance.now() - began);
+  }
+
+  rows(from: number): MemoryRow[] {
+    const samples = this.#samples;
+    // Memory moves with every collection of garbage: the median of many looks says more than one.
+    const memoryAt = (member: string, writes: number): number => {
+      const distance = (sample: Sample): number => Math.abs(sample.writes - writes);
+      const reach = Math.max(writes / 10, Math.min(...samples.map(distance)));
+      return median(samples.filter((sample) => distance(sample) <= reach).map(({ memory }) => memory.get(member) ?? 0));
+    };
+    const diskIn = (member: string, quarter: number): number =>
+      samples
+        .filter(({ writes }) => Math.min(3, Math.floor((4 * writes) / this.#to)) === quarter)
+        .reduce((most, { disk }) => Math.max(most, disk.get(member) ?? 0), 0);
+    return this.#cluster.members.map(({ role, id, data }) => {
+      const member = `${role} ${id}`;
+      const [fromBytes, toBytes] = [memoryAt(member, from), memoryAt(member, this.#to)];
+      const diskBytes = data === undefined ? [] : [0, 1, 2, 3].map((quarter) => diskIn(member, quarter));
+      return { member, fromBytes, toBytes, growth: fromBytes === 0 ? 0 : toBytes / fromBytes - 1, diskBytes };
+    });
+  }
 }

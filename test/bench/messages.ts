@@ -49,9 +49,14 @@ export type FromWorker =
 /** A value that says who proposed it and which of its values it is, so that a reader can look for each. */
 export function makeValue(worker: number, counter: number, bytes: number): Buffer {
   const value = Buffer.alloc(bytes, 0x2e);
-  value.writeUInt32LE(worker, 0);
-  value.writeUIntLE(counter, 4, 6);
+  markValue(value, 0, worker, counter);
   return value;
+}
+
+/** The same for a value that begins at `at` of some bytes. */
+export function markValue(bytes: Buffer, at: number, worker: number, counter: number): void {
+  bytes.writeUInt32LE(worker, at);
+  bytes.writeUIntLE(counter, at + 4, 6);
 }
 
 /** The least size of a value. */

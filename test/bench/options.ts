@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 
 export interface BenchOptions {
   readonly what:
-    'all' | 'memory' | 'disks' | 'keys' | 'trace' | 'fast' | 'copy' | 'against' | 'tls' | 'server' | 'etcd' | 'replace';
+    'all' | 'memory' | 'disks' | 'keys' | 'trace' | 'fast' | 'copy' | 'against' | 'tls' | 'server' | 'compare' | 'replace';
   /** The folder of the other version. */
   readonly other: string | undefined;
   readonly seconds: number;
@@ -24,22 +24,25 @@ export interface BenchOptions {
   readonly replacements: number;
   readonly logs: number;
   readonly used: number;
-  /** Memory run: proposals at the first and the last look. */
+  /** Memory run: writes at the first and the last look, and puts in one call. */
   readonly from: number;
   readonly to: number;
+  readonly batch: number;
   /** Disks run. */
   readonly minutes: number;
   /** Runs that compare two sides: pairs of a case. */
   readonly pairs: number;
   /** Where a plot goes, of the runs that have one. */
   readonly svg: string | undefined;
+  /** Compare run: an installed server of etcd. */
+  readonly etcd: string | undefined;
 }
 
-export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | server | tls | etcd | against FOLDER] [flags]: how fast Synod is on this machine
+export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
 
 Starts a cluster of its own, drives it through client processes, and prints proposals per second, latencies and the time of a failover.
 
-  memory           instead: is the memory of acceptors and learners flat from --from to --to proposals?
+  memory           instead: is memory flat from --from to --to writes, and are disks bounded? For plain values, and for puts
   disks            instead: do disks stay small while logs with limits are written as fast as possible?
   keys             instead: memory, restart and copying of a learner whose store has --to keys of 100 B
   trace            instead: what does it cost to follow the trace of all roles? With and without, in pairs
@@ -48,11 +51,12 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   replace          instead: the gap in writes, and the throughput, while an acceptor that lost its disk is replaced
   server           instead: what a call costs our gRPC server, beside grpc-js and node:http2
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
-  etcd             instead: etcd's clients at Synod, beside a real etcd of three members, which Go builds first
+  compare          instead: Synod beside a real etcd of three members, goal by goal, as Markdown and as a plot
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
-  --seconds N      how long each case is measured (default 5; 1 with --quick)
-  --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover)
-  --quick          64 B only, one second each, one failover
+  --seconds N      how long each case is measured (default 5; 1 with --quick; compare: 1.5 and 0.6)
+  --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3 and 0.5)
+  --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; compare: "^put 100$", "propose", "gap"; memory: "values", "puts")
+  --quick          64 B only, one second each, one failover; compare: one pair
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
   --json           print the results as JSON instead of a table
   --out FILE       where the results go (default results/bench-TIME.json)
@@ -64,13 +68,19 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --replacements N replace: how often (default 5; 1 with --quick)
   --logs N         replace: logs in all (default 99900: the limit, less room for Synod's own; 1000 with --quick)
   --used N         replace: logs that are written all the time (default 1000; 100 with --quick)
-  --from N --to N  memory, copy, keys: proposals, default 1000000 and 5000000
+  --from N --to N  memory, copy, keys: writes, default 1000000 and 5000000 (memory: 10000000)
+  --batch N        memory: puts in one transaction, up to 128; 1 for plain puts, which take much longer (default 100)
   --minutes N      disks: how long (default 60)
-  --pairs N        trace, server, tls, etcd, against: pairs of each case (default 6)
-  --svg FILE       fast, etcd: a plot of the results
+  --pairs N        trace, server, tls, against, compare: pairs of each case (default 6; compare: 5)
+  --svg FILE       fast, compare: where the plot goes (default: beside the results)
+  --etcd PROGRAM   compare: an installed etcd (default: Go builds the version of test/etcd/go, once)
 
 The exit code is 0 when every run counts: the log grew by exactly what was acknowledged. Speed never decides it.
 `;
+
+/** Defaults. A comparison has many cases, so each of its runs is short. */
+const OTHERS = { full: { seconds: 5, warmUp: 5, pairs: 6 }, quick: { seconds: 1, warmUp: 1, pairs: 6 } };
+const COMPARE = { full: { seconds: 1.5, warmUp: 3, pairs: 5 }, quick: { seconds: 0.6, warmUp: 0.5, pairs: 1 } };
 
 export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
   const text = { type: 'string' } as const;
@@ -93,6 +103,9 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       minutes: text,
       pairs: text,
       svg: text,
+      etcd: text,
+      batch: text,
+      'warm-up': text,
       quick: flag,
       json: flag,
       goals: flag,
@@ -114,13 +127,14 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     if (Number.isFinite(value) && value >= min) return value;
     throw new Error(`--${name} must be a number from ${String(min)} on, not ${JSON.stringify(given)}`);
   };
+  const usual = (what === 'compare' ? COMPARE : OTHERS)[quick ? 'quick' : 'full'];
   return {
     what,
     other,
     via,
     quick,
-    seconds: number('seconds', values.seconds, quick ? 1 : 5, 0.1),
-    warmUpSeconds: quick ? 1 : 5,
+    seconds: number('seconds', values.seconds, usual.seconds, 0.1),
+    warmUpSeconds: number('warm-up', values['warm-up'], usual.warmUp, 0),
     only: values.only === undefined ? undefined : new RegExp(values.only, 'i'),
     json: values.json ?? false,
     goals: values.goals ?? false,
@@ -133,10 +147,12 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     logs: number('logs', values.logs, quick ? 1_000 : 99_900, 1),
     used: number('used', values.used, quick ? 100 : 1_000, 1),
     from: number('from', values.from, 1_000_000, 1_000),
-    to: number('to', values.to, 5_000_000, 2_000),
+    to: number('to', values.to, what === 'memory' ? 10_000_000 : 5_000_000, 2_000),
+    batch: number('batch', values.batch, 100, 1),
     minutes: number('minutes', values.minutes, 60, 0.1),
-    pairs: number('pairs', values.pairs, 6, 1),
+    pairs: number('pairs', values.pairs, usual.pairs, 1),
     svg: values.svg,
+    etcd: values.etcd,
   };
 }
 
@@ -152,7 +168,7 @@ function isKind(what: string): what is BenchOptions['what'] {
     'against',
     'tls',
     'server',
-    'etcd',
+    'compare',
     'replace',
   ].includes(what);
 }

@@ -10,7 +10,7 @@ export interface Panel {
   readonly x: string;
   readonly y: string;
   readonly series: readonly Series[];
-  /** Whether the same step to the right multiplies x. */
+  /** Whether the same step to the right multiplies x. The axis then names powers of ten, not the x of each point. */
   readonly isLogarithmic?: boolean;
 }
 
@@ -54,7 +54,8 @@ export function plot(panels: readonly Panel[], perRowMax = panels.length): strin
 }
 
 function panelLines({ title, x, y, series, isLogarithmic = false }: Panel): string[] {
-  const xs = [...new Set(series.flatMap(({ points }) => points.map(([at]) => at)))].sort((a, b) => a - b);
+  const given = [...new Set(series.flatMap(({ points }) => points.map(([at]) => at)))].sort((a, b) => a - b);
+  const xs = isLogarithmic ? powersAround(given[0] ?? 1, given.at(-1) ?? 1) : given;
   const scaled = (value: number): number => (isLogarithmic ? Math.log10(value) : value);
   const [least, most] = [scaled(xs[0] ?? 1), scaled(xs.at(-1) ?? 1)];
   const top = niceAbove(Math.max(0, ...series.flatMap(({ points }) => points.map(([, value]) => value))));
@@ -121,6 +122,12 @@ function niceAbove(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 4, 5, 8, 10].map((times) => times * power).find((each) => each >= value) ?? 10 * power;
+}
+
+/** The powers of ten from below the one number to above the other. */
+function powersAround(least: number, most: number): number[] {
+  const [first, last] = [Math.floor(Math.log10(least)), Math.ceil(Math.log10(most))];
+  return Array.from({ length: last - first + 1 }, (_, step) => 10 ** (first + step));
 }
 
 function numberText(value: number): string {

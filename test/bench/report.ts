@@ -3,9 +3,9 @@ import type { Compared } from './against.ts';
 import type { CaseResult } from './cases.ts';
 import type { CopyResult } from './copy.ts';
 import type { DisksResult } from './disks.ts';
-import type { EtcdCase, EtcdFigures } from './etcd.ts';
 import type { Failover } from './failover.ts';
 import { MODES } from './fast.ts';
+import type { CompareResult } from './goals.ts';
 import { median } from './histogram.ts';
 import type { Contention, FastResult, Mode } from './fast.ts';
 import type { KeysResult } from './keys.ts';
@@ -23,7 +23,7 @@ export interface Results {
   readonly syncTime: SyncTime;
   readonly cases: readonly CaseResult[];
   readonly failover: Failover | null;
-  readonly memory: MemoryResult | null;
+  readonly memory: readonly MemoryResult[] | null;
   readonly disks: DisksResult | null;
   readonly keys: KeysResult | null;
   readonly trace: readonly TraceCost[] | null;
@@ -31,13 +31,13 @@ export interface Results {
   readonly copy: CopyResult | null;
   readonly against: readonly Compared[] | null;
   readonly tls: readonly Compared[] | null;
-  readonly etcd: readonly EtcdCase[] | null;
+  readonly compare: CompareResult | null;
   readonly replace: ReplaceResult | null;
 }
 
 /** `goals`: also what developers aim for, and the figures behind it. */
 export function report(results: Results, goals: boolean): string[] {
-  const { cases, failover, memory, disks, keys, trace, fast, copy, against, tls, etcd, syncTime } = results;
+  const { cases, failover, memory, disks, keys, trace, fast, copy, against, tls, syncTime } = results;
   return [
     '',
     `${results.machine}, Node ${results.node}. One write of 4 KiB made durable: mean ${ms(syncTime.meanMs)}, p99 ${ms(syncTime.p99Ms)}.`,
@@ -50,7 +50,7 @@ export function report(results: Results, goals: boolean): string[] {
           '',
           `Failover after kill -9 of the leader: median ${ms(failover.medianMs)} of ${failover.gapsMs.map(ms).join(', ')}.`,
         ]),
-    ...(memory === null ? [] : ['', ...memoryTable(memory)]),
+    ...(memory ?? []).flatMap((each) => ['', ...memoryTable(each)]),
     ...(disks === null ? [] : ['', ...disksTable(disks)]),
     ...(keys === null ? [] : ['', keysLine(keys)]),
     ...(trace === null ? [] : ['', ...traceTable(trace)]),
@@ -58,7 +58,6 @@ export function report(results: Results, goals: boolean): string[] {
     ...(copy === null ? [] : ['', copyLine(copy)]),
     ...(against === null ? [] : ['', ...comparedTable('This version to the other one', against)]),
     ...(tls === null ? [] : ['', ...comparedTable('With TLS to without', tls)]),
-    ...(etcd === null ? [] : ['', ...etcdTable(etcd)]),
     ...replaceLines(results.replace),
     '',
     ...(goals ? [...targets(results), ...replaceTargets(results.replace)] : []),
@@ -67,16 +66,16 @@ export function report(results: Results, goals: boolean): string[] {
 }
 
 /** Why runs do not count; empty when all do. */
-export function faultsOf({ cases, failover, memory, disks, keys, trace, fast, etcd, replace }: Results): string[] {
+export function faultsOf({ cases, failover, memory, disks, keys, trace, fast, compare, replace }: Results): string[] {
   return [
     ...(replace?.faults ?? []).map((fault) => `replace: ${fault}`),
     ...cases.flatMap(({ name, verdict }) => verdict.faults.map((fault) => `${name}: ${fault}`)),
     ...(failover?.verdict.faults ?? []).map((fault) => `failover: ${fault}`),
-    ...(memory?.verdict.faults ?? []).map((fault) => `memory: ${fault}`),
+    ...(memory ?? []).flatMap(({ faults }) => faults.map((fault) => `memory: ${fault}`)),
     ...(keys?.faults ?? []).map((fault) => `keys: ${fault}`),
     ...(disks?.faults ?? []).map((fault) => `disks: ${fault}`),
     ...(trace ?? []).flatMap(({ name, faults }) => faults.map((fault) => `${name}: ${fault}`)),
-    ...(etcd ?? []).flatMap(({ name, inFlight, faults }) =>
+    ...(compare?.cases ?? []).flatMap(({ name, inFlight, faults }) =>
       faults.map((fault) => `${name}, ${String(inFlight)} in flight: ${fault}`),
     ),
     ...(fast?.alone.faults ?? []).map((fault) => `alone: ${fault}`),
@@ -258,56 +257,6 @@ export function fastPlot({ contention, delayMs }: FastResult): string {
   );
 }
 
-function etcdTable(cases: readonly EtcdCase[]): string[] {
-  const rows = cases.map(({ name, inFlight, synod, etcd }) => {
-    const ratios = synod.map(({ perSecond }, i) => perSecond / (etcd[i]?.perSecond ?? 0));
-    const both = (of: (figures: EtcdFigures) => number, text: (value: number) => string): string[] =>
-      [synod, etcd].map((all) => text(median(all.map(of))));
-    return [
-      name,
-      String(inFlight),
-      ...both(({ perSecond }) => perSecond, count),
-      median(ratios).toFixed(2),
-      `${Math.min(...ratios).toFixed(2)} – ${Math.max(...ratios).toFixed(2)}`,
-      ...both(({ p50Ms }) => p50Ms, ms),
-      ...both(({ p99Ms }) => p99Ms, ms),
-      ...both(
-        ({ cpuUs }) => cpuUs,
-        (us) => `${count(us)} µs`,
-      ),
-    ];
-  });
-  const head = ['', 'in flight', 'a second', 'etcd', 'ratio', 'least – most', 'p50', 'etcd', 'p99', 'etcd'];
-  return [
-    `Synod beside etcd, medians of ${String(cases[0]?.synod.length ?? 0)} rounds; the last columns are the processor time of all members for each answer:`,
-    ...columns([...head, 'processor', 'etcd'], rows),
-  ];
-}
-
-/** Answers a second over the calls in flight, for each operation that has several such cases. */
-export function etcdPlot(cases: readonly EtcdCase[]): string {
-  const names = [...new Set(cases.map(({ name }) => name))];
-  const panels = names.map((name) => {
-    const own = cases.filter((each) => each.name === name);
-    const points = (of: (each: EtcdCase) => readonly EtcdFigures[]): [number, number][] =>
-      own.map((each) => [each.inFlight, median(of(each).map(({ perSecond }) => perSecond))]);
-    return {
-      title: name,
-      x: 'in flight',
-      y: 'a second',
-      isLogarithmic: true,
-      series: [
-        { name: 'Synod', points: points(({ synod }) => synod) },
-        { name: 'etcd', points: points(({ etcd }) => etcd) },
-      ],
-    };
-  });
-  return plot(
-    panels.filter(({ series }) => (series[0]?.points.length ?? 0) > 1),
-    3,
-  );
-}
-
 function comparedTable(what: string, compared: readonly Compared[]): string[] {
   const cells = (ratios: readonly number[]): string[] => [
     median(ratios).toFixed(2),
@@ -353,18 +302,42 @@ function disksTable({ minutes, values, commands, puts, rows }: DisksResult): str
   ];
 }
 
-function memoryTable({ from, to, perSecond, rows }: MemoryResult): string[] {
+function memoryTable({ writes, from, to, perSecond, rows }: MemoryResult): string[] {
+  const percent = (growth: number): string => `${(growth * 100).toFixed(0)} %`;
+  const worst = Math.max(...rows.map(({ growth }) => growth));
+  const growing = rows.filter(({ diskBytes }) => !isBounded(diskBytes)).map(({ member }) => member);
   return [
-    `Anonymous memory at ${count(from)} and at ${count(to)} proposals (${count(perSecond)} a second):`,
+    `${count(to)} ${writes} (${count(perSecond)} a second). Anonymous memory, and the greatest size on disk in each quarter:`,
     ...columns(
-      ['member', 'at first', 'at last', 'growth'],
-      rows.map((row) => [row.member, mib(row.fromBytes), mib(row.toBytes), `${(row.growth * 100).toFixed(0)} %`]),
+      ['member', `at ${count(from)}`, `at ${count(to)}`, 'growth', 'disk: first', 'second', 'third', 'last'],
+      rows.map((row) => [
+        row.member,
+        mib(row.fromBytes),
+        mib(row.toBytes),
+        percent(row.growth),
+        ...row.diskBytes.map(mib),
+      ]),
+    ),
+    targetLine('memory of each role flat within 20 %', worst <= 0.2, percent(worst)),
+    targetLine(
+      'disks in the second half at most a quarter above the first',
+      growing.length === 0,
+      growing.length === 0 ? 'all' : `not of ${growing.join(', ')}`,
     ),
   ];
 }
 
+/** The second half of a run may need so much more disk than the first, or than what is small anyway. */
+const GROWTH_MAX = 1.25;
+const SMALL_BYTES = 16 * 1024 * 1024;
+
+/** Whether a disk has stopped growing, by its greatest size in each quarter of a run. */
+export function isBounded([first = 0, second = 0, third = 0, last = 0]: readonly number[]): boolean {
+  return Math.max(third, last) <= GROWTH_MAX * Math.max(first, second, SMALL_BYTES);
+}
+
 /** What was to be reached, and what was. They say how fast, never whether it is right. */
-function targets({ cases, failover, memory, fast, syncTime }: Results): string[] {
+function targets({ cases, failover, fast, syncTime }: Results): string[] {
   const lines: string[] = [];
   const say = (what: string, reached: boolean, value: string): void => {
     lines.push(targetLine(what, reached, value));
@@ -397,12 +370,6 @@ function targets({ cases, failover, memory, fast, syncTime }: Results): string[]
       fast.alone.medianRatio <= 0.6,
       fast.alone.medianRatio.toFixed(2),
     );
-  if (memory !== null) {
-    const worst = Math.max(
-      ...memory.rows.filter(({ member }) => !member.startsWith('proposer')).map(({ growth }) => growth),
-    );
-    say('memory of acceptors and learners flat within 20 %', worst <= 0.2, `${(worst * 100).toFixed(0)} %`);
-  }
   return lines;
 }
 
@@ -417,11 +384,11 @@ export function ratioText(ratio: number | null): string {
   return ratio === null ? '–' : ratio.toFixed(2);
 }
 
-function count(value: number): string {
+export function count(value: number): string {
   return Math.round(value).toLocaleString('en-US');
 }
 
-function ms(value: number): string {
+export function ms(value: number): string {
   return `${value < 10 ? value.toFixed(2) : value.toFixed(0)} ms`;
 }
 

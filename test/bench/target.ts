@@ -104,14 +104,14 @@ export class Target {
     }
   }
 
-  /** Reads the whole log at every learner: each acknowledged value is there once, and nothing that nobody proposed (R12). */
-  async verify(log: string, claimed: readonly Claimed[]): Promise<Verdict> {
+  /** Reads a log at every learner, from a slot on: each acknowledged value is there once, and nothing that nobody proposed (R12). */
+  async verify(log: string, claimed: readonly Claimed[], from = 0): Promise<Verdict> {
     const faults: string[] = [];
     let found = 0;
     for (const address of this.cluster.addresses('learner')) {
       const seen = claimed.map(({ proposed }) => new Uint8Array(proposed));
       try {
-        found = await this.#count(address, log, (worker, counter) => {
+        found = await this.#count(address, log, from, (worker, counter) => {
           const row = seen[worker];
           if (row === undefined || counter >= row.length) return `it holds a value that nobody proposed`;
           row[counter] = (row[counter] ?? 0) + 1;
@@ -134,10 +134,11 @@ export class Target {
   async #count(
     address: string,
     log: string,
+    start: number,
     visit: (worker: number, counter: number) => string | undefined,
   ): Promise<number> {
     let count = 0;
-    for (let from = 0, first = true; ; first = false) {
+    for (let from = start, first = true; ; first = false) {
       const request = { header: clientHeader(), log, from, limit: 0, linearizable: first, all: false };
       const page = await this.#at(address).unary(LearnerServiceService.read, request, { timeoutMs: 60_000 });
       for (const entry of page.entries) {
@@ -159,7 +160,7 @@ export class Target {
 }
 
 /** What a learner's log lacks or has too often of one client process's values. */
-function differences({ worker, proposed, failures }: Claimed, seen: Uint8Array, address: string): string[] {
+export function differences({ worker, proposed, failures }: Claimed, seen: Uint8Array, address: string): string[] {
   const failed = new Map(failures.map(({ counter, outcome }) => [counter, outcome]));
   let missing = 0;
   let twice = 0;

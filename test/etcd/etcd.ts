@@ -23,16 +23,20 @@ export interface Programs {
 
 /** Builds both in a folder. `source`: the folder with go.mod. */
 export function buildEtcd(folder: string, source = join(import.meta.dirname, 'go')): Programs {
-  const build = (name: string, program: string): string => {
-    const path = join(folder, program);
-    const env = { ...process.env, CGO_ENABLED: '0' };
-    runOrThrow('go', ['build', '-o', path, name], { cwd: source, env });
-    return path;
-  };
   return {
-    etcd: build('go.etcd.io/etcd/server/v3', 'etcd'),
-    etcdctl: build('go.etcd.io/etcd/etcdctl/v3', 'etcdctl'),
+    etcd: buildServer(folder, source),
+    etcdctl: build('go.etcd.io/etcd/etcdctl/v3', join(folder, 'etcdctl'), source),
   };
+}
+
+/** Builds the server alone, and returns its path. */
+export function buildServer(folder: string, source: string): string {
+  return build('go.etcd.io/etcd/server/v3', join(folder, 'etcd'), source);
+}
+
+function build(name: string, path: string, source: string): string {
+  runOrThrow('go', ['build', '-o', path, name], { cwd: source, env: { ...process.env, CGO_ENABLED: '0' } });
+  return path;
 }
 
 export class Etcd {

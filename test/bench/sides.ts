@@ -1,0 +1,86 @@
+/** What is compared: a cluster of Synod, and a real etcd of three members. Both sync what they acknowledge. */
+import { spawnSync } from 'node:child_process';
+import { mkdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { fileURLToPath } from 'node:url';
+import type { Cluster } from '../../deploy/local/cluster.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { connect } from '../../shared/platform/grpc/connection.ts';
+import type { Connection } from '../../shared/platform/grpc/connection.ts';
+import { MaintenanceService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { buildServer, etcdTools } from '../etcd/etcd.ts';
+import type { Etcd } from '../etcd/etcd.ts';
+
+export interface Side {
+  /** Where the API of etcd is served. The first address is the best one for a single caller: of etcd, its leader now. */
+  readonly addresses: () => Promise<readonly string[]>;
+  readonly pids: () => (number | undefined)[];
+}
+
+export interface EtcdProgram {
+  readonly path: string;
+  /** Such as `3.7.4`. */
+  readonly version: string;
+}
+
+export const CALL = { timeoutMs: 60_000 };
+
+/**
+ * The program that was given, or else the version of test/etcd/go, which Go builds into a cache folder. Go leaves a program there alone
+ * if it is up to date. Throws FAILED_PRECONDITION without Go, and if the program is no etcd.
+ */
+export function etcdProgram(given: string | undefined, say: (line: string) => void): EtcdProgram {
+  const path = given ?? build(say);
+  const { error, output } = spawnSync(path, ['--version'], { encoding: 'utf8' });
+  const version = /etcd Version: (\S+)/.exec(String(output))?.[1];
+  if (version !== undefined) return { path, version };
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `${path} --version names no version of etcd${error === undefined ? '' : ` (${error.message})`}. Give --etcd the path of etcd's server, or leave it out to build one.`,
+  );
+}
+
+function build(say: (line: string) => void): string {
+  const { missing } = etcdTools();
+  if (missing !== undefined)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `etcd cannot be built without Go. Install ${missing}, or name an installed etcd with --etcd PROGRAM.`,
+    );
+  // Compiled, this file is dist/test/bench/sides.js.
+  const root = fileURLToPath(new URL('../../../', import.meta.url));
+  const cache = join(root, 'node_modules', '.cache', 'synod');
+  mkdirSync(cache, { recursive: true });
+  say('Building etcd unless it is up to date; the first time takes minutes …');
+  return buildServer(cache, join(root, 'test', 'etcd', 'go'));
+}
+
+export function synodSide(cluster: Cluster): Side {
+  return {
+    addresses: async () => cluster.members.flatMap(({ etcd }) => etcd ?? []),
+    pids: () => cluster.members.map(({ role, id }) => cluster.pid(role, id)),
+  };
+}
+
+export function etcdSide(etcd: Etcd): Side {
+  const addresses = async (): Promise<string[]> => {
+    const all: string[] = [];
+    for (const address of etcd.addresses) {
+      const { header, leader } = await at(address, (member) => member.unary(MaintenanceService.status, {}, CALL));
+      if (header?.memberId === leader) all.unshift(address);
+      else all.push(address);
+    }
+    return all;
+  };
+  return { addresses, pids: () => etcd.pids };
+}
+
+/** Lends a connection to an address. */
+export async function at<T>(address: string, use: (connection: Connection) => Promise<T>): Promise<T> {
+  const connection = connect(address);
+  try {
+    return await use(connection);
+  } finally {
+    connection.close();
+  }
+}
