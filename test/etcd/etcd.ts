@@ -38,9 +38,9 @@ export function buildEtcd(folder: string, source = join(import.meta.dirname, 'go
 export class Etcd {
   /** Where clients reach the members: `127.0.0.1:2379`. */
   readonly addresses: readonly string[];
-  readonly #members: readonly ChildProcess[];
+  readonly #members: ChildProcess[];
 
-  private constructor(addresses: readonly string[], members: readonly ChildProcess[]) {
+  private constructor(addresses: readonly string[], members: ChildProcess[]) {
     this.addresses = addresses;
     this.#members = members;
   }
@@ -63,7 +63,7 @@ export class Etcd {
       ports.slice(0, 3).map((port) => `127.0.0.1:${port}`),
       members,
     );
-    while (!(await etcd.#isHealthy())) await new Promise((resolve) => setTimeout(resolve, 50));
+    await etcd.#healthy(0);
     return etcd;
   }
 
@@ -76,10 +76,22 @@ export class Etcd {
     return this.#members.map(({ pid }) => pid);
   }
 
-  async #isHealthy(): Promise<boolean> {
+  /** Kills the member at this index of `addresses`, if it runs, and starts it again with its data. Resolves when it is healthy. */
+  async restart(at: number): Promise<void> {
+    const before = this.#members[at] as ChildProcess;
+    await kill(before);
+    this.#members[at] = spawn(before.spawnfile, before.spawnargs.slice(1), { stdio: 'ignore' });
+    await this.#healthy(at);
+  }
+
+  async #healthy(at: number): Promise<void> {
+    while (!(await this.#isHealthy(at))) await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+
+  async #isHealthy(at: number): Promise<boolean> {
     if (this.#members.some(({ exitCode }) => exitCode !== null)) throw new Error('a member of etcd has ended');
     try {
-      const response = await fetch(`http://${this.address}/health`);
+      const response = await fetch(`http://${this.addresses[at]}/health`);
       return ((await response.json()) as { readonly health: string }).health === 'true';
     } catch {
       return false;
@@ -87,13 +99,13 @@ export class Etcd {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(
-      this.#members.map(async (member) => {
-        if (member.exitCode !== null) return;
-        const ended = new Promise((resolve) => member.once('exit', resolve));
-        member.kill('SIGKILL');
-        await ended;
-      }),
-    );
+    await Promise.all(this.#members.map(kill));
   }
+}
+
+async function kill(member: ChildProcess): Promise<void> {
+  if (member.exitCode !== null || member.signalCode !== null) return;
+  const ended = new Promise((resolve) => member.once('exit', resolve));
+  member.kill('SIGKILL');
+  await ended;
 }
