@@ -5,7 +5,8 @@ import { startCluster } from '../../deploy/local/cluster.ts';
 import { claimPortBase } from '../../deploy/local/layout.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { Etcd } from '../etcd/etcd.ts';
-import { GOALS, NAMES } from './goals.ts';
+import { measureGaps } from './gaps.ts';
+import { hasGoal, NAMES } from './goals.ts';
 import type { CompareResult, Figures, Pairs } from './goals.ts';
 import { Histogram } from './histogram.ts';
 import * as loads from './loads.ts';
@@ -24,7 +25,7 @@ type Load = (meter: Meter) => Promise<readonly string[]>;
 interface Case {
   readonly name: string;
   readonly inFlight: number;
-  /** Loads with the same key run the same code in the members, which is warmed up once. */
+  /** Cases with the same key run much the same code in the members. */
   readonly warms: unknown;
   readonly synod: Load;
   readonly etcd: Load;
@@ -35,8 +36,8 @@ type Sides = Readonly<Record<'synod' | 'etcd', Side>>;
 /** From the first answers until a run is measured. */
 const SETTLE_MS = 200;
 const SILENCE_MS_MAX = 60_000;
-/** Of `--seconds`, for a case that no goal is about. */
-const OTHERS_PART = 1 / 3;
+/** A case without a goal gets this part of `--seconds`, and at most so many pairs. */
+const OTHERS = { part: 1 / 3, pairs: 3 };
 
 /** `folder`: an empty one, on the disk that is measured. */
 export async function measureCompare(
@@ -46,7 +47,22 @@ export async function measureCompare(
   say: (line: string) => void,
 ): Promise<CompareResult> {
   const { path, version } = etcdProgram(options.etcd, say);
-  say(`Starting Synod and etcd ${version} …`);
+  say(`The other side is etcd ${version}.`);
+  const cases = await withSides(folder, path, signal, (sides, target) => measureCases(sides, target, options, say));
+  const withGaps = options.only?.test('gap') ?? !options.quick;
+  if (cases.length === 0 && !withGaps)
+    throw new SynodError('INVALID_ARGUMENT', `--only ${String(options.only?.source)} matches no case; see --help`);
+  // On clusters of their own, whose members have little to read when they start again.
+  const gaps = withGaps ? await measureGaps({ folder, etcd: path, rounds: options.pairs, signal, say }) : [];
+  return { etcdVersion: version, seconds: options.seconds, pairs: options.pairs, cases, gaps };
+}
+
+async function withSides<T>(
+  folder: string,
+  program: string,
+  signal: AbortSignal,
+  use: (sides: Sides, target: Target) => Promise<T>,
+): Promise<T> {
   const ends: (() => unknown)[] = [];
   try {
     const cluster = await startCluster({ data: join(folder, 'synod'), portBase: 'free', signal });
@@ -58,11 +74,10 @@ export async function measureCompare(
     const claim = await claimPortBase();
     ends.push(() => claim.release());
     mkdirSync(join(folder, 'etcd'));
-    const etcd = await Etcd.start(path, join(folder, 'etcd'), claim.ports.slice(0, 6), true);
+    const etcd = await Etcd.start(program, join(folder, 'etcd'), claim.ports.slice(0, 6), true);
     ends.push(() => etcd.stop());
     const sides = { synod: synodSide(cluster), etcd: etcdSide(etcd) };
-    const cases = await Promise.race([measureCases(sides, target, options, say), given(signal)]);
-    return { etcdVersion: version, seconds: options.seconds, cases };
+    return await Promise.race([use(sides, target), given(signal)]);
   } finally {
     for (const end of ends.toReversed()) await end();
   }
@@ -90,7 +105,6 @@ function casesOf(sides: Sides, target: Target): Case[] {
     },
   });
   const proposers = target.cluster.addresses('proposer');
-  // The most in flight come first: they warm up fastest.
   const curve = [1_000, 300, 100, 10, 1];
   return [
     ...curve.map((inFlight) => store(NAMES.put, loads.PUT, inFlight)),
@@ -112,33 +126,32 @@ async function measureCases(
   options: BenchOptions,
   say: (line: string) => void,
 ): Promise<Pairs[]> {
-  const all = casesOf(sides, target);
   const titleOf = ({ name, inFlight }: Case): string => `${name} ${inFlight}`;
-  const wanted = all.filter((each) => options.only?.test(titleOf(each)) ?? true);
-  if (wanted.length === 0)
-    throw new SynodError('INVALID_ARGUMENT', `--only matches none of the cases: ${all.map(titleOf).join('; ')}`);
+  const wanted = casesOf(sides, target).filter(
+    (each) => options.only?.test(titleOf(each)) ?? (!options.quick || hasGoal(each)),
+  );
   for (const side of [sides.synod, sides.etcd]) await loads.prepareStore((await side.addresses())[0] ?? '');
   const warm = new Set<unknown>();
   const results: Pairs[] = [];
   for (const each of wanted) {
     const { name, inFlight, warms } = each;
     const faults: string[] = [];
-    const run = async (load: Case, side: keyof Sides, seconds: number): Promise<Clock> => {
+    const run = async (side: keyof Sides, seconds: number): Promise<Clock> => {
       const clock = new Clock(sides[side], seconds);
-      faults.push(...(await load[side](clock)).map((fault) => `${side}: ${fault}`));
+      faults.push(...(await each[side](clock)).map((fault) => `${side}: ${fault}`));
       return clock;
     };
-    // Node optimises code only after seconds of use.
-    if (!warm.has(warms))
-      for (const side of ['synod', 'etcd'] as const)
-        await run(all.find((other) => other.warms === warms) ?? each, side, options.warmUpSeconds);
+    // Node optimises code only after seconds of use, and one caller alone runs other code than a thousand do.
+    if (hasGoal(each) || !warm.has(warms))
+      for (const side of ['synod', 'etcd'] as const) await run(side, options.warmUpSeconds);
     warm.add(warms);
-    const isGoal = GOALS.some((goal) => goal.name === name && goal.inFlight === inFlight);
+    const seconds = options.seconds * (hasGoal(each) ? 1 : OTHERS.part);
+    const pairs = hasGoal(each) ? options.pairs : Math.min(options.pairs, OTHERS.pairs);
     const figures = { synod: [] as Figures[], etcd: [] as Figures[] };
-    for (let pair = 0; pair < options.pairs; pair++)
+    for (let pair = 0; pair < pairs; pair++)
       // The order changes each time, so that what drifts hurts both alike.
       for (const side of pair % 2 === 0 ? (['synod', 'etcd'] as const) : (['etcd', 'synod'] as const))
-        figures[side].push((await run(each, side, options.seconds * (isGoal ? 1 : OTHERS_PART))).figures());
+        figures[side].push((await run(side, seconds)).figures());
     results.push({ name, inFlight, ...figures, faults });
     const rates = (runs: readonly Figures[]): string => runs.map(({ perSecond }) => perSecond.toFixed(0)).join(', ');
     say(`  ${titleOf(each)}: ${rates(figures.synod)} a second, etcd ${rates(figures.etcd)}`);

@@ -1,4 +1,5 @@
 /** What Synod aims for beside etcd, and the results of `bench compare` as Markdown and as a plot. */
+import type { Gaps } from './gaps.ts';
 import { median } from './histogram.ts';
 import { plot } from './plot.ts';
 import type { Panel } from './plot.ts';
@@ -27,9 +28,11 @@ export interface Pairs {
 
 export interface CompareResult {
   readonly etcdVersion: string;
-  /** Of a run that a goal is about. */
+  /** Of a case that has a goal. */
   readonly seconds: number;
+  readonly pairs: number;
   readonly cases: readonly Pairs[];
+  readonly gaps: readonly Gaps[];
 }
 
 interface Goal {
@@ -43,7 +46,7 @@ interface Goal {
 
 export const NAMES = { put: 'put', get: 'linearizable get', propose: 'Propose', stream: 'ProposeStream' } as const;
 
-export const GOALS: readonly Goal[] = [
+const GOALS: readonly Goal[] = [
   { title: 'put, 1,000 in flight', name: NAMES.put, inFlight: 1_000, of: 'perSecond', ratio: 1.5 },
   { title: 'put, 100 in flight', name: NAMES.put, inFlight: 100, of: 'perSecond', ratio: 1.5 },
   { title: 'put, 100 in flight: p99', name: NAMES.put, inFlight: 100, of: 'p99Ms', ratio: 1 },
@@ -52,6 +55,15 @@ export const GOALS: readonly Goal[] = [
   { title: '`Propose`, 1,000 in flight', name: NAMES.propose, inFlight: 1_000, of: 'perSecond', ratio: 3 },
   { title: '`ProposeStream`', name: NAMES.stream, inFlight: 1_000, of: 'perSecond', ratio: 10 },
 ];
+
+const GAP_GOALS = {
+  killed: { title: 'gap after kill -9', ratio: 0.05 },
+  vanished: { title: 'gap after silence (SIGSTOP)', ratio: 0.5 },
+} as const;
+
+export function hasGoal({ name, inFlight }: Pick<Pairs, 'name' | 'inFlight'>): boolean {
+  return GOALS.some((goal) => goal.name === name && goal.inFlight === inFlight);
+}
 
 /** One goal, with the figure of each run. */
 interface Line {
@@ -64,7 +76,7 @@ interface Line {
 }
 
 /** A row for each goal that was measured: work, goal, both medians, the median and the spread of the pairs' ratios, and the verdict. */
-export function goalRows({ cases }: CompareResult): string[][] {
+export function goalRows({ cases, gaps }: CompareResult): string[][] {
   const lines = GOALS.flatMap(({ title, name, inFlight, of, ratio }): Line[] =>
     cases
       .filter((each) => each.name === name && each.inFlight === inFlight)
@@ -77,6 +89,14 @@ export function goalRows({ cases }: CompareResult): string[][] {
         faults,
       })),
   );
+  for (const { death, synod, synodHost, etcd, faults } of gaps) {
+    const { title, ratio } = GAP_GOALS[death];
+    const both = { isRate: false, ratio, etcd, faults };
+    lines.push(
+      { title: `${title} of the leader`, synod, ...both },
+      { title: `${title} of the leader's whole host`, synod: synodHost, ...both },
+    );
+  }
   return lines.map(rowOf);
 }
 
@@ -119,18 +139,19 @@ function caseRow({ name, inFlight, synod, etcd }: Pairs): string[] {
 }
 
 export function compareLines(result: CompareResult): string[] {
-  const { etcdVersion, seconds, cases } = result;
+  const { etcdVersion, seconds, pairs, cases } = result;
   return [
     `Synod (three acceptors, two proposers, two learners) beside etcd ${etcdVersion} (three members), with values of 64 B. ` +
-      `Medians of ${cases[0]?.synod.length ?? 0} pairs of ${seconds} s; a ratio is Synod's figure to etcd's in one pair.`,
+      `Medians of ${pairs} ${pairs === 1 ? 'pair' : 'pairs'} of runs of ${seconds} s; a ratio is Synod's figure to etcd's in one pair.`,
     '',
     ...markdown(['work', 'goal', 'Synod', 'etcd', 'ratio', 'least – most', 'reached'], goalRows(result)),
     '',
     "`Propose` and `ProposeStream` stand beside etcd's puts with 1,000 in flight. `Propose` is one call for each value, half of them " +
       'at each proposer. `ProposeStream` is 8 streams with up to 1,024 values in flight each, and up to 500 values in a message.',
+    "A gap is the time without an acknowledged put. etcd loses its leading member; Synod's whole host is a proposer, an acceptor and a learner.",
     'Memory and disks: `npm run bench -- memory`. More learners and more stores: `npm run bench -- scale`.',
     '',
-    'All cases, each cell as Synod / etcd. The last two columns are processor time for each answer. A case without a goal runs a third as long.',
+    'All cases, each cell as Synod / etcd. The last two columns are processor time for each answer. A case without a goal has up to three pairs, a third as long.',
     '',
     ...markdown(
       ['call', 'in flight', 'a second', 'ratio', 'least – most', 'p50', 'p99', 'members, µs', 'generator, µs'],

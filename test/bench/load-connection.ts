@@ -252,17 +252,17 @@ class MessageCounter {
 
 /** The header blocks of calls, as an encoder writes them that keeps every field in the table (RFC 7541, section 6.2.1). */
 class RequestHeaders {
-  readonly #first: Buffer;
+  readonly #first: string;
   readonly #fields: readonly (readonly [name: string, value: string])[];
   /** Bytes and number of all fields that were ever kept. */
   #bytes = 0;
   #count = 0;
-  /** The same when each field was kept last; undefined before that. */
+  /** The same when each field was kept last, by its value, which no other field has; undefined before that. */
   readonly #keptAt = new Map<string, { readonly bytes: number; readonly count: number }>();
 
   constructor(isTls: boolean) {
     // :method POST and :scheme, from the constant table.
-    this.#first = Buffer.from([0x83, isTls ? 0x87 : 0x86]);
+    this.#first = String.fromCharCode(0x83, isTls ? 0x87 : 0x86);
     this.#fields = [
       [':authority', '127.0.0.1'],
       ['content-type', 'application/grpc'],
@@ -272,30 +272,27 @@ class RequestHeaders {
   }
 
   next(path: string): Buffer {
-    const parts = [this.#first, this.#field(':path', path)];
-    for (const [name, value] of this.#fields) parts.push(this.#field(name, value));
-    parts.push(this.#keep('grpc-timeout', `${String(29_000_000 + Math.floor(Math.random() * 999_999))}u`));
-    return Buffer.concat(parts);
+    // As text, one character for each byte: that saves a buffer for each field.
+    let block = this.#first + this.#field(':path', path);
+    for (const [name, value] of this.#fields) block += this.#field(name, value);
+    block += this.#keep('grpc-timeout', `${String(29_000_000 + Math.floor(Math.random() * 999_999))}u`);
+    return Buffer.from(block, 'latin1');
   }
 
-  #field(name: string, value: string): Buffer {
-    const field = `${name}: ${value}`;
-    const kept = this.#keptAt.get(field);
+  #field(name: string, value: string): string {
+    const kept = this.#keptAt.get(value);
     if (kept === undefined || this.#bytes - kept.bytes > TABLE_BYTES) {
-      this.#keptAt.set(field, { bytes: this.#bytes, count: this.#count });
+      this.#keptAt.set(value, { bytes: this.#bytes, count: this.#count });
       return this.#keep(name, value);
     }
     const index = STATIC_COUNT + this.#count - kept.count;
-    return Buffer.from(index < 0x7f ? [0x80 | index] : [0xff, index - 0x7f]);
+    return index < 0x7f ? String.fromCharCode(0x80 | index) : String.fromCharCode(0xff, index - 0x7f);
   }
 
-  #keep(name: string, value: string): Buffer {
+  #keep(name: string, value: string): string {
     this.#bytes += name.length + value.length + 32;
     this.#count++;
-    return Buffer.from(
-      `\x40${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`,
-      'latin1',
-    );
+    return `\x40${String.fromCharCode(name.length)}${name}${String.fromCharCode(value.length)}${value}`;
   }
 }
 

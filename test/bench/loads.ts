@@ -14,11 +14,11 @@ import {
   WatchService,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { ProposeRequest, ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { STREAMS } from './cases.ts';
 import { LoadConnection } from './load-connection.ts';
 import type { Request } from './load-connection.ts';
 import { makeValue, markValue } from './messages.ts';
+import { proposalOf } from './propose.ts';
 import { at, CALL } from './sides.ts';
 import type { Claimed } from './target.ts';
 import { wait } from './workers.ts';
@@ -152,9 +152,7 @@ export async function proposeLoad(
   inFlight: number,
   meter: Meter,
 ): Promise<Claimed[]> {
-  const { path, requestSerialize } = ProposerServiceService.propose;
-  // Without a client, as a put is: the proposer numbers it in a session of its own.
-  const template = framed(requestSerialize(ProposeRequest.fromPartial({ log, payload: VALUE })));
+  const { path, framed: template } = proposalOf(log, VALUE);
   const valueAt = template.indexOf(VALUE);
   const request = (connection: number, number: number): Request => {
     const bytes = Buffer.from(template);

@@ -53,10 +53,10 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
   compare          instead: Synod beside a real etcd of three members, goal by goal, as Markdown and as a plot
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
-  --seconds N      how long each case is measured (default 5; 1 with --quick; compare: 1.5 and 0.6)
-  --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3 and 0.5)
+  --seconds N      how long each case is measured (default 5; 1 with --quick; compare: 1.2 and 0.5)
+  --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3 and 2)
   --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; compare: "^put 100$", "propose", "gap"; memory: "values", "puts")
-  --quick          64 B only, one second each, one failover; compare: one pair
+  --quick          64 B only, one second each, one failover; compare: one pair for each goal but the gaps
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
   --json           print the results as JSON instead of a table
   --out FILE       where the results go (default results/bench-TIME.json)
@@ -80,7 +80,7 @@ The exit code is 0 when every run counts: the log grew by exactly what was ackno
 
 /** Defaults. A comparison has many cases, so each of its runs is short. */
 const OTHERS = { full: { seconds: 5, warmUp: 5, pairs: 6 }, quick: { seconds: 1, warmUp: 1, pairs: 6 } };
-const COMPARE = { full: { seconds: 1.5, warmUp: 3, pairs: 5 }, quick: { seconds: 0.6, warmUp: 0.5, pairs: 1 } };
+const COMPARE = { full: { seconds: 1.2, warmUp: 3, pairs: 5 }, quick: { seconds: 0.5, warmUp: 2, pairs: 1 } };
 
 export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
   const text = { type: 'string' } as const;

@@ -3,10 +3,10 @@ import { join } from 'node:path';
 import { startCluster } from '../../deploy/local/cluster.ts';
 import type { Cluster } from '../../deploy/local/cluster.ts';
 import { framed } from '../../shared/grpc-server/output.ts';
-import { ProposeRequest, ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { median } from './histogram.ts';
 import { underLoad } from './load-connection.ts';
-import type { Cost } from './load-connection.ts';
+import type { Cost, Request } from './load-connection.ts';
 import { usageOf } from './resources.ts';
 
 const SERVERS = ['grpc-js', 'synod'] as const;
@@ -50,26 +50,27 @@ export async function measurePropose(
   }
 }
 
-function load(cluster: Cluster, seconds: number): Promise<Cost> {
-  const [address = ''] = cluster.addresses('proposer');
-  const none = Buffer.alloc(0);
-  // Without a client of its own, so the same bytes are another proposal each time.
-  const request: ProposeRequest = {
+/** A call of Propose without a client of its own, so the same bytes are another proposal each time. */
+export function proposalOf(log: string, payload: Uint8Array): Request {
+  const { path, requestSerialize } = ProposerServiceService.propose;
+  const request = {
     header: undefined,
-    log: 'bench',
+    log,
     protocol: 0,
-    payload: Buffer.alloc(64, 97),
-    client: none,
+    payload,
+    client: Buffer.alloc(0),
     session: 0,
     sequence: 0,
     acknowledged: 0,
     retry: false,
     decree: false,
   };
-  const call = {
-    path: ProposerServiceService.propose.path,
-    framed: framed(Buffer.from(ProposeRequest.encode(request).finish())),
-  };
+  return { path, framed: framed(requestSerialize(request)) };
+}
+
+function load(cluster: Cluster, seconds: number): Promise<Cost> {
+  const [address = ''] = cluster.addresses('proposer');
+  const call = proposalOf('bench', Buffer.alloc(64, 97));
   const target = {
     port: Number(address.split(':').at(-1)),
     isTls: false,

@@ -78,6 +78,7 @@ export function faultsOf({ cases, failover, memory, disks, keys, trace, fast, co
     ...(compare?.cases ?? []).flatMap(({ name, inFlight, faults }) =>
       faults.map((fault) => `${name}, ${String(inFlight)} in flight: ${fault}`),
     ),
+    ...(compare?.gaps ?? []).flatMap(({ death, faults }) => faults.map((fault) => `leader ${death}: ${fault}`)),
     ...(fast?.alone.faults ?? []).map((fault) => `alone: ${fault}`),
     ...(fast?.contention ?? []).flatMap(({ mode, proposers, faults }) =>
       faults.map((fault) => `${MODES[mode].title}, ${String(proposers)} at once: ${fault}`),

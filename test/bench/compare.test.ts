@@ -1,0 +1,49 @@
+/**
+ * Goal: `npm run bench -- compare` builds etcd, loads both sides, finds every acknowledged write, and prints and draws what it measured.
+ * Method: the command itself, with runs so short that their figures mean nothing. None of them is looked at.
+ */
+import { readFileSync, readdirSync } from 'node:fs';
+import { join } from 'node:path';
+import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
+import { ROOT, built, runToEnd, scratch } from '../e2e/cluster.ts';
+import { etcdTools } from '../etcd/etcd.ts';
+import { describeWith } from '../examples/support.ts';
+
+// Go may fetch and build etcd first.
+jest.setTimeout(900_000);
+
+const COMPARE = [join(ROOT, 'dist', 'test', 'bench', 'main.js'), 'compare'];
+const SHORT = ['--pairs', '1', '--seconds', '0.1', '--warm-up', '0'];
+
+const folder = scratch();
+const PLACES = ['--data', folder.path, '--out', join(folder.path, 'result.json')];
+beforeAll(built);
+afterAll(folder.remove);
+
+describeWith(etcdTools(), 'a comparison with etcd', () => {
+  test('counts, has a row for each goal that was asked for, and leaves only its results and its plot', async () => {
+    const only = ['--only', '^put 100$|^linearizable get 1000$|propose'];
+    const { code, out, err } = await runToEnd([...COMPARE, ...SHORT, ...PLACES, ...only], { msMax: 840_000 });
+    expect(code === 0 ? '' : err + out).toBe('');
+    expect(out).toMatch(/beside etcd \d+\.\d+\.\d+ /);
+    expect([...out.matchAll(/^\| (.*?) +\| [≥≤].*\| (yes|\*\*no\*\*) +\|$/gm)].map(([, work]) => work)).toEqual([
+      'put, 100 in flight',
+      'put, 100 in flight: p99',
+      'linearizable get, 1,000 in flight',
+      '`Propose`, 1,000 in flight',
+      '`ProposeStream`',
+    ]);
+    expect(readdirSync(folder.path).sort()).toEqual(['result.json', 'result.svg']);
+    expect(readFileSync(join(folder.path, 'result.svg'), 'utf8')).toContain('<polyline');
+  });
+});
+
+test('without Go, a comparison says what to install, and how to name an installed etcd', async () => {
+  const { code, err } = await runToEnd([...COMPARE, ...PLACES], { env: { PATH: folder.path } });
+  expect([code, err]).toEqual([1, expect.stringMatching(/Install Go .* --etcd PROGRAM\.\n$/)]);
+});
+
+test('a comparison refuses a program that is no etcd', async () => {
+  const { code, err } = await runToEnd([...COMPARE, ...PLACES, '--etcd', process.execPath]);
+  expect([code, err]).toEqual([1, expect.stringContaining('names no version of etcd')]);
+});

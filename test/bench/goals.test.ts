@@ -1,0 +1,116 @@
+// Goal: `npm run bench -- compare` calls a goal reached only if it is, and misses no lost write. Method: figures whose verdicts are known.
+import { describe, expect, test } from '@jest/globals';
+import { compareLines, comparePlot, goalRows } from './goals.ts';
+import type { CompareResult, Figures, Pairs } from './goals.ts';
+import { KEYS, versionFaults } from './loads.ts';
+import { isBounded } from './report.ts';
+import { differences } from './target.ts';
+
+const RUN: Figures = { perSecond: 1_000, meanMs: 2, p50Ms: 2, p99Ms: 10, membersUs: 50, generatorUs: 5 };
+
+/** Runs of Synod that differ as given from those of etcd. */
+function puts(inFlight: number, runs: readonly Partial<Figures>[], faults: string[] = []): Pairs {
+  return { name: 'put', inFlight, synod: runs.map((run) => ({ ...RUN, ...run })), etcd: runs.map(() => RUN), faults };
+}
+
+const rates = (...all: number[]): Partial<Figures>[] => all.map((perSecond) => ({ perSecond }));
+const resultOf = (cases: Pairs[], gaps: CompareResult['gaps'] = []): CompareResult => ({
+  etcdVersion: '3.7.4',
+  seconds: 1,
+  pairs: 3,
+  cases,
+  gaps,
+});
+const verdicts = (result: CompareResult): unknown[] => goalRows(result).map((row) => row.at(-1));
+
+describe('the table of goals', () => {
+  test('has the goal, both medians, the median and the spread of the ratios, and the verdict', () => {
+    expect(compareLines(resultOf([puts(1_000, rates(1_400, 3_000, 1_500))])).slice(2, 5)).toEqual([
+      '| work                 | goal  | Synod   | etcd    | ratio | least – most | reached |',
+      '| -------------------- | ----- | ------- | ------- | ----- | ------------ | ------- |',
+      '| put, 1,000 in flight | ≥ 1.5 | 1,500/s | 1,000/s | 1.50  | 1.40 – 3.00  | yes     |',
+    ]);
+  });
+
+  test('judges by the median, however good one pair was', () => {
+    expect(verdicts(resultOf([puts(1_000, rates(1_400, 9_000, 1_499))]))).toEqual(['**no**']);
+  });
+
+  test('compares each run with the one of its pair', () => {
+    const pairs = { ...puts(1_000, rates(200, 600, 700)), etcd: puts(1_000, rates(100, 1_000, 350)).synod };
+    expect(goalRows(resultOf([pairs]))[0]?.slice(4, 6)).toEqual(['2.00', '0.60 – 2.00']);
+  });
+
+  test('judges the p99 of 100 puts in flight apart from their rate', () => {
+    expect(verdicts(resultOf([puts(100, [{ perSecond: 2_000, p99Ms: 11 }])]))).toEqual(['yes', '**no**']);
+    expect(verdicts(resultOf([puts(100, [{ p99Ms: 9 }])]))).toEqual(['**no**', 'yes']);
+  });
+
+  test('judges one client alone by the mean', () => {
+    expect(verdicts(resultOf([puts(1, [{ meanMs: 2, p50Ms: 3 }])]))).toEqual(['yes']);
+    expect(verdicts(resultOf([puts(1, [{ meanMs: 2.1, p50Ms: 1 }])]))).toEqual(['**no**']);
+  });
+
+  test('has a goal for each kind of death, with and without the whole host', () => {
+    const gaps = [
+      { death: 'killed', synod: [50], synodHost: [51], etcd: [1_000], faults: [] },
+      { death: 'vanished', synod: [501], synodHost: [500], etcd: [1_000], faults: [] },
+    ] as const;
+    expect(verdicts(resultOf([], gaps))).toEqual(['yes', '**no**', '**no**', 'yes']);
+  });
+
+  test('reaches nothing with a run that lost a write', () => {
+    expect(verdicts(resultOf([puts(1_000, rates(9_000), ['lost'])]))).toEqual(['**does not count**']);
+  });
+});
+
+describe('the plot of a comparison', () => {
+  test('has a point for each number in flight, with more calls higher up and more latency further right', () => {
+    const cases = [puts(100, [{ perSecond: 2_000, p50Ms: 10 }]), puts(1, [{ perSecond: 500, p50Ms: 1 }])];
+    expect(/<polyline[^>]*points="([^"]*)"/.exec(comparePlot(resultOf(cases)) ?? '')?.[1]).toBe('62,222 406,36');
+  });
+
+  test('is left out if neither puts nor gets were measured', () => {
+    expect(comparePlot(resultOf([]))).toBeUndefined();
+  });
+});
+
+describe('the check of acknowledged puts', () => {
+  const expected = new Array<number>(KEYS).fill(5);
+
+  test('finds nothing if each key has the version that they lead to', () => {
+    expect(versionFaults(expected, [...expected], 'a')).toEqual([]);
+  });
+
+  test('finds a lost put, also if another one took effect twice', () => {
+    expect(versionFaults(expected, expected.with(7, 4).with(8, 6), 'a')).toEqual([
+      '1 acknowledged puts are missing at a',
+      '1 puts more than were acknowledged took effect at a',
+    ]);
+  });
+
+  test('finds a lost key, and an empty store', () => {
+    expect(versionFaults(expected, expected.slice(1), 'a')).toEqual(['a has 999 of 1000 keys']);
+    expect(versionFaults([], [], 'a')).toEqual(['a has 0 of 1000 keys']);
+  });
+});
+
+describe('the check of acknowledged proposals', () => {
+  const claimed = { worker: 0, proposed: 3, failures: [] };
+
+  test('finds nothing if each value is in the log once', () => {
+    expect(differences(claimed, Uint8Array.of(1, 1, 1), 'a')).toEqual([]);
+  });
+
+  test('finds a lost value, also if another one is there twice', () => {
+    expect(differences(claimed, Uint8Array.of(1, 0, 2), 'a')).toEqual([
+      expect.stringMatching(/^1 acknowledged values .* are missing$/),
+      expect.stringMatching(/^1 values .* took effect twice$/),
+    ]);
+  });
+});
+
+test('a disk that levels off is bounded, and one that grows with the writes is not', () => {
+  const mib = (...sizes: number[]): number[] => sizes.map((size) => size * 2 ** 20);
+  expect([isBounded(mib(64, 128, 140, 128)), isBounded(mib(64, 128, 192, 256))]).toEqual([true, false]);
+});
