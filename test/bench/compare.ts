@@ -84,7 +84,9 @@ async function withSides<T>(
 }
 
 function casesOf(sides: Sides, target: Target): Case[] {
-  const onBoth = (load: (addresses: readonly string[], meter: Meter) => Promise<string[]>): Pick<Case, keyof Sides> => ({
+  const onBoth = (
+    load: (addresses: readonly string[], meter: Meter) => Promise<string[]>,
+  ): Pick<Case, keyof Sides> => ({
     synod: async (meter) => load(await sides.synod.addresses(), meter),
     etcd: async (meter) => load(await sides.etcd.addresses(), meter),
   });

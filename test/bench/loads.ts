@@ -173,7 +173,10 @@ interface Calls {
 }
 
 /** Resolves with the number of calls of each connection, once all are answered. Rejects if one is refused. */
-async function keepInFlight({ addresses, isStream, inFlight, request, onAnswer }: Calls, meter: Meter): Promise<number[]> {
+async function keepInFlight(
+  { addresses, isStream, inFlight, request, onAnswer }: Calls,
+  meter: Meter,
+): Promise<number[]> {
   const count = Math.min(CONNECTIONS, inFlight);
   const all: LoadConnection[] = [];
   const open = (connection: number, onEnd: (error: Error) => void): LoadConnection => {

@@ -3,7 +3,18 @@ import { parseArgs } from 'node:util';
 
 export interface BenchOptions {
   readonly what:
-    'all' | 'memory' | 'disks' | 'keys' | 'trace' | 'fast' | 'copy' | 'against' | 'tls' | 'server' | 'compare' | 'replace';
+    | 'all'
+    | 'memory'
+    | 'disks'
+    | 'keys'
+    | 'trace'
+    | 'fast'
+    | 'copy'
+    | 'against'
+    | 'tls'
+    | 'server'
+    | 'compare'
+    | 'replace';
   /** The folder of the other version. */
   readonly other: string | undefined;
   readonly seconds: number;
@@ -69,7 +80,7 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   --logs N         replace: logs in all (default 99900: the limit, less room for Synod's own; 1000 with --quick)
   --used N         replace: logs that are written all the time (default 1000; 100 with --quick)
   --from N --to N  memory, copy, keys: writes, default 1000000 and 5000000 (memory: 10000000)
-  --batch N        memory: puts in one transaction, up to 128; 1 for plain puts, which take much longer (default 100)
+  --batch N        memory: puts in one transaction, up to 128; 1 for plain puts, which take longer (default 100)
   --minutes N      disks: how long (default 60)
   --pairs N        trace, server, tls, against, compare: pairs of each case (default 6; compare: 5)
   --svg FILE       fast, compare: where the plot goes (default: beside the results)

@@ -38,7 +38,9 @@ describe('a plot', () => {
   test('with a logarithmic axis has the powers of ten around its points, equally far apart', () => {
     const points = [[0.5, 0] as const, [1, 0] as const, [7, 100] as const];
     const drawn = plot([{ ...PANEL, isLogarithmic: true, series: [{ name: 'first', points }] }]);
-    const marks = [...drawn.matchAll(/<text x="([\d.]+)" y="302"[^>]*>([^<]*)</g)].map(([, x, word]) => `${word} at ${x}`);
+    const marks = [...drawn.matchAll(/<text x="([\d.]+)" y="302"[^>]*>([^<]*)</g)].map(
+      ([, x, word]) => `${word} at ${x}`,
+    );
     expect(marks).toEqual(['0.1 at 62', '1 at 234', '10 at 406']);
   });
 

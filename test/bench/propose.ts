@@ -4,6 +4,7 @@ import { startCluster } from '../../deploy/local/cluster.ts';
 import type { Cluster } from '../../deploy/local/cluster.ts';
 import { framed } from '../../shared/grpc-server/output.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { median } from './histogram.ts';
 import { underLoad } from './load-connection.ts';
 import type { Cost, Request } from './load-connection.ts';
@@ -53,7 +54,7 @@ export async function measurePropose(
 /** A call of Propose without a client of its own, so the same bytes are another proposal each time. */
 export function proposalOf(log: string, payload: Uint8Array): Request {
   const { path, requestSerialize } = ProposerServiceService.propose;
-  const request = {
+  const request: ProposeRequest = {
     header: undefined,
     log,
     protocol: 0,
