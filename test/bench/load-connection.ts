@@ -54,6 +54,7 @@ export class LoadConnection {
   #out: Buffer[] = [];
   #rest = Buffer.alloc(0);
   #stream = 1;
+  #added = 0;
   #isStopped = false;
   #isOver = false;
   /** What the server takes: on the connection, and on a new call. */
@@ -88,6 +89,13 @@ export class LoadConnection {
     this.#flush();
   }
 
+  /** Begins so many calls now, beyond the limit `calls`. With a limit of 0, the caller sets the pace. */
+  add(count: number): void {
+    this.#added += count;
+    for (let i = 0; i < count; i++) this.#next();
+    this.#flush();
+  }
+
   /** Begins nothing more. What is in flight is still answered. */
   stop(): void {
     this.#isStopped = true;
@@ -101,7 +109,7 @@ export class LoadConnection {
   /** Another call, or another message of the stream. */
   #next(): void {
     const { isStream, calls = Infinity, request } = this.#load;
-    if (this.#isStopped || this.begun >= calls) return;
+    if (this.#isStopped || this.begun >= calls + this.#added) return;
     const { path, framed } = request(this.begun);
     if (!isStream || this.begun === 0) {
       this.#out.push(frame(FRAME.headers, FLAG.endHeaders, this.#stream, this.#headers.next(path)));

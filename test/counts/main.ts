@@ -1,0 +1,14 @@
+/** Prints the counts of one cluster as JSON. Arguments: acceptors, learners, and `planted` for the slowdowns of `planted.ts`. */
+import { register } from 'node:module';
+import { replaceNetwork } from './network.ts';
+import { becomeVirtual, drive } from './time.ts';
+import { countWork } from './work.ts';
+
+const [acceptors, learners, planted] = process.argv.slice(2);
+if (planted === 'planted') register('./planted.js', import.meta.url);
+const takeWork = await countWork();
+becomeVirtual();
+replaceNetwork();
+const { countAll } = await import('./scenes.ts');
+const counted = await drive(countAll({ acceptors: Number(acceptors), learners: Number(learners) }, takeWork));
+process.stdout.write(`${JSON.stringify(counted)}\n`);

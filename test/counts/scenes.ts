@@ -1,0 +1,165 @@
+/** What is counted: an embedded cluster with the settings of production, and one virtual second of each kind of load. */
+import { startCluster } from '../../services/embedded/index.ts';
+import { portOf } from '../../services/embedded/layout.ts';
+import { Member } from '../../services/embedded/member.ts';
+import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
+import { framed } from '../../shared/grpc-server/output.ts';
+import { KVService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { LoadConnection } from '../bench/load-connection.ts';
+import type { Request } from '../bench/load-connection.ts';
+import { DELAY_MS, member, sent } from './network.ts';
+import type { Sent } from './network.ts';
+import { after, schedule } from './time.ts';
+import type { Part, Work } from './work.ts';
+
+export interface Counted {
+  /** Of all members together, heartbeats included. */
+  readonly counts: Readonly<Record<string, number>>;
+  readonly work: Readonly<Record<Part, Work>>;
+  /** What each proposer sent. */
+  readonly proposers: Readonly<Record<string, Sent>>;
+}
+
+/** Every scene takes as long, so that it has the same heartbeats. Milliseconds. */
+const SCENE_MS = 1_000;
+const KEYS = 1_000;
+const CONNECTIONS = 10;
+const LONE_CALLS = 50;
+/** Between two lone calls. Milliseconds. */
+const PAUSE_MS = 15;
+
+const keyOf = (number: number): Buffer => Buffer.from(`key/${String(number % KEYS).padStart(4, '0')}`);
+const put = (number: number): Request => ({
+  path: KVService.put.path,
+  framed: framed(
+    KVService.put.requestSerialize(PutRequest.fromPartial({ key: keyOf(number), value: Buffer.alloc(64, 'a') })),
+  ),
+});
+const get = (number: number): Request => ({
+  path: KVService.range.path,
+  framed: framed(KVService.range.requestSerialize(RangeRequest.fromPartial({ key: keyOf(number) }))),
+});
+
+/** The journals of all acceptors. */
+const journals = { syncs: 0, bytes: 0 };
+
+/** By scene. */
+export async function countAll(
+  shape: { readonly acceptors: number; readonly learners: number },
+  takeWork: () => Promise<Record<Part, Work>>,
+): Promise<Record<string, Counted>> {
+  nameMembers();
+  watchJournals();
+  const { stores } = await startCluster(shape);
+  const callers = (addresses: readonly string[]): Caller[] =>
+    Array.from({ length: CONNECTIONS }, (_, at) => new Caller(addresses[at % addresses.length] as string));
+  const [atOne, atAll] = [callers(stores.slice(0, 1)), callers(stores)];
+  // All keys exist, and every learner has its stream to the leader.
+  await atOnce(atAll, put);
+  await after(2 * SCENE_MS - (schedule.now % SCENE_MS));
+  const scenes = {
+    idle: async () => 0,
+    'lone puts': () => alone(atOne[0] as Caller, put),
+    'puts at once': () => atOnce(atOne, put),
+    'lone gets': () => alone(atOne[0] as Caller, get),
+    'gets at once': () => atOnce(atOne, get),
+    'puts at all learners': () => atOnce(atAll, put),
+  };
+  const counted: Record<string, Counted> = {};
+  await takeWork();
+  for (const [name, scene] of Object.entries(scenes)) {
+    sent.clear();
+    Object.assign(journals, { syncs: 0, bytes: 0 });
+    const [waitedMs] = await Promise.all([scene(), after(SCENE_MS)]);
+    const sum = (of: keyof Sent): number => [...sent.values()].reduce((total, each) => total + each[of], 0);
+    counted[name] = {
+      counts: {
+        'delays waited': Math.round(waitedMs / DELAY_MS),
+        messages: sum('messages'),
+        bytes: sum('bytes'),
+        syncs: journals.syncs,
+        'journal bytes': journals.bytes,
+      },
+      proposers: structuredClone(Object.fromEntries([...sent].filter(([from]) => from.startsWith('proposer')))),
+      work: await takeWork(),
+    };
+  }
+  return counted;
+}
+
+/** One call after the other. Gives the milliseconds that all of them waited. */
+async function alone(caller: Caller, request: (number: number) => Request): Promise<number> {
+  let waitedMs = 0;
+  for (let number = 0; number < LONE_CALLS; number++) {
+    await after(PAUSE_MS);
+    waitedMs += await timed(caller.call([request(number)]));
+  }
+  return waitedMs;
+}
+
+/** One call for each key. Gives the milliseconds until the last answer. */
+async function atOnce(callers: readonly Caller[], request: (number: number) => Request): Promise<number> {
+  const each = KEYS / callers.length;
+  const requestsOf = (at: number): Request[] => Array.from({ length: each }, (_, i) => request(at * each + i));
+  await after(PAUSE_MS);
+  return timed(Promise.all(callers.map((caller, at) => caller.call(requestsOf(at)))));
+}
+
+async function timed(work: Promise<unknown>): Promise<number> {
+  const began = schedule.now;
+  await work;
+  return schedule.now - began;
+}
+
+/** A connection of a client of etcd. A refusal ends the process. */
+class Caller {
+  readonly #connection: LoadConnection;
+  #waiting: Request[] = [];
+  #onAll = (): void => undefined;
+
+  constructor(address: string) {
+    const request = (): Request => this.#waiting.shift() as Request;
+    const onAnswer = (): void => {
+      if (this.#connection.answers === this.#connection.begun) this.#onAll();
+    };
+    const load = { port: portOf(address), isTls: false, isStream: false, inFlight: 0, calls: 0, request, onAnswer };
+    this.#connection = new LoadConnection(load, (error) => {
+      throw error;
+    });
+  }
+
+  /** Resolves when all are answered. */
+  call(requests: readonly Request[]): Promise<void> {
+    this.#waiting = [...requests];
+    this.#connection.add(requests.length);
+    return new Promise((resolve) => (this.#onAll = resolve));
+  }
+}
+
+/** All that follows from the start of a member runs under its name. */
+function nameMembers(): void {
+  const { start } = Member.prototype;
+  Member.prototype.start = function (this: Member) {
+    return member.run(this.name, () => start.call(this));
+  };
+}
+
+/** A sync takes as long as a message. */
+function watchJournals(): void {
+  const { open } = MemoryDisk.prototype;
+  MemoryDisk.prototype.open = async function (this: MemoryDisk, name, mode) {
+    const file = await open.call(this, name, mode);
+    return {
+      ...file,
+      write: (offset, bytes) => {
+        journals.bytes += bytes.length;
+        return file.write(offset, bytes);
+      },
+      sync: async () => {
+        journals.syncs++;
+        await after(DELAY_MS);
+        await file.sync();
+      },
+    };
+  };
+}

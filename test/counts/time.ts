@@ -1,0 +1,103 @@
+/** Virtual time and seeded chance for a whole process, so that shipped code, with its packages, does the same in every run. */
+import { AsyncResource } from 'node:async_hooks';
+import crypto from 'node:crypto';
+import { syncBuiltinESMExports } from 'node:module';
+import timers from 'node:timers/promises';
+import { Schedule } from '../sim/schedule.ts';
+import { Prng } from '../support/prng.ts';
+
+/** The date at virtual time 0. Milliseconds since 1970. */
+const EPOCH_MS = 1_800_000_000_000;
+/** Node does not list the immediates of its HTTP/2, so rest takes several turns without any that it lists. */
+const QUIET_TURNS = 3;
+
+export const schedule = new Schedule();
+
+/** Replaces timers, clocks and chance for good. Call it before the code under test is imported. */
+export function becomeVirtual(): void {
+  const prng = new Prng(1);
+  const clear = (timer?: Timer): void => timer?.close();
+  Object.assign(globalThis, {
+    setTimeout: (run: Callback, ms = 0, ...given: unknown[]) => new Timer(() => run(...given), ms, false),
+    setInterval: (run: Callback, ms = 0, ...given: unknown[]) => new Timer(() => run(...given), ms, true),
+    clearTimeout: clear,
+    clearInterval: clear,
+    Date: new Proxy(Date, {
+      construct: (real, given) => Reflect.construct(real, given.length === 0 ? [Date.now()] : given) as Date,
+    }),
+  });
+  Object.assign(timers, { setTimeout: after });
+  Object.assign(crypto, { randomBytes: (length: number) => Buffer.from(Array.from({ length }, () => prng.below(256))) });
+  Date.now = () => EPOCH_MS + Math.floor(schedule.now);
+  performance.now = () => schedule.now;
+  Math.random = () => prng.next();
+  syncBuiltinESMExports();
+}
+
+/** Resolves after `ms` virtual milliseconds. */
+export function after(ms: number): Promise<void> {
+  return new Promise((resolve) => {
+    schedule.after(ms, resolve);
+  });
+}
+
+/** Lets time pass until the work has ended. Time stands still while anything can run, so computing takes none. */
+export async function drive<T>(work: Promise<T>): Promise<T> {
+  const state = { isOver: false };
+  const end = (): void => {
+    state.isOver = true;
+  };
+  work.then(end, end);
+  for (;;) {
+    await rest();
+    if (state.isOver) return work;
+    if (!schedule.step()) throw new Error('the work waits for something outside virtual time');
+  }
+}
+
+async function rest(): Promise<void> {
+  for (let quiet = 0; quiet < QUIET_TURNS;) {
+    await timers.setImmediate();
+    quiet = process.getActiveResourcesInfo().includes('Immediate') ? 0 : quiet + 1;
+  }
+}
+
+type Callback = (...given: unknown[]) => void;
+
+/** What the code under test uses of Node's `Timeout`. */
+class Timer {
+  readonly #run: () => void;
+  readonly #ms: number;
+  readonly #repeats: boolean;
+  /** Only the newest entry in the schedule counts. */
+  #newest = 0;
+
+  constructor(run: () => void, ms: number, repeats: boolean) {
+    this.#run = AsyncResource.bind(run);
+    this.#ms = Math.max(1, ms);
+    this.#repeats = repeats;
+    this.refresh();
+  }
+
+  refresh(): this {
+    const own = ++this.#newest;
+    schedule.after(this.#ms, () => {
+      if (own !== this.#newest) return;
+      if (this.#repeats) this.refresh();
+      this.#run();
+    });
+    return this;
+  }
+
+  close(): void {
+    this.#newest++;
+  }
+
+  ref(): this {
+    return this;
+  }
+
+  unref(): this {
+    return this;
+  }
+}
