@@ -11,7 +11,7 @@ import type { Answer, Chosen } from '../../shared/paxos/peers.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import type { CallContext, StreamContext } from '../../shared/platform/grpc/context.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
-import { readClientLog, readOpenSessionRequest, readProposeRequest } from '../../shared/wire/codec/client.ts';
+import { readMovableLog, readOpenSessionRequest, readProposeRequest } from '../../shared/wire/codec/client.ts';
 import type { ProposeDemand } from '../../shared/wire/codec/client.ts';
 import { bytesOf, ID_BYTES, need, writeBallot } from '../../shared/wire/codec/fields.ts';
 import { checkHeader, readClientHeader } from '../../shared/wire/codec/header.ts';
@@ -179,7 +179,7 @@ export class Propose {
   async moveLeader(request: MoveLeaderRequest, call: CallContext): Promise<MoveLeaderResponse> {
     const { expected, intake, leaderOf } = this.#ports;
     checkClient(readClientHeader(request.header), expected, call);
-    const log = readClientLog(request.log);
+    const log = readMovableLog(request.log);
     const from = leaderOf(log);
     const to = request.to === 0 ? this.#anyBut(from) : request.to;
     if (to !== this.#ports.self && this.#ports.addressOf(to) === undefined)

@@ -24,6 +24,7 @@ import { measurePropose } from './propose.ts';
 import { measureReplace, REPLACING } from './replace.ts';
 import { etcdPlot, fastPlot, faultsOf, ratioText, report } from './report.ts';
 import type { Results } from './report.ts';
+import { measureScale } from './scale.ts';
 import { measureServers, serverTable } from './server.ts';
 import { syncTime } from './sync-time.ts';
 import { Target } from './target.ts';
@@ -60,6 +61,10 @@ async function main(): Promise<number> {
   for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => abort.abort());
   let cluster: Cluster | undefined;
   try {
+    if (options.what === 'scale') {
+      for (const line of await measureScale(folder, options, abort.signal, say)) console.log(line);
+      return 0;
+    }
     say('Measuring the disk …');
     const disk = await syncTime(folder, SYNC_WRITES);
     const begun = { ...NOTHING, when, syncTime: disk, commit: commit() };

@@ -3,7 +3,7 @@ import { parseArgs } from 'node:util';
 
 export interface BenchOptions {
   readonly what:
-    'all' | 'memory' | 'disks' | 'keys' | 'trace' | 'fast' | 'copy' | 'against' | 'tls' | 'server' | 'etcd' | 'replace';
+    'all' | 'memory' | 'disks' | 'keys' | 'trace' | 'fast' | 'copy' | 'against' | 'tls' | 'server' | 'etcd' | 'replace' | 'scale';
   /** The folder of the other version. */
   readonly other: string | undefined;
   readonly seconds: number;
@@ -35,7 +35,7 @@ export interface BenchOptions {
   readonly svg: string | undefined;
 }
 
-export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | server | tls | etcd | against FOLDER] [flags]: how fast Synod is on this machine
+export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | scale | server | tls | etcd | against FOLDER] [flags]: how fast Synod is on this machine
 
 Starts a cluster of its own, drives it through client processes, and prints proposals per second, latencies and the time of a failover.
 
@@ -46,11 +46,12 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   fast             instead: Fast Paxos beside Multi-Paxos, with messages held 5 ms each way, and 1 to 8 proposers on one log
   copy             instead: how long does an empty learner take to get the state of a log with --to commands?
   replace          instead: the gap in writes, and the throughput, while an acceptor that lost its disk is replaced
+  scale            instead: what more learners, acceptors and stores give and cost; --only learners, roles or stores
   server           instead: what a call costs our gRPC server, beside grpc-js and node:http2
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
   etcd             instead: etcd's clients at Synod, beside a real etcd of three members, which Go builds first
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
-  --seconds N      how long each case is measured (default 5; 1 with --quick)
+  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick)
   --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover)
   --quick          64 B only, one second each, one failover
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
@@ -119,7 +120,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     other,
     via,
     quick,
-    seconds: number('seconds', values.seconds, quick ? 1 : 5, 0.1),
+    seconds: number('seconds', values.seconds, quick ? 1 : what === 'scale' ? 2 : 5, 0.1),
     warmUpSeconds: quick ? 1 : 5,
     only: values.only === undefined ? undefined : new RegExp(values.only, 'i'),
     json: values.json ?? false,
@@ -154,5 +155,6 @@ function isKind(what: string): what is BenchOptions['what'] {
     'server',
     'etcd',
     'replace',
+    'scale',
   ].includes(what);
 }

@@ -1,4 +1,4 @@
-/** What is counted: an embedded cluster with the settings of production, and one virtual second of each kind of load. */
+/** What is counted: an embedded cluster, and one virtual second of each kind of call of etcd's clients, all to one learner. */
 import { startCluster } from '../../services/embedded/index.ts';
 import { portOf } from '../../services/embedded/layout.ts';
 import { Member } from '../../services/embedded/member.ts';
@@ -59,11 +59,10 @@ export async function countAll(
   await after(2 * SCENE_MS - (schedule.now % SCENE_MS));
   const scenes = {
     idle: async () => 0,
-    'lone puts': () => alone(atOne[0] as Caller, put),
-    'puts at once': () => atOnce(atOne, put),
-    'lone gets': () => alone(atOne[0] as Caller, get),
-    'gets at once': () => atOnce(atOne, get),
-    'puts at all learners': () => atOnce(atAll, put),
+    '50 lone puts': () => alone(atOne[0] as Caller, put),
+    '1,000 puts at once': () => atOnce(atOne, put),
+    '50 lone gets': () => alone(atOne[0] as Caller, get),
+    '1,000 gets at once': () => atOnce(atOne, get),
   };
   const counted: Record<string, Counted> = {};
   await takeWork();

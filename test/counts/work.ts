@@ -21,7 +21,10 @@ export interface Work {
 
 const MOST = 8;
 
-/** Counts in all code that is loaded from now on. The function returned gives the work since its last call. */
+/**
+ * Counts in all code that is loaded from now on. The function returned gives the work since its last call. Node must run with
+ * `--no-opt --no-maglev`: optimised code does not count all its calls.
+ */
 export async function countWork(): Promise<() => Promise<Record<Part, Work>>> {
   const session = new Session();
   session.connect();

@@ -300,6 +300,14 @@ describe('leadership', () => {
     expect(await move(1, 'a', 1)).toMatchObject({ leader: 1 });
   }, 30_000);
 
+  test('is moved for the log of a store, but for no other log of Synod itself', async () => {
+    const move = (log: string): Promise<unknown> =>
+      cluster.client(1).unary(Service.moveLeader, { header: undefined, log, to: 2 }, { timeoutMs: 60_000 });
+    // Its name is taken, so the acceptors are asked, who know no such store.
+    expect(await failure(move('synod.machine.store.7'))).toMatchObject({ code: 'NOT_FOUND' });
+    expect(await failure(move('synod.probe.1'))).toMatchObject({ code: 'INVALID_ARGUMENT' });
+  });
+
   test('is not moved while too few acceptors answer to say whether the log exists', async () => {
     await cluster.stopAcceptor(1);
     await cluster.stopAcceptor(2);

@@ -1,6 +1,6 @@
 /** `synodctl leader move` and `synodctl learner forget`: what an operator has a cluster do. */
 import { clientHeader } from '../../../shared/client/client.ts';
-import { readClientLog } from '../../../shared/wire/codec/client.ts';
+import { readMovableLog } from '../../../shared/wire/codec/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK, parseNumber } from '../context.ts';
 import { askToLead } from '../../../shared/view/leader.ts';
@@ -11,7 +11,7 @@ import { showLine, showName } from '../../../shared/view/text.ts';
 import { ballotText } from '../../../shared/view/log-rows.ts';
 
 export async function moveLeader(log: string, proposer: string, context: Context): Promise<number> {
-  readClientLog(log);
+  readMovableLog(log);
   const to = proposer === 'any' ? 0 : parseNumber(proposer, 'PROPOSER', 1, 65_535);
   context.io.changing?.();
   const answer = await askToLead(context, log, to);

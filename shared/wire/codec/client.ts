@@ -2,6 +2,7 @@
 import { LIMITS, RESERVED_CLIENT_PREFIX, RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { CLIENT_KEY_BYTES, clientIdOf, needsKey } from '../../machine/client-id.ts';
 import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
+import { isStoreLog } from '../../machine/stores.ts';
 import type { Proposals, ProposeStreamHello } from '../gen/synod/v1/proposer.ts';
 import type { OpenSessionRequest, ProposeRequest } from '../gen/synod/v1/proposer_service.ts';
 import { hexOf, ID_BYTES, logName, notBelow, refuse, whole } from './fields.ts';
@@ -153,6 +154,11 @@ export function readClientLog(log: string): string {
       `the log's name ${JSON.stringify(log)} begins with ${RESERVED_LOG_PREFIX}: such logs belong to Synod itself`,
     );
   return log;
+}
+
+/** A log whose leader an operator may move: that of a client, or of a store. */
+export function readMovableLog(log: string): string {
+  return isStoreLog(log) ? logName(log) : readClientLog(log);
 }
 
 /** A range of slots; `to` undefined means the end of the log. */

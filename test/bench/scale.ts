@@ -1,0 +1,226 @@
+/** `npm run bench -- scale`: what a further learner, acceptor or store gives, and what it costs the others. The tables of docs/scaling.md. */
+import { mkdtempSync } from 'node:fs';
+import { availableParallelism } from 'node:os';
+import { join } from 'node:path';
+import { startCluster } from '../../deploy/local/cluster.ts';
+import type { Cluster, ClusterOptions, Member } from '../../deploy/local/cluster.ts';
+import { idsUpTo, ROLES } from '../../deploy/local/layout.ts';
+import { processIo } from '../../services/cli/io.ts';
+import { run as runSynodctl } from '../../services/cli/program.ts';
+import { faults } from '../../shared/client/faults.ts';
+import { storeLog } from '../../shared/store/log.ts';
+import type { BenchOptions } from './options.ts';
+import { GETS, PUTS, putsOf, Store, underCalls, underWatches } from './scale-load.ts';
+import type { Caller, Measured, Timing } from './scale-load.ts';
+import { Target } from './target.ts';
+import { given } from './workers.ts';
+
+interface Run {
+  readonly folder: string;
+  readonly timing: Timing;
+  readonly signal: AbortSignal;
+  readonly say: (line: string) => void;
+}
+
+/** Puts a second, where the rate is fixed: few enough that two cores keep up with four learners. */
+const RATE = 2_000;
+const IN_FLIGHT = 1_000;
+/** To each learner. */
+const CONNECTIONS = 5;
+/** Until V8 has optimised what runs for each call. */
+const FIRST: Timing = { warmUpSeconds: 2, seconds: 0.5 };
+
+const PARTS = { learners: learnersTable, roles: rolesTable, stores: storesTable };
+
+/** Gives tables in Markdown. Rejects if a call is refused, or an acknowledged write is not there exactly once. */
+export async function measureScale(
+  folder: string,
+  { seconds, only }: BenchOptions,
+  signal: AbortSignal,
+  say: (line: string) => void,
+): Promise<string[]> {
+  const lines = [`${availableParallelism()} cores, Node ${process.versions.node}, ${seconds} s for each figure.`];
+  const run = { folder, signal, say, timing: { warmUpSeconds: 0.5, seconds } };
+  for (const [name, part] of Object.entries(PARTS)) if (only?.test(name) ?? true) lines.push('', ...(await part(run)));
+  return lines;
+}
+
+async function learnersTable(run: Run): Promise<string[]> {
+  const columns: Column[] = [];
+  for (const learners of [1, 2, 3, 4]) {
+    run.say(`Learners: ${learners} …`);
+    columns.push(await withCluster(run, { learners }, (cluster) => learnersColumn(cluster, run.timing)));
+  }
+  return markdown(['learners', '1', '2', '3', '4'], columns);
+}
+
+async function learnersColumn(cluster: Cluster, timing: Timing): Promise<Column> {
+  const store = defaultStore(cluster);
+  const { length } = store.addresses;
+  await underCalls(cluster, callersOf(store, 100), PUTS, FIRST);
+  const paced = (addresses: readonly string[]): Promise<Measured> => {
+    const callers = addresses.map((address) => ({ store, address, pace: { perSecond: RATE / addresses.length } }));
+    return underCalls(cluster, callers, PUTS, timing);
+  };
+  const atOne = await paced(store.addresses.slice(0, 1));
+  const atAll = length === 1 ? atOne : await paced(store.addresses);
+  const [id] = await leadersOf(cluster, 1);
+  const leader = (member: Member): boolean => member.role === 'proposer' && member.id === id;
+  const gets = await underCalls(cluster, callersOf(store, 250 * length), GETS, { ...timing, warmUpSeconds: 2 });
+  return [
+    ['puts a second, all sent to one learner', atOne.perSecond],
+    ['… leader, µs per put', atOne.each('cpuUs', leader)],
+    ['… leader, socket writes per 100 puts', 100 * atOne.each('writes', leader)],
+    ['… leader, bytes sent per put', atOne.each('bytes', leader)],
+    ['… all acceptors, µs per put', atOne.each('cpuUs', is('acceptor'))],
+    ['… each learner, µs per put', atOne.each('cpuUs', is('learner')) / length],
+    ['puts a second, spread over the learners', atAll.perSecond],
+    ['… leader, µs per put', atAll.each('cpuUs', leader)],
+    ['… all acceptors, µs per put', atAll.each('cpuUs', is('acceptor'))],
+    ['linearizable gets a second, 250 in flight at each', gets.perSecond],
+    ['… all learners, µs per get', gets.each('cpuUs', is('learner'))],
+    ['… all acceptors, µs per get', gets.each('cpuUs', is('acceptor'))],
+    ['… all acceptors, writes per 100 gets', 100 * gets.each('writes', is('acceptor'))],
+    ['… all proposers, µs per get', gets.each('cpuUs', is('proposer'))],
+  ];
+}
+
+async function rolesTable(run: Run): Promise<string[]> {
+  const rows: string[][] = [];
+  for (const acceptors of [3, 5]) {
+    run.say(`Acceptors: ${acceptors} …`);
+    await withCluster(run, { acceptors }, async (cluster) => {
+      const store = defaultStore(cluster);
+      const timing = { ...run.timing, warmUpSeconds: FIRST.warmUpSeconds };
+      const alone = callersOf(store, 1).slice(0, 1);
+      const all = {
+        'put, 1,000 in flight': await underCalls(cluster, callersOf(store, IN_FLIGHT), PUTS, timing),
+        'put, alone': await underCalls(cluster, alone, PUTS, timing),
+        'linearizable get, 1,000 in flight': await underCalls(cluster, callersOf(store, IN_FLIGHT), GETS, timing),
+        'watch event, 200 watchers of one key': await underWatches(cluster, store, run.timing),
+      };
+      for (const [name, { each, perSecond }] of Object.entries(all)) {
+        const total = each('cpuUs', () => true);
+        const shares = ROLES.map((role) => `${((100 * each('cpuUs', is(role))) / total).toFixed(0)} %`);
+        rows.push([name, String(acceptors), figure(perSecond), figure(total), ...shares]);
+      }
+    });
+  }
+  return aligned(['work', 'acceptors', 'a second', 'µs each', ...ROLES.map((role) => `in ${role}s`)], rows);
+}
+
+/**
+ * Small values only wait for the network; with a shorter delay, two cores would be the limit. Large ones fill the batches that the leader of
+ * a store may have in flight. That is one batch here instead of four, or two cores would not reach the limit of a second store.
+ */
+const STORE_LOADS = [
+  { values: '64 B', calls: PUTS, settings: [], delayMs: 25, clients: 20, stores: [1, 2, 5, 10] },
+  {
+    values: '64 KiB, `--pipeline 1`',
+    calls: putsOf(64 * 1024),
+    settings: ['--pipeline', '1'],
+    delayMs: 75,
+    clients: 40,
+    stores: [1, 2, 5],
+  },
+] as const;
+
+async function storesTable(run: Run): Promise<string[]> {
+  const rows: string[][] = [];
+  const notes: string[] = [];
+  for (const { values, calls, settings, delayMs, clients, stores: counts } of STORE_LOADS) {
+    const proposers = Math.max(...counts);
+    run.say(`Stores and proposers: ${proposers} …`);
+    await withCluster(run, { proposers, faults: true, roleArguments: { proposer: settings } }, async (cluster) => {
+      const stores = await createStores(cluster, proposers, run.signal);
+      notes.push(`${proposers} stores were first led by proposers ${(await leadersOf(cluster, proposers)).join(', ')}.`);
+      for (const id of idsUpTo(proposers))
+        await synodctl(cluster, run.signal, 'leader', 'move', storeLog(id), String(id));
+      await delay(cluster, delayMs);
+      const timing = { ...run.timing, warmUpSeconds: delayMs / 100 };
+      const perSecond = async (some: readonly Store[], each: number): Promise<string> => {
+        const callers = some.flatMap((store) => callersOf(store, each, 1));
+        return figure((await underCalls(cluster, callers, calls, timing)).perSecond);
+      };
+      for (const count of counts) {
+        const apart = await perSecond(stores.slice(0, count), clients);
+        const together = count === 1 ? apart : await perSecond(stores.slice(0, 1), count * clients);
+        rows.push([values, `${delayMs} ms`, String(count), String(count * clients), apart, together]);
+      }
+      const leaders = (await leadersOf(cluster, proposers)).join(', ');
+      notes.push(`They were moved, and in the end led by ${leaders}.`);
+    });
+  }
+  const head = ['values', 'delay', 'stores', 'clients', 'puts a second', 'the same clients on one store'];
+  return [...aligned(head, rows), '', notes.join(' ')];
+}
+
+/** The default store and further ones, each with a leader. */
+async function createStores(cluster: Cluster, count: number, signal: AbortSignal): Promise<Store[]> {
+  const stores = [defaultStore(cluster)];
+  while (stores.length < count) {
+    const created = await synodctl(cluster, signal, 'store', 'create', `store-${stores.length + 1}`);
+    stores.push(new Store((JSON.parse(created) as { urls: string[] }).urls.map((url) => new URL(url).host)));
+  }
+  const callers = stores.flatMap((store) => callersOf(store, 20, 1));
+  await underCalls(cluster, callers, PUTS, FIRST);
+  return stores;
+}
+
+/** Every message between roles is held by its sender, in order and without jitter. Those of clients are not. */
+async function delay({ members }: Cluster, ms: number): Promise<void> {
+  const peers = ROLES.map((role) => ({ role, id: undefined }));
+  const action = { kind: 'delay', ms, jitterMs: 0 } as const;
+  await Promise.all(members.map(({ grpc }) => faults.add(grpc, { id: 'wide', action, peers, direction: 'out' })));
+}
+
+/** Gives what the command prints as JSON. */
+async function synodctl(cluster: Cluster, signal: AbortSignal, ...words: string[]): Promise<string> {
+  const lines: string[] = [];
+  const endpoints = cluster.members.map(({ role, grpc }) => `${role}=${grpc}`).join(',');
+  // Without the shell's settings, which may name a real cluster.
+  const io = { ...processIo(signal), env: {}, out: (line: string) => void lines.push(line) };
+  const code = await runSynodctl([...words, '--json', '--endpoints', endpoints], io);
+  if (code !== 0) throw new Error(`synodctl ${words.join(' ')} ended with code ${code}: ${lines.join(' ')}`);
+  return lines.join('\n');
+}
+
+/** The proposers that lead the first stores. */
+async function leadersOf(cluster: Cluster, stores: number): Promise<(number | undefined)[]> {
+  const target = new Target(cluster);
+  return Promise.all(idsUpTo(stores).map((number) => target.leader(storeLog(number)))).finally(() => target.close());
+}
+
+async function withCluster<T>(
+  { folder, signal }: Run,
+  shape: Partial<ClusterOptions>,
+  use: (cluster: Cluster) => Promise<T>,
+): Promise<T> {
+  const cluster = await startCluster({ data: mkdtempSync(join(folder, 'data-')), portBase: 'free', signal, ...shape });
+  return Promise.race([use(cluster), given(signal)]).finally(() => cluster.stop());
+}
+
+const defaultStore = ({ members }: Cluster): Store => new Store(members.flatMap(({ etcd }) => etcd ?? []));
+const is = (role: Member['role']) => (member: Member) => member.role === role;
+
+/** So many calls in flight, over all learners. */
+function callersOf(store: Store, inFlight: number, connections = CONNECTIONS): Caller[] {
+  const pace = { inFlight: Math.ceil(inFlight / connections / store.addresses.length) };
+  return store.addresses.flatMap((address) => Array.from({ length: connections }, () => ({ store, address, pace })));
+}
+
+/** Figures by the names of their rows. */
+type Column = readonly (readonly [name: string, value: number])[];
+
+function markdown(head: readonly string[], columns: readonly Column[]): string[] {
+  const rows = (columns[0] ?? []).map(([name], at) => [name, ...columns.map((each) => figure(each[at]?.[1] ?? NaN))]);
+  return aligned(head, rows);
+}
+
+function aligned(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
+  const widths = head.map((_, at) => Math.max(3, ...[head, ...rows].map((row) => row[at]?.length ?? 0)));
+  const lines = [head, widths.map((width) => '-'.repeat(width)), ...rows];
+  return lines.map((row) => `| ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(' | ')} |`);
+}
+
+const figure = (value: number): string => value.toLocaleString('en-US', { maximumSignificantDigits: 3 });
