@@ -14,7 +14,8 @@ export interface BenchOptions {
     | 'tls'
     | 'server'
     | 'compare'
-    | 'replace';
+    | 'replace'
+    | 'scale';
   /** The folder of the other version. */
   readonly other: string | undefined;
   readonly seconds: number;
@@ -49,7 +50,7 @@ export interface BenchOptions {
   readonly etcd: string | undefined;
 }
 
-export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
+export const HELP = `npm run bench -- [memory | disks | keys | trace | fast | copy | replace | scale | server | tls | compare | against FOLDER] [flags]: how fast Synod is on this machine
 
 Starts a cluster of its own, drives it through client processes, and prints proposals per second, latencies and the time of a failover.
 
@@ -60,11 +61,12 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   fast             instead: Fast Paxos beside Multi-Paxos, with messages held 5 ms each way, and 1 to 8 proposers on one log
   copy             instead: how long does an empty learner take to get the state of a log with --to commands?
   replace          instead: the gap in writes, and the throughput, while an acceptor that lost its disk is replaced
+  scale            instead: what more learners, acceptors and stores give and cost; --only learners, roles or stores
   server           instead: what a call costs our gRPC server, beside grpc-js and node:http2
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
   compare          instead: Synod beside a real etcd of three members, goal by goal, as Markdown and as a plot
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
-  --seconds N      how long each case is measured (default 5; 1 with --quick; compare: 1.2 and 0.5)
+  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 1.2 and 0.5)
   --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3 and 2)
   --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; compare: "^put 100$", "propose", "gap"; memory: "values", "puts")
   --quick          64 B only, one second each, one failover; compare: one pair for each goal but the gaps
@@ -144,7 +146,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     other,
     via,
     quick,
-    seconds: number('seconds', values.seconds, usual.seconds, 0.1),
+    seconds: number('seconds', values.seconds, what === 'scale' && !quick ? 2 : usual.seconds, 0.1),
     warmUpSeconds: number('warm-up', values['warm-up'], usual.warmUp, 0),
     only: values.only === undefined ? undefined : new RegExp(values.only, 'i'),
     json: values.json ?? false,
@@ -181,5 +183,6 @@ function isKind(what: string): what is BenchOptions['what'] {
     'server',
     'compare',
     'replace',
+    'scale',
   ].includes(what);
 }
