@@ -179,12 +179,12 @@ export function comparePlot({ cases }: CompareResult): string | undefined {
 function panelOf(cases: readonly Pairs[], of: 'p50Ms' | 'p99Ms'): Panel {
   const pointOf = (runs: readonly Figures[]): [number, number] => [
     median(runs.map((run) => run[of])),
-    median(runs.map(({ perSecond }) => perSecond)),
+    median(runs.map(({ perSecond }) => perSecond)) / 1_000,
   ];
   return {
     title: `${cases[0]?.name ?? ''}: ${cases.map(({ inFlight }) => inFlight).join(', ')} in flight`,
     x: `${of === 'p50Ms' ? 'median' : 'p99'} latency, ms`,
-    y: 'calls a second',
+    y: 'thousand calls a second',
     isLogarithmic: true,
     series: [
       { name: 'Synod', points: cases.map(({ synod }) => pointOf(synod)) },

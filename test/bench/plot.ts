@@ -74,10 +74,12 @@ function panelLines({ title, x, y, series, isLogarithmic = false }: Panel): stri
         `<text x="${String(BOX.left - 8)}" y="${fixed(atY(value) + 4)}" text-anchor="end">${numberText(value)}</text>`,
       ];
     }),
-    ...xs.map(
-      (value) =>
-        `<text x="${fixed(atX(value))}" y="${String(bottom + 18)}" text-anchor="middle">${numberText(value)}</text>`,
-    ),
+    ...xs.map((value) => {
+      const text = numberText(value);
+      // A long number at the right end would be cut off.
+      const at = Math.min(atX(value), WIDTH - 4 * text.length);
+      return `<text x="${fixed(at)}" y="${String(bottom + 18)}" text-anchor="middle">${text}</text>`;
+    }),
     `<text x="${String((BOX.left + right) / 2)}" y="${String(HEIGHT - 10)}" text-anchor="middle">${escaped(x)}</text>`,
     `<text x="16" y="${String(middle)}" text-anchor="middle" transform="rotate(-90 16 ${String(middle)})">${escaped(y)}</text>`,
     ...series.flatMap(({ points }, at) => [
