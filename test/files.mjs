@@ -11,6 +11,7 @@ export const LONG = {
   'test/sim/pinned.test.ts': 60,
   'test/sim/planted.test.ts': 360,
   'test/sim/trace.test.ts': 18,
+  'test/bench/compare.test.ts': 30,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
   'test/console/proposals.test.ts': 25,
@@ -20,6 +21,7 @@ export const LONG = {
   'test/console/members.test.ts': 40,
   'test/console/store.test.ts': 30,
   'test/console/play.test.ts': 25,
+  'test/counts/counts.test.ts': 20,
   'test/deploy/compose.test.ts': 30,
   'test/deploy/console.test.ts': 8,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.

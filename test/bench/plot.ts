@@ -10,7 +10,7 @@ export interface Panel {
   readonly x: string;
   readonly y: string;
   readonly series: readonly Series[];
-  /** Whether the same step to the right multiplies x. */
+  /** Whether the same step to the right multiplies x. The axis then names powers of ten, not the x of each point. */
   readonly isLogarithmic?: boolean;
 }
 
@@ -54,7 +54,8 @@ export function plot(panels: readonly Panel[], perRowMax = panels.length): strin
 }
 
 function panelLines({ title, x, y, series, isLogarithmic = false }: Panel): string[] {
-  const xs = [...new Set(series.flatMap(({ points }) => points.map(([at]) => at)))].sort((a, b) => a - b);
+  const given = [...new Set(series.flatMap(({ points }) => points.map(([at]) => at)))].sort((a, b) => a - b);
+  const xs = isLogarithmic ? powersAround(given[0] ?? 1, given.at(-1) ?? 1) : given;
   const scaled = (value: number): number => (isLogarithmic ? Math.log10(value) : value);
   const [least, most] = [scaled(xs[0] ?? 1), scaled(xs.at(-1) ?? 1)];
   const top = niceAbove(Math.max(0, ...series.flatMap(({ points }) => points.map(([, value]) => value))));
@@ -73,10 +74,12 @@ function panelLines({ title, x, y, series, isLogarithmic = false }: Panel): stri
         `<text x="${String(BOX.left - 8)}" y="${fixed(atY(value) + 4)}" text-anchor="end">${numberText(value)}</text>`,
       ];
     }),
-    ...xs.map(
-      (value) =>
-        `<text x="${fixed(atX(value))}" y="${String(bottom + 18)}" text-anchor="middle">${numberText(value)}</text>`,
-    ),
+    ...xs.map((value) => {
+      const text = numberText(value);
+      // A long number at the right end would be cut off.
+      const at = Math.min(atX(value), WIDTH - 4 * text.length);
+      return `<text x="${fixed(at)}" y="${String(bottom + 18)}" text-anchor="middle">${text}</text>`;
+    }),
     `<text x="${String((BOX.left + right) / 2)}" y="${String(HEIGHT - 10)}" text-anchor="middle">${escaped(x)}</text>`,
     `<text x="16" y="${String(middle)}" text-anchor="middle" transform="rotate(-90 16 ${String(middle)})">${escaped(y)}</text>`,
     ...series.flatMap(({ points }, at) => [
@@ -121,6 +124,12 @@ function niceAbove(value: number): number {
   if (value <= 0) return 1;
   const power = 10 ** Math.floor(Math.log10(value));
   return [1, 2, 4, 5, 8, 10].map((times) => times * power).find((each) => each >= value) ?? 10 * power;
+}
+
+/** The powers of ten from below the one number to above the other. */
+function powersAround(least: number, most: number): number[] {
+  const [first, last] = [Math.floor(Math.log10(least)), Math.ceil(Math.log10(most))];
+  return Array.from({ length: last - first + 1 }, (_, step) => 10 ** (first + step));
 }
 
 function numberText(value: number): string {

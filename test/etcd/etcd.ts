@@ -23,24 +23,28 @@ export interface Programs {
 
 /** Builds both in a folder. `source`: the folder with go.mod. */
 export function buildEtcd(folder: string, source = join(import.meta.dirname, 'go')): Programs {
-  const build = (name: string, program: string): string => {
-    const path = join(folder, program);
-    const env = { ...process.env, CGO_ENABLED: '0' };
-    runOrThrow('go', ['build', '-o', path, name], { cwd: source, env });
-    return path;
-  };
   return {
-    etcd: build('go.etcd.io/etcd/server/v3', 'etcd'),
-    etcdctl: build('go.etcd.io/etcd/etcdctl/v3', 'etcdctl'),
+    etcd: buildServer(folder, source),
+    etcdctl: build('go.etcd.io/etcd/etcdctl/v3', join(folder, 'etcdctl'), source),
   };
+}
+
+/** Builds the server alone, and returns its path. */
+export function buildServer(folder: string, source: string): string {
+  return build('go.etcd.io/etcd/server/v3', join(folder, 'etcd'), source);
+}
+
+function build(name: string, path: string, source: string): string {
+  runOrThrow('go', ['build', '-o', path, name], { cwd: source, env: { ...process.env, CGO_ENABLED: '0' } });
+  return path;
 }
 
 export class Etcd {
   /** Where clients reach the members: `127.0.0.1:2379`. */
   readonly addresses: readonly string[];
-  readonly #members: readonly ChildProcess[];
+  readonly #members: ChildProcess[];
 
-  private constructor(addresses: readonly string[], members: readonly ChildProcess[]) {
+  private constructor(addresses: readonly string[], members: ChildProcess[]) {
     this.addresses = addresses;
     this.#members = members;
   }
@@ -63,7 +67,7 @@ export class Etcd {
       ports.slice(0, 3).map((port) => `127.0.0.1:${port}`),
       members,
     );
-    while (!(await etcd.#isHealthy())) await new Promise((resolve) => setTimeout(resolve, 50));
+    await etcd.#healthy(0);
     return etcd;
   }
 
@@ -76,10 +80,22 @@ export class Etcd {
     return this.#members.map(({ pid }) => pid);
   }
 
-  async #isHealthy(): Promise<boolean> {
+  /** Kills the member at this index of `addresses`, if it runs, and starts it again with its data. Resolves when it is healthy. */
+  async restart(at: number): Promise<void> {
+    const before = this.#members[at] as ChildProcess;
+    await kill(before);
+    this.#members[at] = spawn(before.spawnfile, before.spawnargs.slice(1), { stdio: 'ignore' });
+    await this.#healthy(at);
+  }
+
+  async #healthy(at: number): Promise<void> {
+    while (!(await this.#isHealthy(at))) await new Promise((resolve) => setTimeout(resolve, 50));
+  }
+
+  async #isHealthy(at: number): Promise<boolean> {
     if (this.#members.some(({ exitCode }) => exitCode !== null)) throw new Error('a member of etcd has ended');
     try {
-      const response = await fetch(`http://${this.address}/health`);
+      const response = await fetch(`http://${this.addresses[at]}/health`);
       return ((await response.json()) as { readonly health: string }).health === 'true';
     } catch {
       return false;
@@ -87,13 +103,13 @@ export class Etcd {
   }
 
   async stop(): Promise<void> {
-    await Promise.all(
-      this.#members.map(async (member) => {
-        if (member.exitCode !== null) return;
-        const ended = new Promise((resolve) => member.once('exit', resolve));
-        member.kill('SIGKILL');
-        await ended;
-      }),
-    );
+    await Promise.all(this.#members.map(kill));
   }
+}
+
+async function kill(member: ChildProcess): Promise<void> {
+  if (member.exitCode !== null || member.signalCode !== null) return;
+  const ended = new Promise((resolve) => member.once('exit', resolve));
+  member.kill('SIGKILL');
+  await ended;
 }
