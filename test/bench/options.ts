@@ -3,7 +3,19 @@ import { parseArgs } from 'node:util';
 
 export interface BenchOptions {
   readonly what:
-    'all' | 'memory' | 'disks' | 'keys' | 'trace' | 'fast' | 'copy' | 'against' | 'tls' | 'server' | 'etcd' | 'replace' | 'scale';
+    | 'all'
+    | 'memory'
+    | 'disks'
+    | 'keys'
+    | 'trace'
+    | 'fast'
+    | 'copy'
+    | 'against'
+    | 'tls'
+    | 'server'
+    | 'etcd'
+    | 'replace'
+    | 'scale';
   /** The folder of the other version. */
   readonly other: string | undefined;
   readonly seconds: number;

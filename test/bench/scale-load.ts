@@ -18,7 +18,7 @@ import { wait } from './workers.ts';
 const KEYS = 100;
 /** A paced load begins its calls so often. Milliseconds. */
 const PACE_MS = 10;
-const WATCHERS = 200;
+const WATCHERS = 1_000;
 const CALL = { timeoutMs: 60_000 };
 
 const keyOf = (number: number): Buffer => Buffer.from(`scale/${String(number).padStart(3, '0')}`);

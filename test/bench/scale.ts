@@ -92,12 +92,10 @@ async function rolesTable(run: Run): Promise<string[]> {
     await withCluster(run, { acceptors }, async (cluster) => {
       const store = defaultStore(cluster);
       const timing = { ...run.timing, warmUpSeconds: FIRST.warmUpSeconds };
-      const alone = callersOf(store, 1).slice(0, 1);
       const all = {
         'put, 1,000 in flight': await underCalls(cluster, callersOf(store, IN_FLIGHT), PUTS, timing),
-        'put, alone': await underCalls(cluster, alone, PUTS, timing),
         'linearizable get, 1,000 in flight': await underCalls(cluster, callersOf(store, IN_FLIGHT), GETS, timing),
-        'watch event, 200 watchers of one key': await underWatches(cluster, store, run.timing),
+        'watch event, 1,000 watchers of one key': await underWatches(cluster, store, run.timing),
       };
       for (const [name, { each, perSecond }] of Object.entries(all)) {
         const total = each('cpuUs', () => true);
@@ -109,6 +107,9 @@ async function rolesTable(run: Run): Promise<string[]> {
   return aligned(['work', 'acceptors', 'a second', 'µs each', ...ROLES.map((role) => `in ${role}s`)], rows);
 }
 
+/** Time limits for long distances, as docs/operations.md advises. */
+const FAR = ['--round-timeout', '5s', '--peer-silence-min', '3s', '--peer-silence-max', '4s'];
+
 /**
  * Small values only wait for the network; with a shorter delay, two cores would be the limit. Large ones fill the batches that the leader of
  * a store may have in flight. That is one batch here instead of four, or two cores would not reach the limit of a second store.
@@ -118,10 +119,10 @@ const STORE_LOADS = [
   {
     values: '64 KiB, `--pipeline 1`',
     calls: putsOf(64 * 1024),
-    settings: ['--pipeline', '1'],
+    settings: ['--pipeline', '1', ...FAR],
     delayMs: 75,
     clients: 40,
-    stores: [1, 2, 5],
+    stores: [1, 2],
   },
 ] as const;
 
@@ -133,7 +134,9 @@ async function storesTable(run: Run): Promise<string[]> {
     run.say(`Stores and proposers: ${proposers} …`);
     await withCluster(run, { proposers, faults: true, roleArguments: { proposer: settings } }, async (cluster) => {
       const stores = await createStores(cluster, proposers, run.signal);
-      notes.push(`${proposers} stores were first led by proposers ${(await leadersOf(cluster, proposers)).join(', ')}.`);
+      notes.push(
+        `${proposers} stores were first led by proposers ${(await leadersOf(cluster, proposers)).join(', ')}.`,
+      );
       for (const id of idsUpTo(proposers))
         await synodctl(cluster, run.signal, 'leader', 'move', storeLog(id), String(id));
       await delay(cluster, delayMs);

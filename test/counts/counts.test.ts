@@ -66,13 +66,16 @@ describe('what the leader sends beyond its heartbeats', () => {
     return { messages: sent.messages - idle.messages, bytes: sent.bytes - idle.bytes };
   }
 
-  test.each([LONE_PUTS, PUTS])('is the same with one learner as with four, but not with five acceptors: %s', (scene) => {
-    const { messages, bytes } = byLeader(oneLearner, scene);
-    expect(byLeader(fourLearners, scene).messages).toBe(messages);
-    // Heartbeats hold numbers, whose lengths differ.
-    expect(byLeader(fourLearners, scene).bytes / bytes).toBeCloseTo(1, 2);
-    expect(byLeader(fiveAcceptors, scene).messages).toBeGreaterThan(messages);
-  });
+  test.each([LONE_PUTS, PUTS])(
+    'is the same with one learner as with four, but not with five acceptors: %s',
+    (scene) => {
+      const { messages, bytes } = byLeader(oneLearner, scene);
+      expect(byLeader(fourLearners, scene).messages).toBe(messages);
+      // Heartbeats hold numbers, whose lengths differ.
+      expect(byLeader(fourLearners, scene).bytes / bytes).toBeCloseTo(1, 2);
+      expect(byLeader(fiveAcceptors, scene).messages).toBeGreaterThan(messages);
+    },
+  );
 
   test.each([LONE_GETS, GETS])('is nothing for %s', (scene) => {
     expect(byLeader(fourLearners, scene).messages).toBe(0);

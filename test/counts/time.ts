@@ -27,7 +27,9 @@ export function becomeVirtual(): void {
     }),
   });
   Object.assign(timers, { setTimeout: after });
-  Object.assign(crypto, { randomBytes: (length: number) => Buffer.from(Array.from({ length }, () => prng.below(256))) });
+  Object.assign(crypto, {
+    randomBytes: (length: number) => Buffer.from(Array.from({ length }, () => prng.below(256))),
+  });
   Date.now = () => EPOCH_MS + Math.floor(schedule.now);
   performance.now = () => schedule.now;
   Math.random = () => prng.next();
