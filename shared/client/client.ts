@@ -51,6 +51,7 @@ import { counterOf } from './counter.ts';
 import { readEntry } from './entries.ts';
 import { ClientError } from './errors.ts';
 import { BEHIND_OPENINGS, Line, Lines, OPENINGS_MAX } from './large-values.ts';
+import { Lookout } from './lookout.ts';
 import { Opening } from './opening.ts';
 import type { Patience } from './opening.ts';
 import { defaultPlaces, isAddress } from './places.ts';
@@ -175,6 +176,7 @@ export class SynodClient {
   readonly #options: Required<Omit<ClientOptions, 'cluster' | 'user' | keyof Places>>;
   readonly #proposers: Routes;
   readonly #learners: Routes;
+  readonly #lookout: Lookout;
   /**
    * The session of each log, opened by the first proposal. Every session has its own client id. Under an old id, a leader that has not
    * noticed an expiry might return the expired session, or another proposal might have opened one already; sequence numbers that start
@@ -200,6 +202,7 @@ export class SynodClient {
     this.#header = member?.header ?? clientHeader(options.cluster);
     const towards = member?.towards ?? { secured: securedBy(tls) };
     this.#proposers = new Routes('proposer', proposers, realRandom.next(), realClock, towards);
+    this.#lookout = new Lookout(this.#proposers);
     this.#learners = new Routes('learner', learners, realRandom.next(), realClock, towards);
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
     const { user } = options;
@@ -294,6 +297,7 @@ export class SynodClient {
     const stream = new ProposeStream({
       ...options,
       routes: this.#proposers,
+      lookout: this.#lookout,
       header: this.#header,
       log,
       attemptMs: this.#options.attemptMs,

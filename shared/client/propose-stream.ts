@@ -13,11 +13,12 @@ import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import { readBallot } from '../wire/codec/fields.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
-import type { ProposalsChosen, ProposalsRefused, ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
+import type { ProposalsChosen, ProposalsRefused, ProposeStreamHello, ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import { bytesOfValue } from './arguments.ts';
 import { ClientError, closedError, worthRetrying } from './errors.ts';
+import { ASK_AFTER_MS } from './lookout.ts';
 import { Misses } from './misses.ts';
 import { readTold } from './progress.ts';
 import { asClientError } from './retry.ts';
@@ -323,7 +324,7 @@ export class ProposeStream {
 
   /** Throws a ClientError if there is nobody to connect to. */
   #connect(): State {
-    const { routes, log, header } = this.#setup;
+    const { routes, log } = this.#setup;
     if (routes.closed.aborted) throw closedError('none');
     const connection = routes.pick(log);
     const stream = connection.bidi(ProposerServiceService.proposeStream);
@@ -348,9 +349,13 @@ export class ProposeStream {
     });
     this.#full = false;
     this.#heardAt = realClock.now();
-    const hello = { header, log, protocol: Protocol.PROTOCOL_MULTI, client: this.#client.sent, session: this.#session };
-    stream.write({ hello, proposals: [] });
+    stream.write({ hello: this.#hello(), proposals: [] });
     return { kind: 'opening', connection, stream };
+  }
+
+  #hello(): ProposeStreamHello {
+    const { header, log } = this.#setup;
+    return { header, log, protocol: Protocol.PROTOCOL_MULTI, client: this.#client.sent, session: this.#session };
   }
 
   #onMessage(connection: Connection, stream: Wire, message: ProposeStreamResponse): void {
@@ -363,6 +368,8 @@ export class ProposeStream {
     for (const chosen of message.chosen) this.#onChosen(chosen);
     for (const refused of message.refused) this.#onRefused(refused);
     if (this.#state.kind === 'closed') return;
+    // After a failover there is often nowhere else to go, and a new stream would only send everything again.
+    this.#isLedElsewhere &&= !this.#setup.routes.isLastUsable(connection);
     if (this.#isLedElsewhere && this.#state.kind === 'up') this.#reopen(stream);
     this.#moveOn();
     this.#wake();
@@ -517,7 +524,21 @@ export class ProposeStream {
         this.#onBroken(new ClientError('DEADLINE_EXCEEDED', text, 'unknown', { address, silent: true }));
       } else if (this.#state.kind === 'opening' && silentMs > CONNECT_MS && !connection.isUp)
         this.#onBroken(notReached(connection, CONNECT_MS));
+      else if (silentMs > ASK_AFTER_MS && this.#session !== undefined) this.#lookElsewhere(this.#state);
     }
+  }
+
+  /** Moves the stream as soon as another proposer has taken over its log. */
+  #lookElsewhere(state: State & { kind: 'opening' | 'up' }): void {
+    const heardAt = this.#heardAt;
+    void this.#setup.lookout.watch(this, {
+      connection: state.connection,
+      hello: this.#hello(),
+      isSilent: () => this.#state === state && this.#heardAt === heardAt,
+      onMoved: () => {
+        this.#reopen(state.stream);
+      },
+    });
   }
 
   /** Ends permanently. Proposals without an answer are refused, with outcome none only if they were never sent. */

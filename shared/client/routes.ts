@@ -105,6 +105,16 @@ export class Routes {
     return found.connection;
   }
 
+  /** The connections to all other members. */
+  others(than: Connection): Connection[] {
+    return this.#routes.map(({ connection }) => connection).filter((each) => each !== than);
+  }
+
+  /** Whether all other members have failed lately, so that no leader would be picked instead of this one. */
+  isLastUsable(connection: Connection): boolean {
+    return this.size > 0 && this.#routes.every((route) => route.connection === connection || !this.#isUsable(route));
+  }
+
   /** Some member has answered once, so the addresses and the settings of TLS are right. */
   get hasAnswered(): boolean {
     return this.#hasAnswered;

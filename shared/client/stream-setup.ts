@@ -1,11 +1,13 @@
 /** What a stream of proposals gets from its client. */
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import type { Lines } from './large-values.ts';
+import type { Lookout } from './lookout.ts';
 import type { Routes } from './routes.ts';
 import type { ProposeStreamOptions } from './types.ts';
 
 export interface StreamSetup extends ProposeStreamOptions {
   readonly routes: Routes;
+  readonly lookout: Lookout;
   readonly header: Header;
   readonly log: string;
   readonly attemptMs: number;

@@ -1,0 +1,87 @@
+/**
+ * Finds the new leader of a log for a stream whose proposer has fallen silent. A host that vanishes closes no connection, and a busy
+ * proposer is silent too. So the stream stays where it is until another proposer names another leader. Asking changes nothing in the cluster.
+ */
+import { realClock } from '../platform/clock.ts';
+import type { Connection } from '../platform/grpc/connection.ts';
+import type { ProposeStreamHello, ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
+import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
+import { Line } from './large-values.ts';
+import { sleep } from './retry.ts';
+import type { Routes } from './routes.ts';
+import { onEnd } from './stream-messages.ts';
+
+/** A stream that waits for an answer this long begins to ask. Milliseconds. */
+export const ASK_AFTER_MS = 150;
+/** The pause after an answer without news. Milliseconds. */
+const PAUSE_MS = 20;
+/** The proposer that is asked may be gone as well. Milliseconds. */
+const ANSWER_MS = 500;
+
+export interface SilentStream {
+  readonly connection: Connection;
+  /** Must name a session: a hello without one opens one. */
+  readonly hello: ProposeStreamHello;
+  /** False once the stream has heard something, or has ended. */
+  readonly isSilent: () => boolean;
+  /** The routes lead to another proposer now. */
+  readonly onMoved: () => void;
+}
+
+export class Lookout {
+  readonly #routes: Routes;
+  /** One question at a time: if the cluster is overloaded, all streams of a client are silent. */
+  readonly #line = new Line(1);
+  readonly #watched = new Set<object>();
+
+  constructor(routes: Routes) {
+    this.#routes = routes;
+  }
+
+  /** Asks the other proposers in turn while the stream is silent. Does nothing if it asks for this `key` already. Never rejects. */
+  async watch(key: object, stream: SilentStream): Promise<void> {
+    if (this.#watched.has(key)) return;
+    this.#watched.add(key);
+    for (let asked = 0, isOver = false; !isOver; asked++) {
+      const { turn, leave } = this.#line.lineUp(1);
+      await turn;
+      isOver = await this.#ask(stream, asked);
+      leave();
+    }
+    this.#watched.delete(key);
+  }
+
+  /** True if there is nothing more to ask. */
+  async #ask({ connection, hello, isSilent, onMoved }: SilentStream, asked: number): Promise<boolean> {
+    const others = this.#routes.others(connection);
+    const other = others[asked % others.length];
+    if (other === undefined || !isSilent()) return true;
+    const welcome = await welcomeOf(other, hello);
+    const named = welcome?.leaderAddress === '' ? other.address : welcome?.leaderAddress;
+    const leader = this.#routes.others(connection).find(({ address }) => address === named);
+    if (welcome?.leader === undefined || leader === undefined || !isSilent()) {
+      await sleep(realClock, PAUSE_MS, this.#routes.closed);
+      return false;
+    }
+    this.#routes.answered(other);
+    this.#routes.leads(hello.log, leader, '');
+    // A leader that failed to answer a short while ago is not picked.
+    if (this.#routes.pick(hello.log) !== connection) onMoved();
+    return true;
+  }
+}
+
+/** Opens a stream only for its welcome. Undefined if none comes in time. */
+function welcomeOf(connection: Connection, hello: ProposeStreamHello): Promise<ProposeStreamWelcome | undefined> {
+  return new Promise((resolve) => {
+    const stream = connection.bidi(ProposerServiceService.proposeStream, { timeoutMs: ANSWER_MS });
+    stream.on('data', ({ welcome }: ProposeStreamResponse) => {
+      resolve(welcome);
+    });
+    onEnd(stream, connection, () => {
+      resolve(undefined);
+    });
+    stream.end({ hello, proposals: [] });
+  });
+}
