@@ -298,6 +298,7 @@ export class SynodClient {
       ...options,
       routes: this.#proposers,
       lookout: this.#lookout,
+      connectsToAll: this.#member !== undefined,
       header: this.#header,
       log,
       attemptMs: this.#options.attemptMs,

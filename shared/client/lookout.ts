@@ -1,6 +1,6 @@
 /**
  * Finds the new leader of a log for a stream whose proposer has fallen silent. A host that vanishes closes no connection, and a busy
- * proposer is silent too. So the stream stays where it is until another proposer names another leader. Asking changes nothing in the cluster.
+ * proposer is silent too. So the stream stays where it is until another proposer names a new leader. Asking changes nothing in the cluster.
  */
 import { realClock } from '../platform/clock.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
@@ -21,6 +21,8 @@ const ANSWER_MS = 500;
 
 export interface SilentStream {
   readonly connection: Connection;
+  /** The proposer that chose its last value. */
+  readonly leader: number;
   /** Must name a session: a hello without one opens one. */
   readonly hello: ProposeStreamHello;
   /** False once the stream has heard something, or has ended. */
@@ -53,20 +55,18 @@ export class Lookout {
   }
 
   /** True if there is nothing more to ask. */
-  async #ask({ connection, hello, isSilent, onMoved }: SilentStream, asked: number): Promise<boolean> {
+  async #ask({ connection, leader, hello, isSilent, onMoved }: SilentStream, asked: number): Promise<boolean> {
     const others = this.#routes.others(connection);
     const other = others[asked % others.length];
     if (other === undefined || !isSilent()) return true;
     const welcome = await welcomeOf(other, hello);
-    const named = welcome?.leaderAddress === '' ? other.address : welcome?.leaderAddress;
-    const leader = this.#routes.others(connection).find(({ address }) => address === named);
-    if (welcome?.leader === undefined || leader === undefined || !isSilent()) {
+    if (welcome?.leader === undefined || welcome.leader === leader || !isSilent()) {
       await sleep(realClock, PAUSE_MS, this.#routes.closed);
       return false;
     }
     this.#routes.answered(other);
-    this.#routes.leads(hello.log, leader, '');
-    // A leader that failed to answer a short while ago is not picked.
+    this.#routes.leads(hello.log, other, welcome.leaderAddress);
+    // The routes pass over a leader that has failed lately, and the new leader may be the silent proposer itself.
     if (this.#routes.pick(hello.log) !== connection) onMoved();
     return true;
   }

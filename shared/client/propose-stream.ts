@@ -13,7 +13,12 @@ import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import { readBallot } from '../wire/codec/fields.ts';
 import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
-import type { ProposalsChosen, ProposalsRefused, ProposeStreamHello, ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
+import type {
+  ProposalsChosen,
+  ProposalsRefused,
+  ProposeStreamHello,
+  ProposeStreamWelcome,
+} from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import { bytesOfValue } from './arguments.ts';
@@ -465,20 +470,7 @@ export class ProposeStream {
   #settle(answer: StreamAnswer): void {
     this.#progressAt = this.#heardAt;
     this.#silences = 0;
-    const end = answer.firstSequence + answer.count;
-    for (let sequence = answer.firstSequence; sequence < end; sequence++) {
-      const waiter = this.#open.remove(sequence);
-      if (waiter === undefined) {
-        if (answer.kind === 'refused') this.#refused.add(sequence, answer.error);
-        continue;
-      }
-      if (answer.kind === 'refused') waiter.reject(answer.error);
-      else {
-        const { ballot, leader, firstSlot, firstSequence } = answer;
-        const slot = firstSlot + sequence - firstSequence;
-        waiter.resolve({ log: this.#setup.log, id: this.idOf(sequence), slot, ballot, leader });
-      }
-    }
+    this.#open.settle(answer, this.#refused, this.#setup.log, (sequence) => this.idOf(sequence));
     this.#setup.onAnswer?.(answer);
   }
 
@@ -506,6 +498,7 @@ export class ProposeStream {
 
   /** A stream without answers, or without a proposer, is eventually abandoned. */
   #look(): void {
+    if (this.#setup.connectsToAll) this.#setup.routes.connectAll();
     if (this.#open.length === 0 && this.#session !== undefined) return;
     const now = realClock.now();
     // The proposer owes no answer while all that is left waits here.
@@ -524,15 +517,16 @@ export class ProposeStream {
         this.#onBroken(new ClientError('DEADLINE_EXCEEDED', text, 'unknown', { address, silent: true }));
       } else if (this.#state.kind === 'opening' && silentMs > CONNECT_MS && !connection.isUp)
         this.#onBroken(notReached(connection, CONNECT_MS));
-      else if (silentMs > ASK_AFTER_MS && this.#session !== undefined) this.#lookElsewhere(this.#state);
+      else if (silentMs > ASK_AFTER_MS && this.#leader !== undefined) this.#lookElsewhere(this.#state, this.#leader);
     }
   }
 
   /** Moves the stream as soon as another proposer has taken over its log. */
-  #lookElsewhere(state: State & { kind: 'opening' | 'up' }): void {
+  #lookElsewhere(state: State & { kind: 'opening' | 'up' }, leader: number): void {
     const heardAt = this.#heardAt;
     void this.#setup.lookout.watch(this, {
       connection: state.connection,
+      leader,
       hello: this.#hello(),
       isSilent: () => this.#state === state && this.#heardAt === heardAt,
       onMoved: () => {

@@ -3,8 +3,9 @@ import { LIMITS } from '../base/limits.ts';
 import type { ClientError } from './errors.ts';
 import { BEHIND_OTHERS, StreamTurns } from './large-values.ts';
 import type { Lines } from './large-values.ts';
+import type { Refusals } from './refusals.ts';
 import { range } from './stream-messages.ts';
-import type { Proposed } from './types.ts';
+import type { ProposalId, Proposed, StreamAnswer } from './types.ts';
 
 /** The caller that waits for one proposal. */
 export interface Waiter {
@@ -91,6 +92,24 @@ export class Unanswered {
     while (this.#floor + 1 < this.#next && this.#values[(this.#floor + 1) % this.#values.length] === undefined)
       this.#floor++;
     return this.leave(sequence);
+  }
+
+  /** Removes the proposals of an answer, and tells those who wait for them. A refusal that nobody waits for goes to `refusals`. */
+  settle(answer: StreamAnswer, refusals: Refusals, log: string, idOf: (sequence: number) => ProposalId): void {
+    const end = answer.firstSequence + answer.count;
+    for (let sequence = answer.firstSequence; sequence < end; sequence++) {
+      const waiter = this.remove(sequence);
+      if (waiter === undefined) {
+        if (answer.kind === 'refused') refusals.add(sequence, answer.error);
+        continue;
+      }
+      if (answer.kind === 'refused') waiter.reject(answer.error);
+      else {
+        const { ballot, leader, firstSlot, firstSequence } = answer;
+        const slot = firstSlot + sequence - firstSequence;
+        waiter.resolve({ log, id: idOf(sequence), slot, ballot, leader });
+      }
+    }
   }
 
   /** Visits the ranges of [first, first + count) without an answer. The others were answered on an earlier stream. */

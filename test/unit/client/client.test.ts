@@ -541,6 +541,32 @@ describe('a stream of proposals', () => {
     expect(log.texts()).toEqual(['x', 'y', 'z']);
   });
 
+  test('stays with a silent leader while the others name it, and leaves it once they name a new one', async () => {
+    const stream = client({ attemptMs: 60_000 }).proposeStream('a');
+    await stream.propose('x');
+    const [before, after] = one.streamed.length > 0 ? [one, two] : [two, one];
+    before.silent = true;
+    after.leaderAddress = before.address;
+    const chosen = stream.propose('y');
+    await until(() => after.streamed.length >= 3);
+    expect(after.streamed.flatMap(({ proposals }) => proposals)).toEqual([]);
+    [after.leader, after.leaderAddress] = [2, ''];
+    expect(await chosen).toMatchObject({ slot: 1, leader: 2 });
+    expect(after.streamed.flatMap(({ proposals }) => proposals)).toMatchObject([{ firstSequence: 2, retry: true }]);
+    expect([log.texts(), log.sessions]).toEqual([['x', 'y'], 1]);
+  });
+
+  test('is not opened once more at the only proposer that is left, when that one has taken over', async () => {
+    const stream = client().proposeStream('a');
+    await stream.propose('x');
+    const [before, after] = one.streamed.length > 0 ? [one, two] : [two, one];
+    before.stop();
+    after.leader = 2;
+    await stream.propose('y');
+    await stream.propose('z');
+    expect(after.streamed.filter(({ hello }) => hello !== undefined)).toHaveLength(1);
+  });
+
   test('says after a time limit whether a value may still be chosen, and sends none that may not', async () => {
     one.silent = two.silent = true;
     const stream = client({ attemptMs: 250 }).proposeStream('a', { inFlightMax: 1 });

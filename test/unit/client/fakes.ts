@@ -215,7 +215,13 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
           if (hello !== undefined) {
             client = hello.client;
             session = hello.session ?? log.open(client);
-            const welcome = { client, session, window: log.window, leader, leaderAddress: fake.leaderAddress };
+            const welcome = {
+              client,
+              session,
+              window: log.window,
+              leader: fake.leader,
+              leaderAddress: fake.leaderAddress,
+            };
             stream.write({ welcome, chosen: [], refused: [], progress: [] });
           }
           if (log.expired.has(session) || log.refusesStreams) {
