@@ -298,7 +298,6 @@ export class SynodClient {
       ...options,
       routes: this.#proposers,
       lookout: this.#lookout,
-      connectsToAll: this.#member !== undefined,
       header: this.#header,
       log,
       attemptMs: this.#options.attemptMs,

@@ -498,7 +498,6 @@ export class ProposeStream {
 
   /** A stream without answers, or without a proposer, is eventually abandoned. */
   #look(): void {
-    if (this.#setup.connectsToAll) this.#setup.routes.connectAll();
     if (this.#open.length === 0 && this.#session !== undefined) return;
     const now = realClock.now();
     // The proposer owes no answer while all that is left waits here.

@@ -110,11 +110,6 @@ export class Routes {
     return this.#routes.map(({ connection }) => connection).filter((each) => each !== than);
   }
 
-  /** Begins to connect to every member that has no connection. */
-  connectAll(): void {
-    for (const { connection } of this.#routes) if (!connection.isUp) void connection.connects(0);
-  }
-
   /** Whether all other members have failed lately, so that no leader would be picked instead of this one. */
   isLastUsable(connection: Connection): boolean {
     return this.size > 0 && this.#routes.every((route) => route.connection === connection || !this.#isUsable(route));

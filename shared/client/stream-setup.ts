@@ -8,8 +8,6 @@ import type { ProposeStreamOptions } from './types.ts';
 export interface StreamSetup extends ProposeStreamOptions {
   readonly routes: Routes;
   readonly lookout: Lookout;
-  /** Keeps a connection to every proposer, so that a failover has none to make. For members, which are few. */
-  readonly connectsToAll: boolean;
   readonly header: Header;
   readonly log: string;
   readonly attemptMs: number;
