@@ -20,6 +20,7 @@ export const LONG = {
   'test/console/members.test.ts': 40,
   'test/console/store.test.ts': 30,
   'test/console/play.test.ts': 25,
+  'test/bench/gaps.test.ts': 12,
   'test/deploy/compose.test.ts': 30,
   'test/deploy/console.test.ts': 8,
   // Skipped without SYNOD_CONTROL_PLANE=1; with it, 400.
