@@ -60,7 +60,8 @@ const TICK_MS = 100;
 const TURN_MS = 100;
 /** Those before it may do no work for this store. A learner that waited longer would lose time: the clock counts only `stepMax` at once. */
 const TURNS_MAX = 3;
-const SWEPT_EVENTS = 1_000;
+/** Events of one sweep. Writes wait for it, so it grows only while compactions come faster than they are swept. */
+const SWEPT_EVENTS = { min: 1_000, max: 8_000 };
 /** Pauses of a read before it goes on with a snapshot, others having their turn. */
 const PAUSES_AT_ONCE = 1;
 /** Reads of one store that have a snapshot, or wait for one of those that all stores of the learner share. */
@@ -99,6 +100,8 @@ export class StoreNode {
   #disk = { at: -Infinity, isNearlyFull: false };
   /** Where sweeping was when it last moved, and when. */
   #swept = { place: '', at: 0 };
+  /** The compaction that this learner last swept, and with how many events at a time; undefined once everything is swept. */
+  #sweeping: { readonly compacted: number; readonly events: number } | undefined;
   /** Callers with long reads have their turns one after the other: many reads delay everything else no more than one does. */
   readonly #steps = new Turns(1);
   readonly #snapshots = new Turns(LONG_READS_MAX);
@@ -360,6 +363,7 @@ export class StoreNode {
       // A timekeeper that has seen nothing counts nothing.
       if (this.#ports.hasVirtualTime !== true) this.#time.see(head, clock.now());
       const { compacted, swept, sweepAt } = head;
+      if (isSwept(head)) this.#sweeping = undefined;
       const place = `${String(compacted)} ${String(swept)} ${String(sweepAt.revision)} ${String(sweepAt.sub)}`;
       if (place !== this.#swept.place) this.#swept = { place, at: clock.now() };
     } catch (error) {
@@ -384,19 +388,26 @@ export class StoreNode {
     const isSweepTime = !isSwept(head) && clock.now() - this.#swept.at >= turnMs;
     if (!isTime && !isSweepTime) return;
     this.#isWorking = true;
-    const sweep = { $case: 'sweep', value: { events: SWEPT_EVENTS } } as const;
-    const work = isSweepTime ? this.submit({ request: sweep }) : this.#proposals.tick();
+    const work = isSweepTime ? this.#sweep(head) : this.#proposals.tick();
     // Without a quorum there is nothing to do; it is tried again.
-    void Promise.allSettled([this.ready(), work]).then(() => {
+    void Promise.allSettled([this.ready(), work]).then(([, { status }]) => {
       this.#isWorking = false;
-      // A command ends only so many leases. At one command a tick, those behind many others would end minutes late.
-      if (this.#head !== head && this.#isOverdue()) this.#work();
+      // A command does only so much. At one command a tick, leases would end minutes late, and writes could fill the disk.
+      if (status === 'fulfilled' && this.#head !== head && this.#hasWorkLeft()) this.#work();
     });
   }
 
-  /** Whether the store runs here, and the last command has left leases whose time is over. */
-  #isOverdue(): boolean {
-    return this.#stops.length > 0 && this.#due !== undefined && this.#due <= this.head.clock;
+  #sweep({ compacted }: Head): Promise<Result> {
+    const before = this.#sweeping ?? { compacted, events: SWEPT_EVENTS.min };
+    const events = before.compacted === compacted ? before.events : Math.min(SWEPT_EVENTS.max, 2 * before.events);
+    this.#sweeping = { compacted, events };
+    return this.submit({ request: { $case: 'sweep', value: { events } } });
+  }
+
+  /** Whether the store runs here, and the last command has left events to sweep, or leases whose time is over. */
+  #hasWorkLeft(): boolean {
+    if (this.#stops.length === 0) return false;
+    return !isSwept(this.head) || (this.#due !== undefined && this.#due <= this.head.clock);
   }
 
   /** The greatest round of the ballots by which the log was learned. */

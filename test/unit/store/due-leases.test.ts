@@ -1,6 +1,8 @@
-/** Goal: leases that are over do not wait for a timer, and otherwise the log stays quiet. Method: one learner, on a clock that the test moves. */
+/** Goal: leases that are over and events that were compacted do not wait for a timer, and otherwise the log stays quiet. Method: one learner, on a clock that the test moves. */
 import { expect, test } from '@jest/globals';
+import { isSwept } from '../../../shared/store/compaction.ts';
 import { nextDue } from '../../../shared/store/leases.ts';
+import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { StoreLog } from '../../support/store-log.ts';
 
@@ -31,4 +33,35 @@ test('control: a lease that is not over yet causes few commands', async () => {
   const { ms, commands } = await untilEnded(1);
   expect(ms).toBeGreaterThanOrEqual(1_000);
   expect(commands).toBeLessThan(10);
+});
+
+/** Compacts 5,500 revisions, and lets one tick pass. `again`: another compaction comes during the first sweep. Returns the number of commands. */
+async function commandsInOneTick(again: boolean): Promise<number> {
+  const clock = new ManualClock();
+  const log = new StoreLog(clock);
+  const { node } = await log.join(1);
+  node.start();
+  const value = PutRequest.fromPartial({ key: Uint8Array.of(1) });
+  await Promise.all(
+    Array.from({ length: 5_500 }, (_, i) => node.submit({ request: { $case: 'put', value } }, `${i % 2}`)),
+  );
+  const compact = (revision: bigint) =>
+    node.submit({ request: { $case: 'compaction', value: { revision, physical: false } } });
+  await compact(5_499n);
+  const before = log.entries.length;
+  clock.advance(100);
+  if (again) await compact(5_500n);
+  for (let turn = 0; turn < 50; turn++) await new Promise(setImmediate);
+  node.stop();
+  expect(isSwept(node.head)).toBe(true);
+  return log.entries.length - before;
+}
+
+test('one sweep follows the other without waiting for a tick, a thousand events at a time', async () => {
+  expect(await commandsInOneTick(false)).toBe(6);
+});
+
+test('sweeps grow when a compaction comes before the last one is swept', async () => {
+  // The compaction, and sweeps of 1,000, 2,000, 2,000 and the rest.
+  expect(await commandsInOneTick(true)).toBe(5);
 });
