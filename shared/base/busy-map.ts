@@ -37,7 +37,7 @@ export class BusyMap<V> {
     for (const { value } of this.#boxes.values()) yield value as V;
   }
 
-  *entries(): IterableIterator<[number, V]> {
+  *[Symbol.iterator](): IterableIterator<[number, V]> {
     for (const [key, { value }] of this.#boxes) yield [key, value as V];
   }
 }

@@ -83,7 +83,7 @@ export class Changes {
 
   /** What each run has of this range, if anything. */
   #between(from: Uint8Array, below: Uint8Array | undefined): readonly Entry[][] {
-    if (this.#byText.size === 0) return [];
+    if (this.#runs.length === 0 && this.#unsorted.length === 0) return [];
     const [first, end] = [textOfBytes(from), below === undefined ? undefined : textOfBytes(below)];
     // After each command, a store looks for leases that are due. Their rows come after those of its keys, which need no order for that.
     const runs = this.#greatest < first ? this.#runs : this.#inOrder();

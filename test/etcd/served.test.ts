@@ -65,6 +65,23 @@ const grant = (id: bigint): Promise<unknown> => client.call(LeaseService.leaseGr
 const revoke = (id: bigint): Promise<unknown> => client.call(LeaseService.leaseRevoke, { ID: id });
 const lock = (lease: bigint): ReturnType<Peer['begin']> => client.begin(LockService.lock, { name: utf8('l'), lease });
 
+test('a plain get answers as the range that holds only its key', async () => {
+  await grant(7n);
+  await client.call(KVService.put, PutRequest.fromPartial({ key: utf8('leased'), value: utf8('v'), lease: 7n }));
+  for (const key of ['twice', 'twice', 'twice0', 'deleted']) await put(key);
+  await client.call(KVService.deleteRange, DeleteRangeRequest.fromPartial({ key: utf8('deleted') }));
+  const variants = [{}, { limit: 1n }, { sortTarget: Target.VALUE, sortOrder: Order.DESCEND }, { serializable: true }];
+  for (const key of ['leased', 'twice', 'deleted', 'never', 'long'.repeat(1_000)])
+    for (const variant of variants) {
+      const ask = (rangeEnd: string): Promise<unknown> =>
+        client.call(
+          KVService.range,
+          RangeRequest.fromPartial({ key: utf8(key), rangeEnd: utf8(rangeEnd), ...variant }),
+        );
+      expect(await ask('')).toEqual(await ask(`${key}\0`));
+    }
+});
+
 const servedStore = (): ServedStore =>
   new ServedStore(
     store.node,

@@ -3,6 +3,8 @@
  * bytes that an independent implementation writes from the page, with every field set, with each case of each oneof, and with none.
  */
 import { describe, expect, test } from '@jest/globals';
+import { encoded } from '../../shared/wire/encoded.ts';
+import { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { messageOf } from '../support/message.ts';
 import { loadGenerated, loadMessages } from './reflect.ts';
 import type { Field, Message } from './reflect.ts';
@@ -98,4 +100,14 @@ test('the comparison notices a field that is written under another number (negat
   if (tell === undefined || resign === undefined) throw new Error('the control compares Tell and TakeOver');
   const bytes = Buffer.from(resign.encode(messageOf(resign, { log: 'a' })).finish());
   expect(bytes.toString('hex')).not.toBe(Buffer.from(tell.serialize({ log: 'a', watermark: 1 })).toString('hex'));
+});
+
+test('a writer that is used again changes no earlier message, and keeps nothing of one that failed', () => {
+  const puts = [3, 200, 100_000, 5].map((size) => PutRequest.fromPartial({ value: new Uint8Array(size).fill(size) }));
+  const all = puts.map((put) => {
+    expect(() => encoded(PutRequest, { ...put, lease: 2n ** 70n })).toThrow();
+    encoded(PutRequest, put);
+    return encoded(PutRequest, put);
+  });
+  expect(all).toEqual(puts.map((put) => PutRequest.encode(put).finish()));
 });

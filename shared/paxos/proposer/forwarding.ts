@@ -76,7 +76,7 @@ export class Forwarding {
   /** Takes proposals back from peers. They may have been proposed there, so they go on as retries. */
   takeBack(which: (outgoing: Outgoing) => boolean): Proposal[] {
     const back: Proposal[] = [];
-    for (const [id, outgoing] of this.#outgoing.entries()) {
+    for (const [id, outgoing] of this.#outgoing) {
       if (!which(outgoing)) continue;
       this.#outgoing.delete(id);
       if (outgoing.proposal.done) continue;

@@ -51,7 +51,7 @@ export interface ProposerOptions {
 export const PROPOSER_DEFAULTS: ProposerOptions = {
   heartbeatMs: 100,
   silenceMsMin: 450,
-  silenceMsMax: 500,
+  silenceMsMax: 600,
   timeoutMs: 500,
   resendMs: 200,
   fastMs: 200,

@@ -407,6 +407,37 @@ test('changes that are put and read by turns take little longer than others, and
   expect(changes.get('00002')!.value!.toString()).toBe('later');
 });
 
+test('rows that clients read are read from disk once, and are never older than the latest change', async () => {
+  const prng = new Prng(5);
+  const rows = new MemoryDisk().rows();
+  const buffer = new RowBuffer(rows);
+  const key = (): Buffer => Buffer.of(prng.below(8));
+  let committing = Promise.resolve();
+  for (let i = 0; i < 500; i++) {
+    if (prng.chance(0.3)) buffer.put(key(), prng.chance(0.3) ? undefined : Buffer.from(String(i)));
+    if (prng.chance(0.2)) {
+      await committing;
+      committing = buffer.commit();
+    }
+    const read = key();
+    expect(buffer.cached.get(read)).toEqual(buffer.get(read));
+  }
+  const [small, large, absent] = [Buffer.of(10), Buffer.of(11), Buffer.of(12)];
+  buffer.put(small, Buffer.of(1));
+  buffer.put(large, Buffer.alloc(2_000));
+  await committing;
+  await buffer.commit();
+  const get = rows.get.bind(rows);
+  const looked: Uint8Array[] = [];
+  rows.get = (each) => (looked.push(each), get(each));
+  for (const each of [small, large, absent, small, large, absent]) buffer.cached.get(each);
+  expect(looked).toEqual([small, large, absent, large]);
+  // R14: so many other rows make it forget the first.
+  for (let i = 0; i < 8_192; i++) buffer.cached.get(Buffer.from(`other ${i}`));
+  buffer.cached.get(small);
+  expect(looked.at(-1)).toBe(small);
+});
+
 test('rows are counted with what is not on disk yet, a few changes at a time', async () => {
   const rows = new MemoryDisk().rows();
   const buffer = new RowBuffer(rows);
