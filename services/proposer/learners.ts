@@ -26,8 +26,8 @@ import { EntryKind } from '../../shared/wire/gen/synod/v1/values.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { createAdmission } from '../../shared/node/proposer/admission.ts';
 
-/** How long to wait for one learner before the next is asked as well. It may have vanished with the leader. Milliseconds. */
-const HEDGE_MS = 25;
+/** How long to wait for one learner before the next is asked as well. Milliseconds. */
+const HEDGE_MS = 100;
 /** How long a learner may take to apply the slot. The machine asks again while it needs the table. Milliseconds. */
 const LOAD_MS = 2_000;
 /** A large table takes longer, and each attempt costs the learners the same work: the time doubles up to this. Milliseconds. */

@@ -12,10 +12,10 @@ import { sleep } from './retry.ts';
 import type { Routes } from './routes.ts';
 import { onEnd } from './stream-messages.ts';
 
-/** A stream that waits for an answer this long begins to ask. Milliseconds. */
+/** A stream that has waited this long for an answer begins to ask, when it next looks at its time limits. Milliseconds. */
 export const ASK_AFTER_MS = 150;
-/** The pause after an answer without news. Milliseconds. */
-const PAUSE_MS = 20;
+/** The pause after an answer without news. An election takes about so many short ones; after that, the cluster is only slow. */
+const PAUSES = { shortMs: 20, short: 30, longMs: 250 };
 /** The proposer that is asked may be gone as well. Milliseconds. */
 const ANSWER_MS = 500;
 
@@ -45,25 +45,23 @@ export class Lookout {
   async watch(key: object, stream: SilentStream): Promise<void> {
     if (this.#watched.has(key)) return;
     this.#watched.add(key);
-    for (let asked = 0, isOver = false; !isOver; asked++) {
-      const { turn, leave } = this.#line.lineUp(1);
-      await turn;
-      isOver = await this.#ask(stream, asked);
-      leave();
-    }
+    for (let asked = 0; !(await this.#ask(stream, asked)); asked++)
+      await sleep(realClock, asked < PAUSES.short ? PAUSES.shortMs : PAUSES.longMs, this.#routes.closed);
     this.#watched.delete(key);
   }
 
   /** True if there is nothing more to ask. */
   async #ask({ connection, leader, hello, isSilent, onMoved }: SilentStream, asked: number): Promise<boolean> {
-    const others = this.#routes.others(connection);
+    const { turn, leave } = this.#line.lineUp(1);
+    await turn;
+    const others = isSilent() && !this.#routes.closed.aborted ? this.#routes.others(connection) : [];
     const other = others[asked % others.length];
+    const welcome = other === undefined ? undefined : await welcomeOf(other, hello);
+    leave();
     if (other === undefined || !isSilent()) return true;
-    const welcome = await welcomeOf(other, hello);
-    if (welcome?.leader === undefined || welcome.leader === leader || !isSilent()) {
-      await sleep(realClock, PAUSE_MS, this.#routes.closed);
-      return false;
-    }
+    // The list of proposers may have changed meanwhile, and may be empty.
+    if (!this.#routes.others(connection).includes(other)) return false;
+    if (welcome?.leader === undefined || welcome.leader === leader) return false;
     this.#routes.answered(other);
     this.#routes.leads(hello.log, other, welcome.leaderAddress);
     // The routes pass over a leader that has failed lately, and the new leader may be the silent proposer itself.

@@ -105,9 +105,11 @@ export class Routes {
     return found.connection;
   }
 
-  /** The connections to all other members. */
+  /** The connections to all other members, without those that have failed lately unless all have. */
   others(than: Connection): Connection[] {
-    return this.#routes.map(({ connection }) => connection).filter((each) => each !== than);
+    const others = this.#routes.filter(({ connection }) => connection !== than);
+    const usable = others.filter((route) => this.#isUsable(route));
+    return (usable.length > 0 ? usable : others).map(({ connection }) => connection);
   }
 
   /** Whether all other members have failed lately, so that no leader would be picked instead of this one. */

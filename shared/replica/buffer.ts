@@ -20,7 +20,7 @@ export class RowBuffer {
   readonly #kept = new Map<string, Uint8Array | null>();
 
   /**
-   * The same rows for the reads of clients, which ask for the same ones again and again: small rows that `get` finds on disk are kept in
+   * The same rows for whoever only reads, and asks for the same ones again and again: small rows that `get` finds on disk are kept in
    * memory. Only for rows that change through `put` alone. Commands read the disk, and so notice damage to it.
    */
   readonly cached: Pick<RowBuffer, 'get' | 'range' | 'pass'> = {

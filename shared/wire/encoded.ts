@@ -22,7 +22,7 @@ export function encoded<T>(type: Encoder<T>, message: T): Uint8Array {
 }
 
 /** The same method, whose answers are `encoded`. */
-export function busy<M extends { readonly responseSerialize: (message: T) => Buffer }, T>(
+export function withSharedWriter<M extends { readonly responseSerialize: (message: T) => Buffer }, T>(
   method: M,
   answer: Encoder<T>,
 ): M {

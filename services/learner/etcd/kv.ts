@@ -8,7 +8,7 @@ import { Refusal } from '../../../shared/store/errors.ts';
 import { isPlainGet, range } from '../../../shared/store/range.ts';
 import { boundsOf, find, keyAfterRows } from '../../../shared/store/reading.ts';
 import { isReadOnly, txn } from '../../../shared/store/txn.ts';
-import { busy } from '../../../shared/wire/encoded.ts';
+import { withSharedWriter } from '../../../shared/wire/encoded.ts';
 import { KVService, PutResponse, RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type {
   DeleteRangeRequest,
@@ -27,9 +27,9 @@ const OPS_MAX = 128;
 
 const DEFINITION = {
   ...KVService,
-  range: busy(KVService.range, RangeResponse),
-  put: busy(KVService.put, PutResponse),
-  txn: busy(KVService.txn, TxnResponse),
+  range: withSharedWriter(KVService.range, RangeResponse),
+  put: withSharedWriter(KVService.put, PutResponse),
+  txn: withSharedWriter(KVService.txn, TxnResponse),
 };
 
 export function kvService(store: ServedStore): ServedService {

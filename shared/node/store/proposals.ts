@@ -141,7 +141,7 @@ export class Proposals {
   /** `caller`: who shares places with others. Rejects with a Refusal, or with a SynodError that says whether the outcome is known. */
   submit(request: Partial<Request>, caller: string): Promise<Result> {
     const { user = '', authRevision = 0n, login } = request;
-    const whole = { user, authRevision, login, request: request.request };
+    const whole = { user, authRevision, login, request: request.request } satisfies Record<keyof Request, unknown>;
     const bytes = encoded(Request, whole);
     const isTooLarge = (size: number): boolean => size > REQUEST_BYTES_MAX;
     if (

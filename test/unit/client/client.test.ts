@@ -556,6 +556,24 @@ describe('a stream of proposals', () => {
     expect([log.texts(), log.sessions]).toEqual([['x', 'y'], 1]);
   });
 
+  test('goes on, and throws nothing, when its proposers are taken away while it asks who leads', async () => {
+    const synod = client({ attemptMs: 60_000 });
+    const stream = synod.proposeStream('a');
+    await stream.propose('x');
+    const [before, after] = one.streamed.length > 0 ? [one, two] : [two, one];
+    before.silent = true;
+    after.leader = 2;
+    const push = after.streamed.push.bind(after.streamed);
+    after.streamed.push = (...messages) => (synod.setProposers([]), push(...messages));
+    const chosen = stream.propose('y');
+    await until(() => after.streamed.length > 0);
+    after.streamed.push = push;
+    // The welcome is on its way, and a later call to the same proposer is answered after it.
+    await client({ proposers: [after.address] }).propose('b', 'z');
+    stream.close();
+    await expect(chosen).rejects.toMatchObject({ outcome: 'unknown' });
+  });
+
   test('is not opened once more at the only proposer that is left, when that one has taken over', async () => {
     const stream = client().proposeStream('a');
     await stream.propose('x');
