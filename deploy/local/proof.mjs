@@ -24,6 +24,9 @@ const PART_MS_MAX = 80 * 60_000;
 /** For a part that is told to end and undoes what it did. Only one that hangs is killed. */
 const END_MS_MAX = 120_000;
 
+/** What the parts print after their totals. */
+const AFTERWORD = /^(The result is in |about a minute on this machine: )/;
+
 const CHAOS = 'dist/test/chaos/main.js';
 
 const say = (line) => process.stdout.write(`${line}\n`);
@@ -105,7 +108,7 @@ async function play({ name, args }, work) {
   running.delete(child);
   const seconds = Math.round((performance.now() - began) / 1_000);
   const lines = readFileSync(output, 'utf8').trimEnd().split('\n');
-  const said = lines.findLast((line) => /^\S/.test(line) && !line.startsWith('The result is in ')) ?? '';
+  const said = lines.findLast((line) => /^\S/.test(line) && !AFTERWORD.test(line)) ?? '';
   if (!isEnding) say(`${code === 0 ? 'passed' : 'FAILED'}  ${name}, ${minutes(seconds)}: ${said.slice(0, 200)}`);
   if (code !== 0 && !isEnding) say(`        it ended with ${code}; all that it printed is in ${output}`);
   return { name, command: ['node', ...args].join(' '), passed: code === 0, code, seconds, said };

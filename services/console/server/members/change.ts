@@ -68,11 +68,12 @@ export function previewOf(plan: Plan, wish: ChangeWish, out: readonly number[]):
     .map(({ acceptor }) => acceptor);
   const withOut = { ...plan, silentThen: [...silentThen, ...staying] };
   const isRefused = lossesOf(successor, outThen(plan)) < 0;
+  const risks = risksOf(withOut);
   return {
     changes: differencesOf(present, successor).map((each) =>
       text(sentence(each.text), differenceInChinese(each, plan)),
     ),
-    risks: risksOf(withOut).map((each) =>
+    risks: risks.map((each) =>
       each.kind === 'noQuorumThen' && !isRefused
         ? stopsCluster(staying)
         : verdict(each.kind.startsWith('noQuorum') ? 'bad' : 'warn', sentence(each.text), riskInChinese(each)),
@@ -80,7 +81,7 @@ export function previewOf(plan: Plan, wish: ChangeWish, out: readonly number[]):
     before: sideOf(present, [...silentNow, ...out]),
     after: sideOf(successor, outThen(withOut)),
     command: commandOf(wish),
-    previewed: { present: present.id, successor: successor.id, risks: risksOf(withOut).map(({ kind }) => kind) },
+    previewed: { present: present.id, successor: successor.id, risks: risks.map(({ kind }) => kind) },
   };
 }
 
