@@ -61,7 +61,7 @@ const TURN_MS = 100;
 /** Those before it may do no work for this store. A learner that waited longer would lose time: the clock counts only `stepMax` at once. */
 const TURNS_MAX = 3;
 /** Events of one sweep. Writes wait for it, so it grows only while compactions come faster than they are swept. */
-const SWEPT_EVENTS = { min: 1_000, max: 8_000 };
+const SWEPT_EVENTS = { min: 1_000, max: 4_000 };
 /** Pauses of a read before it goes on with a snapshot, others having their turn. */
 const PAUSES_AT_ONCE = 1;
 /** Reads of one store that have a snapshot, or wait for one of those that all stores of the learner share. */
