@@ -12,8 +12,9 @@ import { describeWith } from '../examples/support.ts';
 // Go may fetch and build etcd first.
 jest.setTimeout(900_000);
 
-const COMPARE = [join(ROOT, 'dist', 'test', 'bench', 'main.js'), 'compare'];
-const SHORT = ['--pairs', '1', '--seconds', '0.1', '--warm-up', '0'];
+const MAIN = join(ROOT, 'dist', 'test', 'bench', 'main.js');
+const COMPARE = [MAIN, 'compare'];
+const SHORT = ['--pairs', '1', '--seconds', '0.1', '--warm-up', '0', '--first-warm-up', '0.1'];
 
 const folder = scratch();
 const PLACES = ['--data', folder.path, '--out', join(folder.path, 'result.json')];
@@ -22,10 +23,12 @@ afterAll(folder.remove);
 
 describeWith(etcdTools(), 'a comparison with etcd', () => {
   test('counts, has a row for each goal that was asked for, and leaves only its results and its plot', async () => {
-    const only = ['--only', '^put 100$|^linearizable get 1000$|propose'];
+    const only = ['--only', '^put 100$|^linearizable get 1000$|propose|keys|renewal'];
     const { code, out, err } = await runToEnd([...COMPARE, ...SHORT, ...PLACES, ...only], { msMax: 840_000 });
     expect(code === 0 ? '' : err + out).toBe('');
     expect(out).toMatch(/beside etcd \d+\.\d+\.\d+ /);
+    expect(out).toMatch(/^Synod .* round 1,000 keys.* warmed with 0.1 s of puts/m);
+    expect(out).toMatch(/^\| linearizable get of 100,000 keys /m);
     expect([...out.matchAll(/^\| (.*?) +\| [≥≤].*\| (yes|\*\*no\*\*) +\|$/gm)].map(([, work]) => work)).toEqual([
       'put, 100 in flight',
       'put, 100 in flight: p99',
@@ -46,4 +49,15 @@ test('without Go, a comparison says what to install, and how to name an installe
 test('a comparison refuses a program that is no etcd', async () => {
   const { code, err } = await runToEnd([...COMPARE, ...PLACES, '--etcd', process.execPath]);
   expect([code, err]).toEqual([1, expect.stringContaining('names no version of etcd')]);
+});
+
+test.each([
+  ['memory --only nothing', '--only nothing matches no case'],
+  ['scale --only nothing', '--only nothing matches no case'],
+  ['tls --only nothing', '--only nothing matches no case'],
+  ['memory --batch 129', '--batch must be a number from 1 to 128'],
+  ['scale --json', 'leave out --json and --out'],
+])('bench %s is refused', async (words, why) => {
+  const { code, err } = await runToEnd([MAIN, ...words.split(' '), '--data', folder.path]);
+  expect([code, err]).toEqual([1, expect.stringContaining(why)]);
 });

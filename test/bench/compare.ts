@@ -3,21 +3,22 @@ import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startCluster } from '../../deploy/local/cluster.ts';
 import { claimPortBase } from '../../deploy/local/layout.ts';
-import { SynodError } from '../../shared/base/errors.ts';
 import { Etcd } from '../etcd/etcd.ts';
 import { measureGaps } from './gaps.ts';
-import { hasGoal, NAMES } from './goals.ts';
+import { FIRST_WARM_UP_IN_FLIGHT, hasGoal, NAMES } from './goals.ts';
 import type { CompareResult, Figures, Pairs } from './goals.ts';
 import { Histogram } from './histogram.ts';
 import * as loads from './loads.ts';
 import type { Meter, Operation } from './loads.ts';
+import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
+import { count } from './report.ts';
 import { usageOf } from './resources.ts';
 import { etcdProgram, etcdSide, synodSide } from './sides.ts';
 import type { Side } from './sides.ts';
 import { Target } from './target.ts';
 import type { Claimed } from './target.ts';
-import { given, wait } from './workers.ts';
+import { unlessAborted, wait } from './workers.ts';
 
 /** Resolves with the reasons why the run does not count. */
 type Load = (meter: Meter) => Promise<readonly string[]>;
@@ -27,6 +28,8 @@ interface Case {
   readonly inFlight: number;
   /** Cases with the same key run much the same code in the members. */
   readonly warms: unknown;
+  /** Called once for each side, before the runs. */
+  readonly prepare?: (address: string) => Promise<void>;
   readonly synod: Load;
   readonly etcd: Load;
 }
@@ -50,11 +53,11 @@ export async function measureCompare(
   say(`The other side is etcd ${version}.`);
   const cases = await withSides(folder, path, signal, (sides, target) => measureCases(sides, target, options, say));
   const withGaps = options.only?.test('gap') ?? !options.quick;
-  if (cases.length === 0 && !withGaps)
-    throw new SynodError('INVALID_ARGUMENT', `--only ${String(options.only?.source)} matches no case; see --help`);
+  if (cases.length === 0 && !withGaps) throw noCase(options.only);
   // On clusters of their own, whose members have little to read when they start again.
   const gaps = withGaps ? await measureGaps({ folder, etcd: path, rounds: options.pairs, signal, say }) : [];
-  return { etcdVersion: version, seconds: options.seconds, pairs: options.pairs, cases, gaps };
+  const { seconds, pairs, firstWarmUpSeconds } = options;
+  return { etcdVersion: version, seconds, pairs, firstWarmUpSeconds, cases, gaps };
 }
 
 async function withSides<T>(
@@ -77,7 +80,7 @@ async function withSides<T>(
     const etcd = await Etcd.start(program, join(folder, 'etcd'), claim.ports.slice(0, 6), true);
     ends.push(() => etcd.stop());
     const sides = { synod: synodSide(cluster), etcd: etcdSide(etcd) };
-    return await Promise.race([use(sides, target), given(signal)]);
+    return await unlessAborted(signal, use(sides, target));
   } finally {
     for (const end of ends.toReversed()) await end();
   }
@@ -107,6 +110,7 @@ function casesOf(sides: Sides, target: Target): Case[] {
     },
   });
   const proposers = target.cluster.addresses('proposer');
+  let manyGets: Operation | undefined;
   const curve = [1_000, 300, 100, 10, 1];
   return [
     ...curve.map((inFlight) => store(NAMES.put, loads.PUT, inFlight)),
@@ -119,6 +123,14 @@ function casesOf(sides: Sides, target: Target): Case[] {
     { name: 'change for 1,000 watchers', inFlight: 1, warms: loads.watchersLoad, ...onBoth(loads.watchersLoad) },
     native(NAMES.propose, 'bench-unary', (log, meter) => loads.proposeLoad(proposers, log, 1_000, meter)),
     native(NAMES.stream, 'bench-stream', (log, meter) => loads.streamLoad(proposers, log, meter)),
+    // The last one, so that no other case finds a larger store.
+    {
+      name: `${NAMES.get} of ${count(loads.MANY_KEYS)} keys`,
+      inFlight: 1_000,
+      warms: loads.getsOfManyKeys,
+      prepare: loads.prepareManyKeys,
+      ...onBoth((addresses, meter) => loads.storeLoad(addresses, (manyGets ??= loads.getsOfManyKeys()), 1_000, meter)),
+    },
   ];
 }
 
@@ -132,12 +144,16 @@ async function measureCases(
   const wanted = casesOf(sides, target).filter(
     (each) => options.only?.test(titleOf(each)) ?? (!options.quick || hasGoal(each)),
   );
-  for (const side of [sides.synod, sides.etcd]) await loads.prepareStore((await side.addresses())[0] ?? '');
+  if (wanted.length === 0) return [];
+  await prepareBoth(sides, loads.prepareStore);
+  say('Warming up …');
+  const firstFaults = await warmUp(sides, options.firstWarmUpSeconds);
   const warm = new Set<unknown>();
   const results: Pairs[] = [];
   for (const each of wanted) {
-    const { name, inFlight, warms } = each;
-    const faults: string[] = [];
+    const { name, inFlight, warms, prepare } = each;
+    const faults = each === wanted[0] ? firstFaults : [];
+    if (prepare !== undefined) await prepareBoth(sides, prepare);
     const run = async (side: keyof Sides, seconds: number): Promise<Clock> => {
       const clock = new Clock(sides[side], seconds);
       faults.push(...(await each[side](clock)).map((fault) => `${side}: ${fault}`));
@@ -159,6 +175,25 @@ async function measureCases(
     say(`  ${titleOf(each)}: ${rates(figures.synod)} a second, etcd ${rates(figures.etcd)}`);
   }
   return results;
+}
+
+async function prepareBoth({ synod, etcd }: Sides, prepare: (address: string) => Promise<void>): Promise<void> {
+  for (const side of [synod, etcd]) await prepare((await side.addresses())[0] ?? '');
+}
+
+/** Synod's members need about 15 s of writes in all until Node has optimised what runs once for each batch. Resolves with faults. */
+async function warmUp(sides: Sides, seconds: number): Promise<string[]> {
+  const faults: string[] = [];
+  for (const [name, side] of Object.entries(sides)) {
+    const found = await loads.storeLoad(
+      await side.addresses(),
+      loads.PUT,
+      FIRST_WARM_UP_IN_FLIGHT,
+      new Clock(side, seconds),
+    );
+    faults.push(...found.map((fault) => `${name}, while it was warmed: ${fault}`));
+  }
+  return faults;
 }
 
 /** Lets a load settle, and then measures it for some seconds, or until its first answer if that takes longer. */

@@ -13,7 +13,7 @@ import { makeValue } from './messages.ts';
 import type { Failure } from './messages.ts';
 import type { BenchOptions } from './options.ts';
 import { Target } from './target.ts';
-import { given, wait } from './workers.ts';
+import { unlessAborted, wait } from './workers.ts';
 
 const ACCEPTORS = 4;
 const PROPOSERS = 8;
@@ -123,7 +123,7 @@ async function withCluster<T>(
   const target = new Target(cluster);
   try {
     const held = hold(target).then(() => run(target));
-    return await Promise.race([held, given(signal)]);
+    return await unlessAborted(signal, held);
   } finally {
     target.close();
     await cluster.stop();

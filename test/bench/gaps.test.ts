@@ -4,15 +4,26 @@
  */
 import { expect, test } from '@jest/globals';
 import { Harness } from '../e2e/cluster.ts';
-import { check, measureGap, synodSide } from './gaps.ts';
+import { measureGap } from './gaps.ts';
+import { synodSide } from './sides.ts';
+import { checkVersions } from './versions.ts';
 
 test('no acknowledged put is lost when the host of the leader vanishes, and a key that is missing is noticed', async () => {
   const harness = await Harness.start();
   try {
-    const side = synodSide(harness.cluster, true);
-    expect((await measureGap(side, 'vanished', 'gap/')).faults).toEqual([]);
-    expect(await check(side.addresses[0]!, 'gap/', ['gap/never'])).toEqual([expect.stringContaining('1 of 1')]);
+    const side = synodSide(harness.cluster);
+    const round = {
+      death: 'vanished',
+      isWholeHost: true,
+      prefix: 'gap/',
+      signal: new AbortController().signal,
+    } as const;
+    expect((await measureGap(side, round)).faults).toEqual([]);
+    const addresses = await side.addresses();
+    expect(await checkVersions(addresses, ['gap/never'], [1])).toEqual(
+      addresses.map((address) => `1 acknowledged puts are missing at ${address}`),
+    );
   } finally {
     await harness.stop();
   }
-}, 300_000);
+}, 600_000);

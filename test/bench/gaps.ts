@@ -15,16 +15,16 @@
 import { mkdirSync } from 'node:fs';
 import { join } from 'node:path';
 import { startCluster } from '../../deploy/local/cluster.ts';
-import type { Cluster, Member } from '../../deploy/local/cluster.ts';
 import { claimPortBase } from '../../deploy/local/layout.ts';
-import { DEFAULT_STORE } from '../../shared/machine/stores.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
-import { storeLog } from '../../shared/store/log.ts';
-import { KVService, MaintenanceService, PutRequest, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { eventually } from '../e2e/cluster.ts';
 import { Etcd } from '../etcd/etcd.ts';
-import { Target } from './target.ts';
-import { wait } from './workers.ts';
+import { etcdSide, synodSide } from './sides.ts';
+import type { Side, Victim } from './sides.ts';
+import { checkVersions } from './versions.ts';
+import { unlessAborted, wait } from './workers.ts';
 
 export type Death = 'killed' | 'vanished';
 
@@ -47,36 +47,29 @@ export interface GapOptions {
   readonly etcd: string;
   /** Deaths of each kind on each side. */
   readonly rounds: number;
-  /** Ends the measurement after the present round. */
+  /** Ends the measurement, which then throws. */
   readonly signal: AbortSignal;
   readonly say: (line: string) => void;
 }
 
-export interface Side {
-  /** Where the API of etcd is served. */
-  readonly addresses: readonly string[];
-  /** What dies with the present leader; undefined while nobody leads. */
-  readonly victim: () => Promise<Victim | undefined>;
-}
-
-interface Victim {
-  readonly pids: readonly (number | undefined)[];
-  /** The one among `addresses` that dies. */
-  readonly address: string | undefined;
-  /** Starts the processes again, and resolves when they are ready. */
-  readonly restart: () => Promise<void>;
+export interface Round {
+  readonly death: Death;
+  readonly isWholeHost: boolean;
+  /** Of the keys that are put; no key has it yet. */
+  readonly prefix: string;
+  readonly signal: AbortSignal;
 }
 
 const SIGNALS = { killed: 'SIGKILL', vanished: 'SIGSTOP' } as const;
 const PUT_EVERY_MS = 5;
-const PUT = { timeoutMs: 1_000 };
-const CALL = { timeoutMs: 10_000 };
 /** How long puts are answered before the leader dies. A random part is added, so that it dies at any time between two heartbeats. */
 const STEADY_MS = { least: 1_000, random: 100 };
-const WAIT_MS_MAX = 30_000;
+/** For a put, and for a leader. It only ends what hangs: a slow answer is an answer. */
+const WAIT_MS_MAX = 120_000;
+const PUT = { timeoutMs: WAIT_MS_MAX };
 const VALUE = new Uint8Array(64).fill(0x61);
 
-/** Starts both clusters, measures them in turn, and stops them. Throws if a side answers no put for 30 s. */
+/** Starts both clusters, measures them in turn, and stops them. Throws if a side answers no put for 120 s. */
 export async function measureGaps({ folder, etcd: program, rounds, signal, say }: GapOptions): Promise<Gaps[]> {
   const stops: (() => Promise<void>)[] = [];
   try {
@@ -87,15 +80,15 @@ export async function measureGaps({ folder, etcd: program, rounds, signal, say }
     mkdirSync(join(folder, 'gaps-etcd'));
     const etcd = await Etcd.start(program, join(folder, 'gaps-etcd'), ports.ports.slice(0, 6), true);
     stops.push(() => etcd.stop());
-    const sides = { synod: synodSide(cluster, false), synodHost: synodSide(cluster, true), etcd: etcdSide(etcd) };
+    const sides = { synod: synodSide(cluster), synodHost: synodSide(cluster), etcd: etcdSide(etcd) };
     const all: Gaps[] = [];
     for (const death of ['killed', 'vanished'] as const) {
       const gaps = { synod: [] as number[], synodHost: [] as number[], etcd: [] as number[] };
       const faults: string[] = [];
       for (let round = 1; round <= rounds; round++) {
         for (const name of ['synod', 'etcd', 'synodHost'] as const) {
-          signal.throwIfAborted();
-          const measured = await measureGap(sides[name], death, `${death}/${name}/${round}/`);
+          const prefix = `${death}/${name}/${round}/`;
+          const measured = await measureGap(sides[name], { death, isWholeHost: name !== 'synod', prefix, signal });
           gaps[name].push(measured.ms);
           faults.push(...measured.faults.map((fault) => `${name}: ${fault}`));
         }
@@ -110,78 +103,41 @@ export async function measureGaps({ folder, etcd: program, rounds, signal, say }
   }
 }
 
-/** `cluster` must not restart its members by itself. */
-export function synodSide(cluster: Cluster, isWholeHost: boolean): Side {
-  let deaths = 0;
-  const victim = async (): Promise<Victim | undefined> => {
-    const target = new Target(cluster);
-    const leader = await target.leader(storeLog(DEFAULT_STORE.number));
-    target.close();
-    if (leader === undefined) return undefined;
-    const ids = { proposer: leader, learner: leader, acceptor: 1 + (deaths++ % 3) };
-    const dies = ({ role, id }: Member): boolean => id === ids[role] && (isWholeHost || role === 'proposer');
-    const members = cluster.members.filter(dies);
-    return {
-      pids: members.map(({ role, id }) => cluster.pid(role, id)),
-      address: members.find(({ role }) => role === 'learner')?.etcd,
-      restart: async () => {
-        await Promise.all(members.map(({ role, id }) => cluster.restart(role, id)));
-        await cluster.ready();
-      },
-    };
-  };
-  return { addresses: cluster.members.flatMap(({ etcd }) => etcd ?? []), victim };
-}
-
-export function etcdSide(etcd: Etcd): Side {
-  const victim = async (): Promise<Victim | undefined> => {
-    for (const [at, address] of etcd.addresses.entries()) {
-      const { header, leader } = await ask(address, (member) => member.unary(MaintenanceService.status, {}, CALL));
-      if (header?.memberId === leader) return { pids: [etcd.pids[at]], address, restart: () => etcd.restart(at) };
-    }
-    return undefined;
-  };
-  return { addresses: etcd.addresses, victim };
-}
-
-/** One death, after which the cluster is whole again. `prefix`: of the keys that are put; no key has it yet. */
-export async function measureGap(side: Side, death: Death, prefix: string): Promise<{ ms: number; faults: string[] }> {
-  const writer = new Writer(side.addresses, prefix);
+/** One death, after which the cluster is whole again. If it throws, as after an abort, the victim stays dead. */
+export async function measureGap(
+  side: Side,
+  { death, isWholeHost, prefix, signal }: Round,
+): Promise<{ ms: number; faults: string[] }> {
+  const step = <T>(work: Promise<T>): Promise<T> => unlessAborted(signal, work);
+  const addresses = await step(side.addresses());
+  const writer = new Writer(addresses, prefix);
   let victim: Victim | undefined;
   let ms: number;
   try {
-    await writer.answered();
-    await wait(STEADY_MS.least / 2);
-    victim = await side.victim();
-    if (victim === undefined) throw new Error('nobody leads, although puts are answered');
+    await step(writer.answered());
+    await step(wait(STEADY_MS.least / 2));
+    victim = await step(eventually('a member leads', () => side.victim(isWholeHost), WAIT_MS_MAX));
     writer.avoid(victim.address);
-    await wait(STEADY_MS.least / 2 + Math.random() * STEADY_MS.random);
-    for (const pid of victim.pids) process.kill(pid as number, SIGNALS[death]);
-    ms = await writer.answered();
+    await step(wait(STEADY_MS.least / 2 + Math.random() * STEADY_MS.random));
+    victim.signal(SIGNALS[death]);
+    ms = await step(writer.answered());
   } finally {
     writer.stop();
-    await victim?.restart();
+    // A stopped process hears no request to end. And Ctrl-C has ended the other members of etcd, so a new one would find no quorum.
+    victim?.signal('SIGKILL');
   }
-  const faults = await Promise.all(side.addresses.map((address) => check(address, prefix, writer.acknowledged)));
-  return { ms, faults: faults.flat() };
-}
-
-/** What is wrong at a member with the keys that were acknowledged: each must be there, and have been put once. */
-export async function check(address: string, prefix: string, acknowledged: readonly string[]): Promise<string[]> {
-  const request = RangeRequest.fromPartial({ key: Buffer.from(prefix), rangeEnd: Buffer.from(`${prefix}~`) });
-  const { kvs } = await ask(address, (member) => member.unary(KVService.range, request, CALL));
-  const versions = new Map(kvs.map(({ key, version }) => [Buffer.from(key).toString(), version]));
-  const wrong = acknowledged.filter((key) => versions.get(key) !== 1n).length;
-  return wrong === 0 ? [] : [`${wrong} of ${acknowledged.length} acknowledged keys were not put once at ${address}`];
-}
-
-async function ask<T>(address: string, call: (member: Connection) => Promise<T>): Promise<T> {
-  const member = connect(address);
-  try {
-    return await call(member);
-  } finally {
-    member.close();
-  }
+  await victim.restart();
+  const keys = [...writer.acknowledged];
+  return {
+    ms,
+    faults: await step(
+      checkVersions(
+        addresses,
+        keys,
+        keys.map(() => 1),
+      ),
+    ),
+  };
 }
 
 /** Puts new keys at a steady rate, from its construction until `stop`. */
@@ -190,6 +146,7 @@ class Writer {
   readonly #all: readonly Connection[];
   #used: readonly Connection[];
   readonly #timer: NodeJS.Timeout;
+  #deadline: NodeJS.Timeout | undefined;
   #onAnswer: (member: Connection, beganAt: number) => void = () => undefined;
 
   constructor(addresses: readonly string[], prefix: string) {
@@ -212,7 +169,7 @@ class Writer {
     const silent = new Set(this.#used);
     let firstMs: number | undefined;
     return new Promise((resolve, reject) => {
-      const timer = setTimeout(() => {
+      this.#deadline = setTimeout(() => {
         const addresses = [...silent].map(({ address }) => address).join(' and ');
         reject(new Error(`${addresses} answered no put within ${WAIT_MS_MAX} ms`));
       }, WAIT_MS_MAX);
@@ -221,7 +178,7 @@ class Writer {
         firstMs ??= performance.now() - since;
         silent.delete(member);
         if (silent.size > 0) return;
-        clearTimeout(timer);
+        clearTimeout(this.#deadline);
         resolve(firstMs);
       };
     });
@@ -229,6 +186,7 @@ class Writer {
 
   stop(): void {
     clearInterval(this.#timer);
+    clearTimeout(this.#deadline);
     for (const member of this.#all) member.close();
   }
 

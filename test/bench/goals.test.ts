@@ -1,10 +1,13 @@
 // Goal: `npm run bench -- compare` calls a goal reached only if it is, and misses no lost write. Method: figures whose verdicts are known.
 import { describe, expect, test } from '@jest/globals';
+import { KVService, LeaseService, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { compareLines, comparePlot, goalRows } from './goals.ts';
 import type { CompareResult, Figures, Pairs } from './goals.ts';
-import { KEYS, versionFaults } from './loads.ts';
+import { getOf, KEYS, renewalOf } from './loads.ts';
 import { isBounded } from './report.ts';
 import { differences } from './target.ts';
+import { versionFaults } from './versions.ts';
+import { unlessAborted } from './workers.ts';
 
 const RUN: Figures = { perSecond: 1_000, meanMs: 2, p50Ms: 2, p99Ms: 10, membersUs: 50, generatorUs: 5 };
 
@@ -18,6 +21,7 @@ const resultOf = (cases: Pairs[], gaps: CompareResult['gaps'] = []): CompareResu
   etcdVersion: '3.7.4',
   seconds: 1,
   pairs: 3,
+  firstWarmUpSeconds: 10,
   cases,
   gaps,
 });
@@ -90,9 +94,30 @@ describe('the check of acknowledged puts', () => {
   });
 
   test('finds a lost key, and an empty store', () => {
-    expect(versionFaults(expected, expected.slice(1), 'a')).toEqual(['a has 999 of 1000 keys']);
-    expect(versionFaults([], [], 'a')).toEqual(['a has 0 of 1000 keys']);
+    expect(versionFaults(expected, expected.with(0, 0), 'a')).toEqual(['5 acknowledged puts are missing at a']);
+    expect(versionFaults(expected, [], 'a')).toEqual(['5000 acknowledged puts are missing at a']);
   });
+});
+
+describe('the check of answers', () => {
+  test('takes from a get only its key with its value', () => {
+    const { isRight } = getOf(Buffer.from('k'), false);
+    const right = { key: Buffer.from('k'), value: Buffer.alloc(64, 'a') };
+    const answers = [[right], [], [right, right], [{ ...right, key: Buffer.from('l') }], [{ key: right.key }]];
+    expect(
+      answers.map((kvs) => isRight?.(KVService.range.responseSerialize(RangeResponse.fromPartial({ kvs })))),
+    ).toEqual([true, false, false, false, false]);
+  });
+
+  test('takes from a renewal only its lease with its whole time', () => {
+    const judge = (ID: bigint, TTL: bigint): unknown =>
+      renewalOf(7n).isRight?.(LeaseService.leaseKeepAlive.responseSerialize({ header: undefined, ID, TTL }));
+    expect([judge(7n, 36_000n), judge(7n, 0n), judge(8n, 36_000n)]).toEqual([true, false, false]);
+  });
+});
+
+test('a wait ends at once if its signal is aborted already', async () => {
+  await expect(unlessAborted(AbortSignal.abort(), new Promise(() => undefined))).rejects.toThrow('stopped');
 });
 
 describe('the check of acknowledged proposals', () => {

@@ -1,6 +1,7 @@
 /** What Synod aims for beside etcd, and the results of `bench compare` as Markdown and as a plot. */
 import type { Gaps } from './gaps.ts';
 import { median } from './histogram.ts';
+import { KEYS } from './loads.ts';
 import { plot } from './plot.ts';
 import type { Panel } from './plot.ts';
 import { count, ms } from './report.ts';
@@ -22,7 +23,7 @@ export interface Pairs {
   readonly inFlight: number;
   readonly synod: readonly Figures[];
   readonly etcd: readonly Figures[];
-  /** Acknowledged writes that are not there, or there twice. */
+  /** Wrong answers, and acknowledged writes that are not there, or there twice. */
   readonly faults: readonly string[];
 }
 
@@ -31,6 +32,8 @@ export interface CompareResult {
   /** Of a case that has a goal. */
   readonly seconds: number;
   readonly pairs: number;
+  /** Of puts on each side, before the first case. */
+  readonly firstWarmUpSeconds: number;
   readonly cases: readonly Pairs[];
   readonly gaps: readonly Gaps[];
 }
@@ -45,6 +48,9 @@ interface Goal {
 }
 
 export const NAMES = { put: 'put', get: 'linearizable get', propose: 'Propose', stream: 'ProposeStream' } as const;
+
+/** Node optimises the code that runs once for each batch soonest with this many puts in flight. */
+export const FIRST_WARM_UP_IN_FLIGHT = 10;
 
 const GOALS: readonly Goal[] = [
   { title: 'put, 1,000 in flight', name: NAMES.put, inFlight: 1_000, of: 'perSecond', ratio: 1.5 },
@@ -139,9 +145,11 @@ function caseRow({ name, inFlight, synod, etcd }: Pairs): string[] {
 }
 
 export function compareLines(result: CompareResult): string[] {
-  const { etcdVersion, seconds, pairs, cases } = result;
+  const { etcdVersion, seconds, pairs, firstWarmUpSeconds, cases } = result;
   return [
     `Synod (three acceptors, two proposers, two learners) beside etcd ${etcdVersion} (three members), with values of 64 B. ` +
+      `Puts and gets go round ${count(KEYS)} keys, unless a case names another number. ` +
+      `Before the first case, each side is warmed with ${firstWarmUpSeconds} s of puts, ${FIRST_WARM_UP_IN_FLIGHT} in flight. ` +
       `Medians of ${pairs} ${pairs === 1 ? 'pair' : 'pairs'} of runs of ${seconds} s; a ratio is Synod's figure to etcd's in one pair.`,
     '',
     ...markdown(['work', 'goal', 'Synod', 'etcd', 'ratio', 'least – most', 'reached'], goalRows(result)),
@@ -160,8 +168,9 @@ export function compareLines(result: CompareResult): string[] {
   ];
 }
 
-function markdown(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const widths = head.map((title, at) => Math.max(title.length, ...rows.map((row) => row[at]?.length ?? 0)));
+/** A table with aligned columns. */
+export function markdown(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
+  const widths = head.map((title, at) => Math.max(3, title.length, ...rows.map((row) => row[at]?.length ?? 0)));
   return [head, widths.map((width) => '-'.repeat(width)), ...rows].map(
     (row) => `| ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(' | ')} |`,
   );

@@ -6,6 +6,8 @@ import { connect } from 'node:net';
 import type { Socket } from 'node:net';
 import { connect as connectTls } from 'node:tls';
 import { FLAG, FRAME, HEAD_BYTES, PAYLOAD_BYTES_MAX, PREFACE, WINDOW_BYTES } from '../../shared/grpc-server/frames.ts';
+import { eventually } from '../e2e/cluster.ts';
+import { wait } from './workers.ts';
 
 export interface Load {
   readonly port: number;
@@ -20,6 +22,8 @@ export interface Load {
   readonly request: (number: number) => Request;
   /** Called for each answer; calls of one connection may be answered in another order. */
   readonly onAnswer?: (number: number) => void;
+  /** Called with the message of every 101st answer, from the first on, without gRPC's head. */
+  readonly onSample?: (number: number, message: Buffer) => void;
 }
 
 export interface Request {
@@ -36,6 +40,11 @@ const STATIC_COUNT = 61;
 const WINDOW_MAX = 2 ** 31 - 1;
 /** The connection's window is opened again after so many bytes. */
 const CREDIT_BYTES = 2 ** 28;
+/** A prime, so that the samples meet every call of a load that goes round. */
+const SAMPLE_EVERY = 101;
+const MESSAGE_HEAD_BYTES = 5;
+/** It only ends what hangs. */
+const ANSWER_MS_MAX = 120_000;
 
 /** What of a call is not sent yet. */
 interface Upload {
@@ -62,7 +71,9 @@ export class LoadConnection {
   #callWindow = WINDOW_BYTES;
   #uploads = new Map<number, Upload>();
   #received = 0;
-  readonly #messages = new MessageCounter();
+  readonly #messages = new MessageEnds();
+  /** What has come so far of the answers that are samples, by their numbers. */
+  readonly #samples = new Map<number, Buffer[]>();
   readonly #onEnd: (error: Error) => void;
 
   /** `onEnd`: the server refused a call, or ended the connection. */
@@ -160,7 +171,7 @@ export class LoadConnection {
   }
 
   #onFrame(type: number, flags: number, stream: number, payload: Buffer): void {
-    if (type === FRAME.data) this.#onData(payload);
+    if (type === FRAME.data) this.#onData(stream, payload);
     else if (type === FRAME.headers && (flags & FLAG.endStream) !== 0) this.#onEndOfCall(stream, payload);
     else if (type === FRAME.window) this.#onWindow(stream, payload.readUInt32BE(0));
     else if (type === FRAME.settings && (flags & FLAG.ack) === 0) this.#onSettings(payload);
@@ -168,15 +179,26 @@ export class LoadConnection {
     else if (type === FRAME.reset) this.#onEnd(new Error('the server reset a call'));
   }
 
-  #onData(payload: Buffer): void {
+  #onData(stream: number, payload: Buffer): void {
     this.#received += payload.length;
     if (this.#received >= CREDIT_BYTES) {
       this.#out.push(grant(0, this.#received));
       if (this.#load.isStream) this.#out.push(grant(this.#stream, this.#received));
       this.#received = 0;
     }
-    if (!this.#load.isStream) return;
-    for (let count = this.#messages.endsIn(payload); count > 0; count--) this.#onAnswer(this.answers);
+    if (!this.#load.isStream) return this.#sample((stream - 1) / 2, payload);
+    for (let at = 0; at < payload.length;) {
+      const end = this.#messages.nextIn(payload, at);
+      this.#sample(this.answers, payload, at, end);
+      if (end === undefined) return;
+      this.#onAnswer(this.answers);
+      at = end;
+    }
+  }
+
+  #sample(number: number, payload: Buffer, from?: number, to?: number): void {
+    if (number % SAMPLE_EVERY !== 0 || this.#load.onSample === undefined) return;
+    this.#samples.set(number, [...(this.#samples.get(number) ?? []), payload.subarray(from, to)]);
   }
 
   #onEndOfCall(stream: number, headers: Buffer): void {
@@ -190,6 +212,10 @@ export class LoadConnection {
 
   #onAnswer(number: number): void {
     this.answers++;
+    if (number % SAMPLE_EVERY === 0) {
+      this.#load.onSample?.(number, Buffer.concat(this.#samples.get(number) ?? []).subarray(MESSAGE_HEAD_BYTES));
+      this.#samples.delete(number);
+    }
     this.#load.onAnswer?.(number);
     this.#next();
   }
@@ -215,6 +241,17 @@ export class LoadConnection {
   }
 }
 
+/** Resolves when each connection has got an answer. Throws after 120 s. */
+export async function allWork(all: readonly LoadConnection[]): Promise<void> {
+  await eventually('each connection gets an answer', () => all.every(({ answers }) => answers > 0), ANSWER_MS_MAX);
+}
+
+/** Stops the connections, and resolves when all their calls are answered. Throws after 120 s. */
+export async function drain(all: readonly LoadConnection[]): Promise<void> {
+  for (const connection of all) connection.stop();
+  await eventually('each call is answered', () => all.every(({ answers, begun }) => answers >= begun), ANSWER_MS_MAX);
+}
+
 function frame(type: number, flags: number, stream: number, payload: Buffer): Buffer {
   const out = Buffer.allocUnsafe(HEAD_BYTES + payload.length);
   out.writeUIntBE(payload.length, 0, 3);
@@ -231,16 +268,15 @@ function grant(stream: number, bytes: number): Buffer {
   return frame(FRAME.window, 0, stream, payload);
 }
 
-/** Counts the messages of a stream, whatever the frames are that bring them. */
-class MessageCounter {
-  readonly #head = Buffer.alloc(5);
+/** Finds where the messages of a stream end, whatever the frames are that bring them. */
+class MessageEnds {
+  readonly #head = Buffer.alloc(MESSAGE_HEAD_BYTES);
   #headBytes = 0;
   #left = 0;
 
-  /** How many messages end in these bytes. */
-  endsIn(bytes: Buffer): number {
-    let ends = 0;
-    for (let at = 0; at < bytes.length;) {
+  /** Reads on to the end of a message, and returns the offset behind it. Undefined if the bytes end before. */
+  nextIn(bytes: Buffer, from: number): number | undefined {
+    for (let at = from; at < bytes.length;) {
       if (this.#headBytes < this.#head.length) {
         this.#head[this.#headBytes++] = bytes[at++] as number;
         if (this.#headBytes === this.#head.length) this.#left = this.#head.readUInt32BE(1);
@@ -250,11 +286,11 @@ class MessageCounter {
         at += taken;
       }
       if (this.#headBytes === this.#head.length && this.#left === 0) {
-        ends++;
         this.#headBytes = 0;
+        return at;
       }
     }
-    return ends;
+    return undefined;
   }
 }
 
@@ -320,10 +356,9 @@ export async function underLoad(
   const all: LoadConnection[] = [];
   const answers = (): number => all.reduce((sum, each) => sum + each.answers, 0);
   const measure = async (): Promise<Cost> => {
-    // Until every connection works.
-    while (all.some((each) => each.answers === 0)) await pause(20);
+    await allWork(all);
     const [beganAt, before, first] = [performance.now(), await cpuUs(), answers()];
-    await pause(1_000 * seconds);
+    await wait(1_000 * seconds);
     const [after, count] = [await cpuUs(), answers() - first];
     return { us: (after - before) / count, perSecond: (1_000 * count) / (performance.now() - beganAt) };
   };
@@ -336,5 +371,3 @@ export async function underLoad(
     for (const each of all) each.close();
   }
 }
-
-const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -1,4 +1,5 @@
 /** The loads of `bench compare` and `bench memory`. Each one checks afterwards that what was acknowledged is there. */
+import { portOf } from '../../deploy/local/layout.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { framed } from '../../shared/grpc-server/output.ts';
@@ -15,13 +16,13 @@ import {
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RequestOp } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { STREAMS } from './cases.ts';
-import { LoadConnection } from './load-connection.ts';
+import { allWork, drain, LoadConnection } from './load-connection.ts';
 import type { Request } from './load-connection.ts';
 import { makeValue, markValue } from './messages.ts';
 import { proposalOf } from './propose.ts';
 import { at, CALL } from './sides.ts';
 import type { Claimed } from './target.ts';
-import { wait } from './workers.ts';
+import { checkVersions, versionsAt } from './versions.ts';
 
 /** Watches a load, and decides how long it runs. */
 export interface Meter {
@@ -34,37 +35,60 @@ export interface Meter {
 /** Calls of etcd's API, which a connection makes one after the other, round and round. */
 export interface Operation {
   readonly isStream?: boolean;
-  /** `puts`: the numbers of the keys that a call changes. */
-  readonly calls: readonly (Request & { readonly puts: readonly number[] })[];
+  readonly calls: readonly Call[];
+}
+
+export interface Call extends Request {
+  /** The numbers of the keys that it changes. */
+  readonly puts?: readonly number[];
+  /** Judges the message of an answer. It is asked about a sample of them. */
+  readonly isRight?: (answer: Buffer) => boolean;
 }
 
 export const KEYS = 1_000;
+/** Far more than a learner keeps in its cache. */
+export const MANY_KEYS = 100_000;
 export const VALUE_BYTES = 64;
 export const CONNECTIONS = 10;
 export const WATCHERS = 1_000;
 
+const LEASE_SECONDS = 36_000n;
+/** After that, an event counts as lost. */
+const EVENT_MS_MAX = 30_000;
 const VALUE = new Uint8Array(VALUE_BYTES).fill(0x61);
 const numbers = Array.from({ length: KEYS }, (_, i) => i);
-const keyOf = (number: number): Uint8Array => Buffer.from(`bench/${String(number).padStart(4, '0')}`);
-const ALL_KEYS = RangeRequest.fromPartial({ key: keyOf(0), rangeEnd: keyOf(KEYS), keysOnly: true });
-const portOf = (address = ''): number => Number(address.split(':').at(-1));
+const NAMES = numbers.map((number) => `bench/${String(number).padStart(4, '0')}`);
+const keyOf = (number: number): Buffer => Buffer.from(NAMES[number] as string);
+const manyKeyOf = (number: number): Buffer => Buffer.from(`many/${String(number).padStart(6, '0')}`);
 
-function callsOf<T>(
+function requestOf<T>(
   method: { readonly path: string; readonly requestSerialize: (request: T) => Buffer },
-  request: (number: number) => T,
-  puts: (number: number) => number[] = () => [],
-): Operation['calls'] {
-  return numbers.map((number) => ({
-    path: method.path,
-    framed: framed(method.requestSerialize(request(number))),
-    puts: puts(number),
-  }));
+  request: T,
+): Request {
+  return { path: method.path, framed: framed(method.requestSerialize(request)) };
 }
 
-const putOf = (number: number): PutRequest => PutRequest.fromPartial({ key: keyOf(number), value: VALUE });
-const putInTxn = (number: number): RequestOp => ({ request: { $case: 'requestPut', value: putOf(number) } });
-const getOf = (serializable: boolean) => (number: number) =>
-  RangeRequest.fromPartial({ key: keyOf(number), serializable });
+export function getOf(key: Buffer, serializable: boolean): Call {
+  const isRight = (answer: Buffer): boolean => {
+    const [found, ...more] = KVService.range.responseDeserialize(answer).kvs;
+    return (
+      found !== undefined && more.length === 0 && key.equals(found.key) && Buffer.compare(found.value, VALUE) === 0
+    );
+  };
+  return { ...requestOf(KVService.range, RangeRequest.fromPartial({ key, serializable })), isRight };
+}
+
+export function renewalOf(ID: bigint): Call {
+  const isRight = (answer: Buffer): boolean => {
+    const renewed = LeaseService.leaseKeepAlive.responseDeserialize(answer);
+    return renewed.ID === ID && renewed.TTL === LEASE_SECONDS;
+  };
+  return { ...requestOf(LeaseService.leaseKeepAlive, { ID }), isRight };
+}
+
+const putOf = (key: Buffer): PutRequest => PutRequest.fromPartial({ key, value: VALUE });
+const putInTxn = (key: Buffer): RequestOp => ({ request: { $case: 'requestPut', value: putOf(key) } });
+const putAll = (keys: readonly Buffer[]): TxnRequest => ({ compare: [], success: keys.map(putInTxn), failure: [] });
 /** Puts a key if it exists, as all of them do. */
 const txnOf = (number: number): TxnRequest =>
   TxnRequest.fromPartial({
@@ -76,24 +100,43 @@ const txnOf = (number: number): TxnRequest =>
         targetUnion: { $case: 'createRevision', value: 0n },
       },
     ],
-    success: [putInTxn(number)],
+    success: [putInTxn(keyOf(number))],
   });
 
-export const PUT: Operation = { calls: callsOf(KVService.put, putOf, (number) => [number]) };
-export const GET: Operation = { calls: callsOf(KVService.range, getOf(false)) };
-export const SERIALIZABLE_GET: Operation = { calls: callsOf(KVService.range, getOf(true)) };
-export const MIXED: Operation = { calls: numbers.map((i) => (i % 5 === 0 ? PUT : GET).calls[i]!) };
-export const TRANSACTION: Operation = { calls: callsOf(KVService.txn, txnOf, (number) => [number]) };
-export const RENEWAL: Operation = {
-  isStream: true,
-  calls: callsOf(LeaseService.leaseKeepAlive, (number) => ({ ID: BigInt(number + 1) })),
+export const PUT: Operation = {
+  calls: numbers.map((i) => ({ ...requestOf(KVService.put, putOf(keyOf(i))), puts: [i] })),
 };
+export const GET: Operation = { calls: numbers.map((i) => getOf(keyOf(i), false)) };
+export const SERIALIZABLE_GET: Operation = { calls: numbers.map((i) => getOf(keyOf(i), true)) };
+export const MIXED: Operation = { calls: numbers.map((i) => (i % 5 === 0 ? PUT : GET).calls[i]!) };
+export const TRANSACTION: Operation = {
+  calls: numbers.map((i) => ({ ...requestOf(KVService.txn, txnOf(i)), puts: [i] })),
+};
+export const RENEWAL: Operation = { isStream: true, calls: numbers.map((i) => renewalOf(BigInt(i + 1))) };
 
 /** Transactions of so many puts each. */
 export function putsTogether(count: number): Operation {
-  const keys = (number: number): number[] => numbers.slice(0, count).map((i) => (number * count + i) % KEYS);
-  const txn = (number: number): TxnRequest => ({ compare: [], success: keys(number).map(putInTxn), failure: [] });
-  return { calls: callsOf(KVService.txn, txn, keys) };
+  const callOf = (number: number): Call => {
+    const puts = numbers.slice(0, count).map((i) => (number * count + i) % KEYS);
+    return { ...requestOf(KVService.txn, putAll(puts.map(keyOf))), puts };
+  };
+  return { calls: numbers.map(callOf) };
+}
+
+/** Linearizable gets of the keys that `prepareManyKeys` makes. */
+export function getsOfManyKeys(): Operation {
+  return { calls: Array.from({ length: MANY_KEYS }, (_, i) => getOf(manyKeyOf(i), false)) };
+}
+
+/** Makes MANY_KEYS further keys: 100 in a transaction, and 10 transactions at a time. */
+export function prepareManyKeys(address: string): Promise<void> {
+  return at(address, async (store) => {
+    const write = async (lane: number): Promise<void> => {
+      for (let from = 100 * lane; from < MANY_KEYS; from += 1_000)
+        await store.unary(KVService.txn, putAll(numbers.slice(0, 100).map((i) => manyKeyOf(from + i))), CALL);
+    };
+    await Promise.all(numbers.slice(0, 10).map(write));
+  });
 }
 
 /** Makes all keys, and a lease for each call of a renewal. */
@@ -101,48 +144,40 @@ export function prepareStore(address: string): Promise<void> {
   return at(address, async (store) => {
     for (let from = 0; from < KEYS; from += 100) {
       const some = numbers.slice(from, from + 100);
-      await Promise.all(some.map((number) => store.unary(KVService.put, putOf(number), CALL)));
+      await Promise.all(some.map((number) => store.unary(KVService.put, putOf(keyOf(number)), CALL)));
       await Promise.all(
-        some.map((number) => store.unary(LeaseService.leaseGrant, { ID: BigInt(number + 1), TTL: 36_000n }, CALL)),
+        some.map((number) =>
+          store.unary(LeaseService.leaseGrant, { ID: BigInt(number + 1), TTL: LEASE_SECONDS }, CALL),
+        ),
       );
     }
   });
 }
 
-/** Keeps calls in flight at a prepared store. Resolves with what the members lack of the acknowledged puts, or have too often. */
+/** Keeps calls in flight at a prepared store. Resolves with wrong answers, and with what the members lack of the acknowledged puts, or have too often. */
 export async function storeLoad(
   addresses: readonly string[],
   { calls, isStream = false }: Operation,
   inFlight: number,
   meter: Meter,
 ): Promise<string[]> {
-  const expected = await versionsAt(addresses[0] ?? '');
-  const callOf = (connection: number, number: number): Operation['calls'][number] =>
-    calls[(number + (connection * KEYS) / CONNECTIONS) % KEYS]!;
+  const expected = await versionsAt(addresses[0] ?? '', NAMES);
+  // A run is too short for many keys. From the same start, each one would read what the one before has left in a cache.
+  const start = Math.floor(Math.random() * calls.length);
+  const callOf = (connection: number, number: number): Call =>
+    calls[(start + number + (connection * calls.length) / CONNECTIONS) % calls.length]!;
   const onAnswer = (connection: number, number: number): void => {
-    for (const key of callOf(connection, number).puts) expected[key] = (expected[key] as number) + 1;
+    const { puts } = callOf(connection, number);
+    if (puts !== undefined) for (const key of puts) expected[key] = (expected[key] as number) + 1;
   };
-  await keepInFlight({ addresses, isStream, inFlight, request: callOf, onAnswer }, meter);
-  const found = await Promise.all(addresses.map(versionsAt));
-  return addresses.flatMap((address, i) => versionFaults(expected, found[i] ?? [], address));
-}
-
-/** How often each key was put since it was created, by a linearizable read. */
-async function versionsAt(address: string): Promise<number[]> {
-  const { kvs } = await at(address, (store) => store.unary(KVService.range, ALL_KEYS, CALL));
-  return kvs.map(({ version }) => Number(version));
-}
-
-/** Compares, key by key, the versions that the acknowledged puts lead to with those that a member has. Empty if they are equal. */
-export function versionFaults(expected: readonly number[], found: readonly number[], address: string): string[] {
-  if (found.length !== KEYS) return [`${address} has ${found.length} of ${KEYS} keys`];
-  const differences = found.map((version, key) => version - (expected[key] ?? 0));
-  const missing = differences.reduce((sum, difference) => sum + Math.max(0, -difference), 0);
-  const surplus = differences.reduce((sum, difference) => sum + Math.max(0, difference), 0);
-  return [
-    ...(missing === 0 ? [] : [`${missing} acknowledged puts are missing at ${address}`]),
-    ...(surplus === 0 ? [] : [`${surplus} puts more than were acknowledged took effect at ${address}`]),
-  ];
+  const samples = { all: 0, wrong: 0 };
+  const onSample = (connection: number, number: number, answer: Buffer): void => {
+    samples.all++;
+    if (callOf(connection, number).isRight?.(answer) === false) samples.wrong++;
+  };
+  await keepInFlight({ addresses, isStream, inFlight, request: callOf, onAnswer, onSample }, meter);
+  const faults = await checkVersions(addresses, NAMES, expected);
+  return samples.wrong === 0 ? faults : [...faults, `${samples.wrong} of ${samples.all} sampled answers are wrong`];
 }
 
 /** Keeps unary proposals in flight, spread over the proposers. Resolves with what each connection proposed, for `Target.verify`. */
@@ -170,11 +205,12 @@ interface Calls {
   readonly inFlight: number;
   readonly request: (connection: number, number: number) => Request;
   readonly onAnswer?: (connection: number, number: number) => void;
+  readonly onSample?: (connection: number, number: number, answer: Buffer) => void;
 }
 
 /** Resolves with the number of calls of each connection, once all are answered. Rejects if one is refused. */
 async function keepInFlight(
-  { addresses, isStream, inFlight, request, onAnswer }: Calls,
+  { addresses, isStream, inFlight, request, onAnswer, onSample }: Calls,
   meter: Meter,
 ): Promise<number[]> {
   const count = Math.min(CONNECTIONS, inFlight);
@@ -182,7 +218,7 @@ async function keepInFlight(
   const open = (connection: number, onEnd: (error: Error) => void): LoadConnection => {
     const began = new Map<number, number>();
     const load = {
-      port: portOf(addresses[connection % addresses.length]),
+      port: portOf(addresses[connection % addresses.length] as string),
       isTls: false,
       isStream,
       inFlight: inFlight / count,
@@ -195,14 +231,14 @@ async function keepInFlight(
         began.delete(number);
         onAnswer?.(connection, number);
       },
+      onSample: (number: number, answer: Buffer) => onSample?.(connection, number, answer),
     };
     return new LoadConnection(load, onEnd);
   };
   const run = async (): Promise<void> => {
-    while (all.some(({ answers }) => answers === 0)) await wait(10);
+    await allWork(all);
     await meter.hold();
-    for (const connection of all) connection.stop();
-    while (all.some(({ answers, begun }) => answers < begun)) await wait(10);
+    await drain(all);
   };
   try {
     await new Promise<void>((resolve, reject) => {
@@ -277,30 +313,34 @@ class FullStream {
   }
 }
 
-/** One writer, who waits until every watcher has heard of the change. Resolves with faults, as `storeLoad` does. */
+/** One writer, who waits until every watcher has heard of the change. Resolves with a fault if a watcher hears of one twice, or not within 30 s. */
 export async function watchersLoad(addresses: readonly string[], meter: Meter): Promise<string[]> {
   const key = Buffer.from('watched');
   const value = WatchCreateRequest.fromPartial({ key });
-  const message = WatchService.watch.requestSerialize({ requestUnion: { $case: 'createRequest', value } });
-  const request = { path: WatchService.watch.path, framed: framed(message) };
+  const request = requestOf(WatchService.watch, { requestUnion: { $case: 'createRequest', value } });
   const all: LoadConnection[] = [];
   let left = WATCHERS;
   let onAll = (): void => undefined;
   let onEnd = (_: Error): void => undefined;
-  /** Until each watcher has got one message more. */
+  const writer = { isOver: false, changes: 0, unheard: 0 };
+  let deadline: NodeJS.Timeout | undefined;
+  /** Until each watcher has got one message more, or the deadline ends the load. */
   const heard = (): Promise<void> =>
-    new Promise((resolve, reject) => {
+    new Promise<void>((resolve, reject) => {
       left = WATCHERS;
       [onAll, onEnd] = [resolve, reject];
-    });
+      deadline = setTimeout(() => {
+        [writer.isOver, writer.unheard] = [true, left];
+        resolve();
+      }, EVENT_MS_MAX);
+    }).finally(() => clearTimeout(deadline));
   const onAnswer = (): void => {
     if (--left === 0) onAll();
   };
-  const writer = { isOver: false, changes: 0 };
   try {
     const created = heard();
     for (let i = 0; i < WATCHERS; i++) {
-      const port = portOf(addresses[i % addresses.length]);
+      const port = portOf(addresses[i % addresses.length] as string);
       const load = { port, isTls: false, isStream: true, inFlight: 1, calls: 1, request: () => request, onAnswer };
       all.push(new LoadConnection(load, (error) => onEnd(error)));
     }
@@ -308,14 +348,16 @@ export async function watchersLoad(addresses: readonly string[], meter: Meter): 
     const written = at(addresses[0] ?? '', async (store) => {
       for (; !writer.isOver; writer.changes++) {
         const began = performance.now();
-        await Promise.all([heard(), store.unary(KVService.put, PutRequest.fromPartial({ key, value: VALUE }), CALL)]);
+        await Promise.all([heard(), store.unary(KVService.put, putOf(key), CALL)]);
         meter.answered(performance.now() - began);
       }
     });
     await Promise.all([written, meter.hold().finally(() => (writer.isOver = true))]);
   } finally {
+    clearTimeout(deadline);
     for (const connection of all) connection.close();
   }
+  if (writer.unheard > 0) return [`${writer.unheard} of ${WATCHERS} watchers heard nothing for ${EVENT_MS_MAX} ms`];
   // The first message says that the watch is created.
   const wrong = all.filter(({ answers }) => answers !== 1 + writer.changes).length;
   return wrong === 0 ? [] : [`${wrong} of ${WATCHERS} watchers did not hear of each change once`];

@@ -19,7 +19,7 @@ import { measureFast } from './fast.ts';
 import { compareLines, comparePlot } from './goals.ts';
 import { measureKeys } from './keys.ts';
 import { measureMemory } from './memory.ts';
-import { HELP, readOptions } from './options.ts';
+import { HELP, noCase, readOptions } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { measurePropose } from './propose.ts';
 import { measureReplace, REPLACING } from './replace.ts';
@@ -30,7 +30,7 @@ import { measureServers, serverTable } from './server.ts';
 import { syncTime } from './sync-time.ts';
 import { Target } from './target.ts';
 import { measureTrace } from './trace.ts';
-import { given } from './workers.ts';
+import { unlessAborted } from './workers.ts';
 
 const SYNC_WRITES = 300;
 
@@ -47,14 +47,19 @@ async function main(): Promise<number> {
   if (options.what === 'server') {
     const folder = mkdtempSync(join(tmpdir(), 'synod-bench-'));
     try {
-      for (const line of serverTable(await measureServers(options, folder, say))) console.log(line);
-      if (options.only?.test('propose') ?? true)
-        for (const line of await measurePropose(options, folder, say)) console.log(line);
+      const costs = await measureServers(options, folder, say);
+      const withPropose = options.only?.test('propose') ?? true;
+      if (costs.cases.length === 0 && costs.idleBytes === undefined && !withPropose) throw noCase(options.only);
+      for (const line of serverTable(costs)) console.log(line);
+      if (withPropose) for (const line of await measurePropose(options, folder, say)) console.log(line);
       return 0;
     } finally {
       rmSync(folder, { recursive: true });
     }
   }
+  const hasFailover = options.what === 'all' && options.only?.test('failover') === true;
+  if (['all', 'against', 'tls'].includes(options.what) && casesOf(options).length === 0 && !hasFailover)
+    throw noCase(options.only);
   const when = new Date().toISOString().replaceAll(/[:.]/g, '-');
   makeFolder(options.folder, 0o777);
   const folder = mkdtempSync(join(resolve(options.folder), 'bench-'));
@@ -88,7 +93,7 @@ async function main(): Promise<number> {
         ...settingsFor(options),
         ...(options.profile ? { roleCommand: profiled(join(resolve('results'), `profile-${when}`)) } : {}),
       });
-      const measured = await Promise.race([measure(cluster, options, abort.signal), given(abort.signal)]);
+      const measured = await unlessAborted(abort.signal, measure(cluster, options, abort.signal));
       results = { ...begun, ...measured };
     }
     show(results, options);

@@ -11,11 +11,12 @@ import { KEPT_BYTES, sizes } from './disks.ts';
 import { median } from './histogram.ts';
 import { prepareStore, PUT, putsTogether, storeLoad, streamLoad } from './loads.ts';
 import type { Meter } from './loads.ts';
+import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { usageOf } from './resources.ts';
 import { synodSide } from './sides.ts';
 import { Target } from './target.ts';
-import { given, wait } from './workers.ts';
+import { unlessAborted, wait } from './workers.ts';
 
 export interface MemoryRow {
   readonly member: string;
@@ -56,6 +57,7 @@ export async function measureMemory(
     { name: 'values', writes: `values, of which ${KEPT_BYTES / 2 ** 20} MiB are kept`, each: 1, load: writeValues },
     { name: 'puts', writes: puts, each: batch, load: writePuts },
   ].filter(({ name }) => only?.test(name) ?? true);
+  if (kinds.length === 0) throw noCase(only);
   const results: MemoryResult[] = [];
   for (const { name, writes, each, load } of kinds) {
     say(`Starting a cluster for ${name} …`);
@@ -63,7 +65,7 @@ export async function measureMemory(
     const cluster = await startCluster({ data: join(folder, name), portBase: 'free', signal, roleArguments });
     try {
       const sampler = new Sampler(cluster, to, each, say);
-      const faults = await Promise.race([load(cluster, sampler, batch), given(signal)]);
+      const faults = await unlessAborted(signal, load(cluster, sampler, batch));
       results.push({ writes, from, to, perSecond: sampler.perSecond, rows: sampler.rows(from), faults });
     } finally {
       await cluster.stop();

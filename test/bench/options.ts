@@ -1,5 +1,6 @@
 /** The command line of the benchmark. */
 import { parseArgs } from 'node:util';
+import { SynodError } from '../../shared/base/errors.ts';
 
 export interface BenchOptions {
   readonly what:
@@ -20,6 +21,8 @@ export interface BenchOptions {
   readonly other: string | undefined;
   readonly seconds: number;
   readonly warmUpSeconds: number;
+  /** Compare run: puts on each side before the first case. */
+  readonly firstWarmUpSeconds: number;
   readonly only: RegExp | undefined;
   readonly quick: boolean;
   readonly json: boolean;
@@ -68,11 +71,12 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
   --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 1.2 and 0.5)
   --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3 and 2)
+  --first-warm-up N  compare: seconds of puts on each side before the first case (default 10; 3 with --quick)
   --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; compare: "^put 100$", "propose", "gap"; memory: "values", "puts")
   --quick          64 B only, one second each, one failover; compare: one pair for each goal but the gaps
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
-  --json           print the results as JSON instead of a table
-  --out FILE       where the results go (default results/bench-TIME.json)
+  --json           print the results as JSON instead of a table (not scale, server)
+  --out FILE       where the results go (default results/bench-TIME.json; not scale, server)
   --data DIR       the disk to measure: a folder is made in DIR and removed again (default results)
   --profile        have every role write a CPU profile (results/profile-TIME)
   --via WHOM       leader: clients find the leader; all: each process uses one proposer (default leader)
@@ -94,6 +98,9 @@ The exit code is 0 when every run counts: the log grew by exactly what was ackno
 /** Defaults. A comparison has many cases, so each of its runs is short. */
 const OTHERS = { full: { seconds: 5, warmUp: 5, pairs: 6 }, quick: { seconds: 1, warmUp: 1, pairs: 6 } };
 const COMPARE = { full: { seconds: 1.2, warmUp: 3, pairs: 5 }, quick: { seconds: 0.5, warmUp: 2, pairs: 1 } };
+
+/** Operations in one transaction, as a store allows by default. */
+const BATCH_MAX = 128;
 
 export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
   const text = { type: 'string' } as const;
@@ -119,6 +126,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
       etcd: text,
       batch: text,
       'warm-up': text,
+      'first-warm-up': text,
       quick: flag,
       json: flag,
       goals: flag,
@@ -131,14 +139,24 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
   const [what = 'all', ...more] = positionals;
   const other = what === 'against' ? more.shift() : undefined;
   if (!isKind(what) || more.length > 0 || (what === 'against' && other === undefined))
-    throw new Error(`${JSON.stringify(positionals.join(' '))} is not expected; see --help`);
+    throw new SynodError('INVALID_ARGUMENT', `${JSON.stringify(positionals.join(' '))} is not expected; see --help`);
   const via = values.via ?? 'leader';
-  if (via !== 'leader' && via !== 'all') throw new Error(`--via must be leader or all, not ${JSON.stringify(via)}`);
+  if (via !== 'leader' && via !== 'all')
+    throw new SynodError('INVALID_ARGUMENT', `--via must be leader or all, not ${JSON.stringify(via)}`);
+  if ((what === 'scale' || what === 'server') && (values.json !== undefined || values.out !== undefined))
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `${what} only prints tables: leave out --json and --out, and redirect its output`,
+    );
   const quick = values.quick ?? false;
-  const number = (name: string, given: string | undefined, preset: number, min: number): number => {
+  const number = (name: string, given: string | undefined, preset: number, min: number, max = Infinity): number => {
     const value = given === undefined ? preset : Number(given);
-    if (Number.isFinite(value) && value >= min) return value;
-    throw new Error(`--${name} must be a number from ${String(min)} on, not ${JSON.stringify(given)}`);
+    if (Number.isFinite(value) && value >= min && value <= max) return value;
+    const end = max === Infinity ? 'on' : `to ${String(max)}`;
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `--${name} must be a number from ${String(min)} ${end}, not ${JSON.stringify(given)}`,
+    );
   };
   const usual = (what === 'compare' ? COMPARE : OTHERS)[quick ? 'quick' : 'full'];
   return {
@@ -148,6 +166,7 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     quick,
     seconds: number('seconds', values.seconds, what === 'scale' && !quick ? 2 : usual.seconds, 0.1),
     warmUpSeconds: number('warm-up', values['warm-up'], usual.warmUp, 0),
+    firstWarmUpSeconds: number('first-warm-up', values['first-warm-up'], quick ? 3 : 10, 0),
     only: values.only === undefined ? undefined : new RegExp(values.only, 'i'),
     json: values.json ?? false,
     goals: values.goals ?? false,
@@ -161,12 +180,17 @@ export function readOptions(argv: readonly string[]): BenchOptions | 'help' {
     used: number('used', values.used, quick ? 100 : 1_000, 1),
     from: number('from', values.from, 1_000_000, 1_000),
     to: number('to', values.to, what === 'memory' ? 10_000_000 : 5_000_000, 2_000),
-    batch: number('batch', values.batch, 100, 1),
+    batch: number('batch', values.batch, 100, 1, BATCH_MAX),
     minutes: number('minutes', values.minutes, 60, 0.1),
     pairs: number('pairs', values.pairs, usual.pairs, 1),
     svg: values.svg,
     etcd: values.etcd,
   };
+}
+
+/** The error for an `--only` that leaves nothing to measure. */
+export function noCase(only: RegExp | undefined): SynodError {
+  return new SynodError('INVALID_ARGUMENT', `--only ${String(only?.source)} matches no case; see --help`);
 }
 
 function isKind(what: string): what is BenchOptions['what'] {

@@ -2,6 +2,7 @@
 import { join } from 'node:path';
 import { startCluster } from '../../deploy/local/cluster.ts';
 import type { Cluster } from '../../deploy/local/cluster.ts';
+import { portOf } from '../../deploy/local/layout.ts';
 import { framed } from '../../shared/grpc-server/output.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeRequest } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -73,7 +74,7 @@ function load(cluster: Cluster, seconds: number): Promise<Cost> {
   const [address = ''] = cluster.addresses('proposer');
   const call = proposalOf('bench', Buffer.alloc(64, 97));
   const target = {
-    port: Number(address.split(':').at(-1)),
+    port: portOf(address),
     isTls: false,
     isStream: false,
     inFlight: EACH,

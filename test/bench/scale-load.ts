@@ -3,30 +3,25 @@ import { readdirSync, readFileSync } from 'node:fs';
 import type { Cluster, Member } from '../../deploy/local/cluster.ts';
 import { portOf } from '../../deploy/local/layout.ts';
 import { framed } from '../../shared/grpc-server/output.ts';
-import { connect } from '../../shared/platform/grpc/connection.ts';
-import {
-  KVService,
-  PutRequest,
-  RangeRequest,
-  WatchCreateRequest,
-  WatchService,
-} from '../../shared/wire/gen-store/etcd/rpc.ts';
-import { LoadConnection } from './load-connection.ts';
-import type { Load, Request } from './load-connection.ts';
+import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { allWork, drain, LoadConnection } from './load-connection.ts';
+import type { Load } from './load-connection.ts';
+import { getOf, WATCHERS, watchersLoad } from './loads.ts';
+import type { Call } from './loads.ts';
+import { checkVersions } from './versions.ts';
 import { wait } from './workers.ts';
 
 const KEYS = 100;
 /** A paced load begins its calls so often. Milliseconds. */
 const PACE_MS = 10;
-const WATCHERS = 1_000;
-const CALL = { timeoutMs: 60_000 };
 
-const keyOf = (number: number): Buffer => Buffer.from(`scale/${String(number).padStart(3, '0')}`);
+const NAMES = Array.from({ length: KEYS }, (_, key) => `scale/${String(key).padStart(3, '0')}`);
+const keyOf = (number: number): Buffer => Buffer.from(NAMES[number] as string);
 
 export interface Calls {
   readonly isPut: boolean;
   /** One for each key. */
-  readonly requests: readonly Request[];
+  readonly requests: readonly Call[];
 }
 
 export function putsOf(valueBytes: number): Calls {
@@ -37,14 +32,8 @@ export function putsOf(valueBytes: number): Calls {
 }
 
 export const PUTS = putsOf(64);
-/** Linearizable. */
-export const GETS: Calls = {
-  isPut: false,
-  requests: Array.from({ length: KEYS }, (_, key) => ({
-    path: KVService.range.path,
-    framed: framed(KVService.range.requestSerialize(RangeRequest.fromPartial({ key: keyOf(key) }))),
-  })),
-};
+/** Linearizable, of the keys that PUTS has written. */
+export const GETS: Calls = { isPut: false, requests: NAMES.map((_, key) => getOf(keyOf(key), false)) };
 
 /** One store, and how often a put of each key was acknowledged. */
 export class Store {
@@ -55,19 +44,10 @@ export class Store {
   constructor(addresses: readonly string[]) {
     this.addresses = addresses;
   }
+}
 
-  /** Throws unless every learner has each key in the version that the acknowledged puts give. */
-  async verify(): Promise<void> {
-    const request = RangeRequest.fromPartial({ key: keyOf(0), rangeEnd: keyOf(KEYS), keysOnly: true });
-    for (const address of this.addresses) {
-      const control = connect(address);
-      const { kvs } = await control.unary(KVService.range, request, CALL).finally(() => control.close());
-      const versions = new Map(kvs.map(({ key, version }) => [Buffer.from(key).toString(), Number(version)]));
-      const wrong = this.puts.filter((puts, key) => puts !== (versions.get(keyOf(key).toString()) ?? 0)).length;
-      if (wrong > 0)
-        throw new Error(`the run does not count: at ${address}, ${wrong} keys were not put as often as acknowledged`);
-    }
-  }
+function refuse(faults: readonly string[]): void {
+  if (faults.length > 0) throw new Error(`the run does not count: ${faults.join('; ')}`);
 }
 
 /** One connection. */
@@ -96,21 +76,25 @@ export interface Timing {
   readonly seconds: number;
 }
 
-/** Makes the calls, and checks the stores afterwards. Rejects if a call is refused. */
+/** Makes the calls, and checks the stores afterwards. Rejects if a call is refused, an answer is wrong, or a put is not there once. */
 export async function underCalls(
   cluster: Cluster,
   callers: readonly Caller[],
   { isPut, requests }: Calls,
   timing: Timing,
 ): Promise<Measured> {
+  let wrong = 0;
   const loads = callers.map(({ store, address, pace }) => ({
     port: portOf(address),
     isTls: false,
     isStream: false,
     ...('inFlight' in pace ? pace : { inFlight: 0, calls: 0 }),
-    request: (number: number) => requests[number % KEYS] as Request,
+    request: (number: number) => requests[number % KEYS] as Call,
     onAnswer: (number: number) => {
       if (isPut) store.puts[number % KEYS] = (store.puts[number % KEYS] as number) + 1;
+    },
+    onSample: (number: number, answer: Buffer) => {
+      if (requests[number % KEYS]?.isRight?.(answer) === false) wrong++;
     },
   }));
   const measured = await withConnections(loads, async (all) => {
@@ -120,48 +104,36 @@ export async function underCalls(
         if ('perSecond' in pace)
           all[at]?.add(Math.floor((pace.perSecond * (performance.now() - began)) / 1_000) - all[at].begun);
     }, PACE_MS).unref();
-    const result = await measure(cluster, all, timing);
-    clearInterval(pacing);
-    for (const connection of all) connection.stop();
-    while (all.some(({ answers, begun }) => answers < begun)) await wait(10);
-    return result;
+    try {
+      await allWork(all);
+      return await measure(cluster, () => all.reduce((sum, { answers }) => sum + answers, 0), timing);
+    } finally {
+      clearInterval(pacing);
+    }
   });
-  for (const store of new Set(callers.map((caller) => caller.store))) await store.verify();
+  if (wrong > 0) refuse([`${wrong} sampled answers are wrong`]);
+  for (const { addresses, puts } of new Set(callers.map(({ store }) => store)))
+    refuse(await checkVersions(addresses, NAMES, puts));
   return measured;
 }
 
-/** One writer changes a key, and waits until all its watchers have heard of it. An answer is one event at one watcher. */
-export function underWatches(cluster: Cluster, { addresses }: Store, timing: Timing): Promise<Measured> {
-  const key = Buffer.from('watched');
-  const value = WatchCreateRequest.fromPartial({ key });
-  const message = WatchService.watch.requestSerialize({ requestUnion: { $case: 'createRequest', value } });
-  const request = { path: WatchService.watch.path, framed: framed(message) };
-  const state = { answers: 0, isOver: false, onAll: (): void => undefined };
-  const heard = (): Promise<void> => new Promise((resolve) => (state.onAll = resolve));
-  const loads = Array.from({ length: WATCHERS }, (_, at) => ({
-    port: portOf(addresses[at % addresses.length] as string),
-    ...{ isTls: false, isStream: true, inFlight: 1, calls: 1 },
-    request: () => request,
-    onAnswer: () => {
-      if (++state.answers % WATCHERS === 0) state.onAll();
+/** Measures `watchersLoad`. An answer is one event at one watcher. */
+export async function underWatches(cluster: Cluster, { addresses }: Store, timing: Timing): Promise<Measured> {
+  let events = 0;
+  let measuring: Promise<Measured> | undefined;
+  const faults = await watchersLoad(addresses, {
+    answered: () => (events += WATCHERS),
+    hold: async () => {
+      measuring = measure(cluster, () => events, timing);
+      // A lost event is the cause if nothing was answered, so it is reported first.
+      await measuring.catch(() => undefined);
     },
-  }));
-  return withConnections(loads, async (all) => {
-    // The first message says that the watch is created.
-    await heard();
-    const control = connect(addresses[0] as string);
-    const put = PutRequest.fromPartial({ key, value: Buffer.alloc(64, 'a') });
-    const write = async (): Promise<void> => {
-      while (!state.isOver) await Promise.all([heard(), control.unary(KVService.put, put, CALL)]);
-    };
-    const measuring = measure(cluster, all, timing).finally(() => (state.isOver = true));
-    const [measured] = await Promise.all([measuring, write()]).finally(() => control.close());
-    if (all.some(({ answers }) => answers !== state.answers / WATCHERS))
-      throw new Error('the run does not count: the watchers heard of different numbers of changes');
-    return measured;
   });
+  refuse(faults);
+  return measuring as Promise<Measured>;
 }
 
+/** Lends connections, and waits for their last answers afterwards. */
 async function withConnections<T>(
   loads: readonly Load[],
   use: (all: readonly LoadConnection[]) => Promise<T>,
@@ -170,20 +142,21 @@ async function withConnections<T>(
   try {
     return await new Promise((resolve, reject) => {
       all = loads.map((load) => new LoadConnection(load, reject));
-      use(all).then(resolve, reject);
+      use(all)
+        .then((result) => drain(all).then(() => resolve(result)))
+        .catch(reject);
     });
   } finally {
     for (const connection of all) connection.close();
   }
 }
 
-async function measure(cluster: Cluster, all: readonly LoadConnection[], timing: Timing): Promise<Measured> {
+async function measure(cluster: Cluster, answersSoFar: () => number, timing: Timing): Promise<Measured> {
   const look = (): { atMs: number; answers: number; used: Used[] } => ({
     atMs: performance.now(),
-    answers: all.reduce((sum, { answers }) => sum + answers, 0),
+    answers: answersSoFar(),
     used: cluster.members.map(({ role, id }) => usedBy(cluster.pid(role, id))),
   });
-  while (all.some(({ answers }) => answers === 0)) await wait(10);
   await wait(1_000 * timing.warmUpSeconds);
   const before = look();
   await wait(1_000 * timing.seconds);

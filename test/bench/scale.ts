@@ -9,11 +9,13 @@ import { processIo } from '../../services/cli/io.ts';
 import { run as runSynodctl } from '../../services/cli/program.ts';
 import { faults } from '../../shared/client/faults.ts';
 import { storeLog } from '../../shared/store/log.ts';
+import { markdown } from './goals.ts';
+import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import { GETS, PUTS, putsOf, Store, underCalls, underWatches } from './scale-load.ts';
 import type { Caller, Measured, Timing } from './scale-load.ts';
 import { Target } from './target.ts';
-import { given } from './workers.ts';
+import { unlessAborted } from './workers.ts';
 
 interface Run {
   readonly folder: string;
@@ -41,7 +43,9 @@ export async function measureScale(
 ): Promise<string[]> {
   const lines = [`${availableParallelism()} cores, Node ${process.versions.node}, ${seconds} s for each figure.`];
   const run = { folder, signal, say, timing: { warmUpSeconds: 0.5, seconds } };
-  for (const [name, part] of Object.entries(PARTS)) if (only?.test(name) ?? true) lines.push('', ...(await part(run)));
+  const parts = Object.entries(PARTS).filter(([name]) => only?.test(name) ?? true);
+  if (parts.length === 0) throw noCase(only);
+  for (const [, part] of parts) lines.push('', ...(await part(run)));
   return lines;
 }
 
@@ -51,7 +55,7 @@ async function learnersTable(run: Run): Promise<string[]> {
     run.say(`Learners: ${learners} …`);
     columns.push(await withCluster(run, { learners }, (cluster) => learnersColumn(cluster, run.timing)));
   }
-  return markdown(['learners', '1', '2', '3', '4'], columns);
+  return tableOf(['learners', '1', '2', '3', '4'], columns);
 }
 
 async function learnersColumn(cluster: Cluster, timing: Timing): Promise<Column> {
@@ -104,7 +108,7 @@ async function rolesTable(run: Run): Promise<string[]> {
       }
     });
   }
-  return aligned(['work', 'acceptors', 'a second', 'µs each', ...ROLES.map((role) => `in ${role}s`)], rows);
+  return markdown(['work', 'acceptors', 'a second', 'µs each', ...ROLES.map((role) => `in ${role}s`)], rows);
 }
 
 /** Time limits for long distances, as docs/operations.md advises. */
@@ -155,7 +159,7 @@ async function storesTable(run: Run): Promise<string[]> {
     });
   }
   const head = ['values', 'delay', 'stores', 'clients', 'puts a second', 'the same clients on one store'];
-  return [...aligned(head, rows), '', notes.join(' ')];
+  return [...markdown(head, rows), '', notes.join(' ')];
 }
 
 /** The default store and further ones, each with a leader. */
@@ -200,7 +204,7 @@ async function withCluster<T>(
   use: (cluster: Cluster) => Promise<T>,
 ): Promise<T> {
   const cluster = await startCluster({ data: mkdtempSync(join(folder, 'data-')), portBase: 'free', signal, ...shape });
-  return Promise.race([use(cluster), given(signal)]).finally(() => cluster.stop());
+  return unlessAborted(signal, use(cluster)).finally(() => cluster.stop());
 }
 
 const defaultStore = ({ members }: Cluster): Store => new Store(members.flatMap(({ etcd }) => etcd ?? []));
@@ -215,15 +219,9 @@ function callersOf(store: Store, inFlight: number, connections = CONNECTIONS): C
 /** Figures by the names of their rows. */
 type Column = readonly (readonly [name: string, value: number])[];
 
-function markdown(head: readonly string[], columns: readonly Column[]): string[] {
+function tableOf(head: readonly string[], columns: readonly Column[]): string[] {
   const rows = (columns[0] ?? []).map(([name], at) => [name, ...columns.map((each) => figure(each[at]?.[1] ?? NaN))]);
-  return aligned(head, rows);
-}
-
-function aligned(head: readonly string[], rows: readonly (readonly string[])[]): string[] {
-  const widths = head.map((_, at) => Math.max(3, ...[head, ...rows].map((row) => row[at]?.length ?? 0)));
-  const lines = [head, widths.map((width) => '-'.repeat(width)), ...rows];
-  return lines.map((row) => `| ${row.map((cell, at) => cell.padEnd(widths[at] ?? 0)).join(' | ')} |`);
+  return markdown(head, rows);
 }
 
 const figure = (value: number): string => value.toLocaleString('en-US', { maximumSignificantDigits: 3 });

@@ -5,16 +5,31 @@ import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { Cluster } from '../../deploy/local/cluster.ts';
 import { SynodError } from '../../shared/base/errors.ts';
+import { DEFAULT_STORE } from '../../shared/machine/stores.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
+import { storeLog } from '../../shared/store/log.ts';
 import { MaintenanceService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { eventually } from '../e2e/cluster.ts';
 import { buildServer, etcdTools } from '../etcd/etcd.ts';
 import type { Etcd } from '../etcd/etcd.ts';
+import { Target } from './target.ts';
 
 export interface Side {
   /** Where the API of etcd is served. The first address is the best one for a single caller: of etcd, its leader now. */
   readonly addresses: () => Promise<readonly string[]>;
   readonly pids: () => (number | undefined)[];
+  /** What dies with the present leader; undefined while nobody leads. A member of etcd is always a whole host. */
+  readonly victim: (isWholeHost: boolean) => Promise<Victim | undefined>;
+}
+
+export interface Victim {
+  /** The one among the addresses of its side that dies. */
+  readonly address: string | undefined;
+  /** Sends a signal to those of its processes that run. */
+  readonly signal: (signal: NodeJS.Signals) => void;
+  /** Starts the processes again, and resolves when they are ready. */
+  readonly restart: () => Promise<void>;
 }
 
 export interface EtcdProgram {
@@ -55,24 +70,53 @@ function build(say: (line: string) => void): string {
   return buildServer(cache, join(root, 'test', 'etcd', 'go'));
 }
 
+/** For a victim to stay down, `cluster` must not restart its members by itself. */
 export function synodSide(cluster: Cluster): Side {
+  let hosts = 0;
+  const victim = async (isWholeHost: boolean): Promise<Victim | undefined> => {
+    const target = new Target(cluster);
+    const leader = await target.leader(storeLog(DEFAULT_STORE.number));
+    target.close();
+    if (leader === undefined) return undefined;
+    const ids = { proposer: leader, ...(isWholeHost ? { learner: leader, acceptor: 1 + (hosts++ % 3) } : {}) };
+    const members = cluster.members.filter(({ role, id }) => id === ids[role]);
+    return {
+      address: members.find(({ role }) => role === 'learner')?.etcd,
+      signal: (signal) => {
+        for (const { role, id } of members) cluster.kill(role, id, signal);
+      },
+      restart: async () => {
+        await Promise.all(members.map(({ role, id }) => cluster.restart(role, id)));
+        await cluster.ready();
+      },
+    };
+  };
   return {
     addresses: async () => cluster.members.flatMap(({ etcd }) => etcd ?? []),
     pids: () => cluster.members.map(({ role, id }) => cluster.pid(role, id)),
+    victim,
   };
 }
 
 export function etcdSide(etcd: Etcd): Side {
-  const addresses = async (): Promise<string[]> => {
-    const all: string[] = [];
+  const leading = async (): Promise<string | undefined> => {
     for (const address of etcd.addresses) {
       const { header, leader } = await at(address, (member) => member.unary(MaintenanceService.status, {}, CALL));
-      if (header?.memberId === leader) all.unshift(address);
-      else all.push(address);
+      if (header?.memberId === leader) return address;
     }
-    return all;
+    return undefined;
   };
-  return { addresses, pids: () => etcd.pids };
+  const addresses = async (): Promise<string[]> => {
+    const leader = await eventually('a member of etcd leads', leading, CALL.timeoutMs);
+    return [leader, ...etcd.addresses.filter((address) => address !== leader)];
+  };
+  const victim = async (): Promise<Victim | undefined> => {
+    const address = await leading();
+    if (address === undefined) return undefined;
+    const index = etcd.addresses.indexOf(address);
+    return { address, signal: (signal) => etcd.signal(index, signal), restart: () => etcd.restart(index) };
+  };
+  return { addresses, pids: () => etcd.pids, victim };
 }
 
 /** Lends a connection to an address. */

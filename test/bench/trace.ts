@@ -5,6 +5,7 @@ import type { Case } from './cases.ts';
 import { loadOf, STREAMS } from './cases.ts';
 import type { Followed } from './follower.ts';
 import { median } from './histogram.ts';
+import { noCase } from './options.ts';
 import type { BenchOptions } from './options.ts';
 import type { Target } from './target.ts';
 import { runLoad } from './workers.ts';
@@ -32,6 +33,7 @@ export async function measureTrace(
   const costs: TraceCost[] = [];
   for (const each of CASES.filter(({ name }) => options.only?.test(name) ?? true))
     costs.push(await measureCase(each, target, options, say));
+  if (costs.length === 0) throw noCase(options.only);
   return costs;
 }
 

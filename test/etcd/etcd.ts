@@ -2,11 +2,15 @@
 import { spawn, spawnSync } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { join } from 'node:path';
+import { eventually } from '../e2e/cluster.ts';
 import { runOrThrow } from '../interop/support.ts';
 import type { Tools } from '../examples/support.ts';
 
 /** Go fetches by itself the newer one that etcd wants, from this version on. */
 const GO_MIN = [1, 21];
+const HEALTHY_MS_MAX = 120_000;
+/** For one answer about health. A member that is stopped gives none. */
+const ANSWER_MS_MAX = 10_000;
 
 /** Whether etcd can be built here. */
 export function etcdTools(): Tools {
@@ -51,7 +55,7 @@ export class Etcd {
 
   /**
    * Starts three members with empty folders in `folder`, on six free ports. `syncs`: whether what is acknowledged is on their disks; without that
-   * they answer the same, and sooner.
+   * they answer the same, and sooner. If it throws, no member runs.
    */
   static async start(program: string, folder: string, ports: readonly number[], syncs = false): Promise<Etcd> {
     const url = (at: number): string => `http://127.0.0.1:${ports[at]}`;
@@ -67,7 +71,12 @@ export class Etcd {
       ports.slice(0, 3).map((port) => `127.0.0.1:${port}`),
       members,
     );
-    await etcd.#healthy(0);
+    try {
+      await etcd.#healthy(0);
+    } catch (error) {
+      await etcd.stop();
+      throw error;
+    }
     return etcd;
   }
 
@@ -80,7 +89,12 @@ export class Etcd {
     return this.#members.map(({ pid }) => pid);
   }
 
-  /** Kills the member at this index of `addresses`, if it runs, and starts it again with its data. Resolves when it is healthy. */
+  /** Sends a signal to the member at this index of `addresses`, if it runs. */
+  signal(at: number, signal: NodeJS.Signals): void {
+    this.#members[at]?.kill(signal);
+  }
+
+  /** Kills a member, if it runs, and starts it again with its data. Resolves when it is healthy. Throws after 120 s, or once any member has ended. */
   async restart(at: number): Promise<void> {
     const before = this.#members[at] as ChildProcess;
     await kill(before);
@@ -89,13 +103,15 @@ export class Etcd {
   }
 
   async #healthy(at: number): Promise<void> {
-    while (!(await this.#isHealthy(at))) await new Promise((resolve) => setTimeout(resolve, 50));
+    await eventually(`etcd is healthy at ${this.addresses[at]}`, () => this.#isHealthy(at), HEALTHY_MS_MAX);
   }
 
   async #isHealthy(at: number): Promise<boolean> {
-    if (this.#members.some(({ exitCode }) => exitCode !== null)) throw new Error('a member of etcd has ended');
+    if (this.#members.some(hasEnded)) throw new Error('a member of etcd has ended');
     try {
-      const response = await fetch(`http://${this.addresses[at]}/health`);
+      const response = await fetch(`http://${this.addresses[at]}/health`, {
+        signal: AbortSignal.timeout(ANSWER_MS_MAX),
+      });
       return ((await response.json()) as { readonly health: string }).health === 'true';
     } catch {
       return false;
@@ -107,8 +123,12 @@ export class Etcd {
   }
 }
 
+function hasEnded({ exitCode, signalCode }: ChildProcess): boolean {
+  return exitCode !== null || signalCode !== null;
+}
+
 async function kill(member: ChildProcess): Promise<void> {
-  if (member.exitCode !== null || member.signalCode !== null) return;
+  if (hasEnded(member)) return;
   const ended = new Promise((resolve) => member.once('exit', resolve));
   member.kill('SIGKILL');
   await ended;

@@ -1,0 +1,34 @@
+/** Whether each acknowledged put took effect once: the version of a key counts its puts. */
+import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { at, CALL } from './sides.ts';
+
+/** How often each of the keys was put, by one linearizable read from the least to the greatest. 0 for a key that is not there. */
+export async function versionsAt(address: string, keys: readonly string[]): Promise<number[]> {
+  const sorted = keys.toSorted();
+  const range = { key: Buffer.from(sorted[0] ?? ''), rangeEnd: Buffer.from(`${sorted.at(-1) ?? ''}\0`) };
+  const request = RangeRequest.fromPartial({ ...range, keysOnly: true });
+  const { kvs } = await at(address, (store) => store.unary(KVService.range, request, CALL));
+  const versions = new Map(kvs.map(({ key, version }) => [Buffer.from(key).toString(), Number(version)]));
+  return keys.map((key) => versions.get(key) ?? 0);
+}
+
+/** What the members lack of the acknowledged puts, or have too often. `expected`: the version of each key. */
+export async function checkVersions(
+  addresses: readonly string[],
+  keys: readonly string[],
+  expected: readonly number[],
+): Promise<string[]> {
+  const faults = addresses.map(async (address) => versionFaults(expected, await versionsAt(address, keys), address));
+  return (await Promise.all(faults)).flat();
+}
+
+/** Compares, key by key, the versions that the acknowledged puts lead to with those that a member has. Empty if they are equal. */
+export function versionFaults(expected: readonly number[], found: readonly number[], address: string): string[] {
+  const differences = expected.map((version, key) => (found[key] ?? 0) - version);
+  const missing = differences.reduce((sum, difference) => sum + Math.max(0, -difference), 0);
+  const surplus = differences.reduce((sum, difference) => sum + Math.max(0, difference), 0);
+  return [
+    ...(missing === 0 ? [] : [`${missing} acknowledged puts are missing at ${address}`]),
+    ...(surplus === 0 ? [] : [`${surplus} puts more than were acknowledged took effect at ${address}`]),
+  ];
+}
