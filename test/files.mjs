@@ -11,7 +11,7 @@ export const LONG = {
   'test/sim/pinned.test.ts': 60,
   'test/sim/planted.test.ts': 360,
   'test/sim/trace.test.ts': 18,
-  'test/bench/compare.test.ts': 30,
+  'test/bench/compare.test.ts': 45,
   'test/chaos/run.test.ts': 60,
   'test/console/frame.test.ts': 5,
   'test/console/proposals.test.ts': 25,

@@ -56,6 +56,8 @@ test.each([
   ['scale --only nothing', '--only nothing matches no case'],
   ['tls --only nothing', '--only nothing matches no case'],
   ['memory --batch 129', '--batch must be a number from 1 to 128'],
+  ['memory --to 20000', '--from must be lower'],
+  ['compare --secs 1', "Unknown option '--secs'"],
   ['scale --json', 'leave out --json and --out'],
 ])('bench %s is refused', async (words, why) => {
   const { code, err } = await runToEnd([MAIN, ...words.split(' '), '--data', folder.path]);

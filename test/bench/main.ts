@@ -39,7 +39,7 @@ const say = (line: string): void => {
 };
 
 async function main(): Promise<number> {
-  const options = readOptions(process.argv.slice(2));
+  const options = optionsOrRefusal();
   if (options === 'help') {
     console.log(HELP);
     return 0;
@@ -64,7 +64,7 @@ async function main(): Promise<number> {
   makeFolder(options.folder, 0o777);
   const folder = mkdtempSync(join(resolve(options.folder), 'bench-'));
   const abort = new AbortController();
-  for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, () => abort.abort());
+  for (const signal of ['SIGINT', 'SIGTERM', 'SIGHUP'] as const) process.on(signal, () => abort.abort());
   let cluster: Cluster | undefined;
   try {
     if (options.what === 'scale') {
@@ -116,6 +116,15 @@ function show(results: Results, options: BenchOptions): void {
   const picture = options.svg ?? `${file.replace(/\.json$/, '')}.svg`;
   write(picture, svg);
   say(`Plot in ${picture}`);
+}
+
+/** An unknown flag, or an `--only` that is no regular expression, needs no stack trace. */
+function optionsOrRefusal(): ReturnType<typeof readOptions> {
+  try {
+    return readOptions(process.argv.slice(2));
+  } catch (error) {
+    throw error instanceof SynodError ? error : new SynodError('INVALID_ARGUMENT', `${messageOf(error)}; see --help`);
+  }
 }
 
 /** What a run fills in. */

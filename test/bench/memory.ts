@@ -5,6 +5,7 @@
 import { join } from 'node:path';
 import { startCluster } from '../../deploy/local/cluster.ts';
 import type { Cluster } from '../../deploy/local/cluster.ts';
+import { SynodError } from '../../shared/base/errors.ts';
 import { connect } from '../../shared/client/index.ts';
 import { encodeJson } from '../../shared/machine/json.ts';
 import { KEPT_BYTES, sizes } from './disks.ts';
@@ -58,6 +59,11 @@ export async function measureMemory(
     { name: 'puts', writes: puts, each: batch, load: writePuts },
   ].filter(({ name }) => only?.test(name) ?? true);
   if (kinds.length === 0) throw noCase(only);
+  if (from >= to)
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `--from is ${from} and --to is ${to}: memory is compared between them, so --from must be lower`,
+    );
   const results: MemoryResult[] = [];
   for (const { name, writes, each, load } of kinds) {
     say(`Starting a cluster for ${name} …`);
