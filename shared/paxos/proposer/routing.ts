@@ -27,6 +27,8 @@ export class Routing {
   readonly #orphans = new Map<string, { readonly peer: number; readonly ballot: Ballot }>();
   /** Logs that are being taken over, and when each makes room for the next at the latest. */
   readonly #takeOvers = new Map<string, number>();
+  /** Logs of peers that are gone, by the peer that is to take them over. It may be gone too, and be found out a moment later. */
+  readonly #leftTo = new Map<number, { readonly until: number; readonly logs: Map<string, LedLog> }>();
 
   constructor(ctx: Context, election: Election, leaders: Leaders) {
     this.#ctx = ctx;
@@ -160,8 +162,12 @@ export class Routing {
 
   /** A peer is gone: the first in line takes over what it led, and what it was given comes back. */
   onPeerGone(peer: number, led: readonly LedLog[]): void {
-    for (const { log, ballot } of led) {
-      const isNext = !this.#ctx.isDraining && this.#election.first(log) === this.#ctx.self.proposer;
+    const left = [...(this.#leftTo.get(peer)?.logs.values() ?? [])].filter(({ log }) => !this.#isLed(log));
+    this.#leftTo.delete(peer);
+    for (const { log, ballot } of [...left, ...led]) {
+      const next = this.#election.first(log);
+      if (next !== undefined && next !== this.#ctx.self.proposer) this.#leaveTo(next, { log, ballot });
+      const isNext = !this.#ctx.isDraining && next === this.#ctx.self.proposer;
       const leader = this.#leaders.find(log);
       leader?.candidacy.unfollow(peer);
       leader?.learn(ballot);
@@ -176,6 +182,16 @@ export class Routing {
     }
   }
 
+  #leaveTo(peer: number, led: LedLog): void {
+    const logs = this.#leftTo.get(peer)?.logs ?? new Map<string, LedLog>();
+    const { now, options } = this.#ctx;
+    this.#leftTo.set(peer, { until: now + 2 * options.silenceMsMax, logs: logs.set(led.log, led) });
+  }
+
+  #isLed(log: string): boolean {
+    return this.#election.ledBy(log) !== undefined || this.#leaders.find(log)?.isLeading === true;
+  }
+
   #succeed(log: string, peer: number, ballot: Ballot): void {
     const leader = this.#leaders.of(log);
     leader.learn(ballot);
@@ -188,8 +204,7 @@ export class Routing {
     const orphan = this.#orphans.get(log);
     if (orphan === undefined) return;
     this.#orphans.delete(log);
-    const isLed = this.#election.ledBy(log) !== undefined || this.#leaders.find(log)?.isLeading === true;
-    if (!isLed && !this.#ctx.isDraining) this.#succeed(log, orphan.peer, orphan.ballot);
+    if (!this.#isLed(log) && !this.#ctx.isDraining) this.#succeed(log, orphan.peer, orphan.ballot);
   }
 
   /** A take-over has ended when the session table is there, or when it was given up. Others begin in its place. */
@@ -218,6 +233,7 @@ export class Routing {
       this.#leaders.enqueue(proposal);
     }
     this.#adoptNext();
+    for (const [peer, { until }] of this.#leftTo) if (now >= until) this.#leftTo.delete(peer);
   }
 
   /** Why a proposal has no answer yet. */

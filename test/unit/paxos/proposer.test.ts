@@ -357,6 +357,24 @@ describe('failover', () => {
   });
 
   test.each([
+    ['is taken over when that one is gone too', false, 1],
+    ['stays with a third proposer that has taken it meanwhile (control)', true, 0],
+  ])('a log that was left to the next in line %s', (_, isTaken, campaigns) => {
+    const rig = new ProposerRig(owner(1), [2, 3, 4]);
+    const names = Array.from({ length: 50 }, (_, i) => `log-${i}`);
+    const log = names.find((each) => firstLeader(each, [1, 3, 4]) === 3 && firstLeader(each, [1, 4]) === 1)!;
+    const leads = (peer: number): void =>
+      rig.peer(peer, { kind: 'led-change', full: false, added: [{ log, ballot: classic(peer, peer) }], removed: [] });
+    for (const peer of [2, 3, 4]) rig.hear(peer);
+    leads(2);
+    rig.step({ kind: 'peer-down', peer: 2, refused: true });
+    expect(rig.take('prepare')).toEqual([]);
+    if (isTaken) leads(4);
+    rig.step({ kind: 'peer-down', peer: 3, refused: true });
+    expect(new Set(rig.take('prepare').map((each) => each.log)).size).toBe(campaigns);
+  });
+
+  test.each([
     ['still leads gets its proposals, and campaigns end', ['a'], { forwards: 1, campaigns: 0 }],
     ['leads nothing changes nothing', [], { forwards: 0, campaigns: 1 }],
   ])('a silent peer that comes back and %s', (_, logs, expected) => {
