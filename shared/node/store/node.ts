@@ -60,8 +60,8 @@ const TICK_MS = 100;
 const TURN_MS = 100;
 /** Those before it may do no work for this store. A learner that waited longer would lose time: the clock counts only `stepMax` at once. */
 const TURNS_MAX = 3;
-/** Events of one sweep. Writes wait for it, so it grows only while compactions come faster than they are swept. */
-const SWEPT_EVENTS = { min: 1_000, max: 4_000 };
+/** Events of one sweep. Writes wait for it, so it grows only while each compaction leaves more to sweep than the one before. */
+const SWEPT_EVENTS = { min: 1_000, max: 16_000 };
 /** Pauses of a read before it goes on with a snapshot, others having their turn. */
 const PAUSES_AT_ONCE = 1;
 /** Reads of one store that have a snapshot, or wait for one of those that all stores of the learner share. */
@@ -100,8 +100,8 @@ export class StoreNode {
   #disk = { at: -Infinity, isNearlyFull: false };
   /** Where sweeping was when it last moved, and when. */
   #swept = { place: '', at: 0 };
-  /** The compaction that this learner last swept, and with how many events at a time; undefined once everything is swept. */
-  #sweeping: { readonly compacted: number; readonly events: number } | undefined;
+  /** The compaction that this learner sweeps, the revisions that were left when it came, and the events of a sweep. Undefined once all is swept. */
+  #sweeping: { readonly compacted: number; readonly left: number; readonly events: number } | undefined;
   /** Callers with long reads have their turns one after the other: many reads delay everything else no more than one does. */
   readonly #steps = new Turns(1);
   readonly #snapshots = new Turns(LONG_READS_MAX);
@@ -397,10 +397,13 @@ export class StoreNode {
     });
   }
 
-  #sweep({ compacted }: Head): Promise<Result> {
-    const before = this.#sweeping ?? { compacted, events: SWEPT_EVENTS.min };
-    const events = before.compacted === compacted ? before.events : Math.min(SWEPT_EVENTS.max, 2 * before.events);
-    this.#sweeping = { compacted, events };
+  #sweep({ compacted, sweepAt }: Head): Promise<Result> {
+    const before = this.#sweeping;
+    const left = compacted - sweepAt.revision;
+    let events = before?.events ?? SWEPT_EVENTS.min;
+    if (before !== undefined && before.compacted !== compacted && left > before.left)
+      events = Math.min(SWEPT_EVENTS.max, 2 * events);
+    if (before?.compacted !== compacted) this.#sweeping = { compacted, left, events };
     return this.submit({ request: { $case: 'sweep', value: { events } } });
   }
 

@@ -35,8 +35,8 @@ test('control: a lease that is not over yet causes few commands', async () => {
   expect(commands).toBeLessThan(10);
 });
 
-/** Compacts 5,500 revisions, and lets one tick pass. `again`: another compaction comes during the first sweep. Returns the number of commands. */
-async function commandsInOneTick(again: boolean): Promise<number> {
+/** Compacts 5,500 revisions up to `first`, and lets one tick pass. `second`: another compaction comes during the first sweep. Returns the number of commands. */
+async function commandsInOneTick(first: bigint, second?: bigint): Promise<number> {
   const clock = new ManualClock();
   const log = new StoreLog(clock);
   const { node } = await log.join(1);
@@ -47,10 +47,10 @@ async function commandsInOneTick(again: boolean): Promise<number> {
   );
   const compact = (revision: bigint) =>
     node.submit({ request: { $case: 'compaction', value: { revision, physical: false } } });
-  await compact(5_499n);
+  await compact(first);
   const before = log.entries.length;
   clock.advance(100);
-  if (again) await compact(5_500n);
+  if (second !== undefined) await compact(second);
   for (let turn = 0; turn < 50; turn++) await new Promise(setImmediate);
   node.stop();
   expect(isSwept(node.head)).toBe(true);
@@ -58,10 +58,14 @@ async function commandsInOneTick(again: boolean): Promise<number> {
 }
 
 test('one sweep follows the other without waiting for a tick, a thousand events at a time', async () => {
-  expect(await commandsInOneTick(false)).toBe(6);
+  expect(await commandsInOneTick(5_500n)).toBe(6);
 });
 
-test('sweeps grow when a compaction comes before the last one is swept', async () => {
+test('sweeps grow when a compaction leaves more to sweep than the one before', async () => {
   // The compaction, and sweeps of 1,000, 2,000, 2,000 and the rest.
-  expect(await commandsInOneTick(true)).toBe(5);
+  expect(await commandsInOneTick(2_500n, 5_500n)).toBe(5);
+});
+
+test('control: they stay small while they gain on the compactions', async () => {
+  expect(await commandsInOneTick(5_499n, 5_500n)).toBe(7);
 });
