@@ -150,7 +150,9 @@ export function compareLines(result: CompareResult): string[] {
     `Synod (three acceptors, two proposers, two learners) beside etcd ${etcdVersion} (three members), with values of 64 B. ` +
       `Puts and gets go round ${count(KEYS)} keys, unless a case names another number. ` +
       `Before the first case, each side is warmed with ${firstWarmUpSeconds} s of puts, ${FIRST_WARM_UP_IN_FLIGHT} in flight. ` +
-      `Medians of ${pairs} ${pairs === 1 ? 'pair' : 'pairs'} of runs of ${seconds} s; a ratio is Synod's figure to etcd's in one pair.`,
+      (pairs === 1
+        ? `One pair of runs of ${seconds} s: the figures are rough, so do not rely on the verdicts.`
+        : `Medians of ${pairs} pairs of runs of ${seconds} s; a ratio is the median of the pairs' ratios, Synod to etcd.`),
     '',
     ...markdown(['work', 'goal', 'Synod', 'etcd', 'ratio', 'least – most', 'reached'], goalRows(result)),
     '',

@@ -69,11 +69,11 @@ Starts a cluster of its own, drives it through client processes, and prints prop
   tls              instead: what TLS costs: a cluster with it beside one without, under the same load in turn
   compare          instead: Synod beside a real etcd of three members, goal by goal, as Markdown and as a plot
   against FOLDER   instead: this version beside the one in FOLDER, which is built there, under the same load in turn
-  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 1.2 and 0.5)
-  --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3 and 2)
+  --seconds N      how long each case is measured (default 5; 2 for scale; 1 with --quick; compare: 1.2, or 0.5 with --quick)
+  --warm-up N      seconds of load before that (default 5; 1 with --quick; compare, for each operation: 3, or 2 with --quick)
   --first-warm-up N  compare: seconds of puts on each side before the first case (default 10; 3 with --quick)
   --only TEXT      only cases whose name matches, such as "stream" or "unary 1 " (also: failover; compare: "^put 100$", "propose", "gap"; memory: "values", "puts")
-  --quick          64 B only, one second each, one failover; compare: one pair for each goal but the gaps
+  --quick          64 B only, one second each, one failover; compare: one pair for each goal, without the gaps
   --goals          for developers: also the ratios to a bare gRPC server, processor time, memory, and which goals are reached
   --json           print the results as JSON instead of a table (not scale, server)
   --out FILE       where the results go (default results/bench-TIME.json; not scale, server)
