@@ -363,7 +363,7 @@ describe('failover', () => {
     const rig = new ProposerRig(owner(1), [2, 3, 4]);
     const names = Array.from({ length: 50 }, (_, i) => `log-${i}`);
     const log = names.find((each) => firstLeader(each, [1, 3, 4]) === 3 && firstLeader(each, [1, 4]) === 1)!;
-    const leads = (peer: number): void =>
+    const leads = (peer: number): unknown =>
       rig.peer(peer, { kind: 'led-change', full: false, added: [{ log, ballot: classic(peer, peer) }], removed: [] });
     for (const peer of [2, 3, 4]) rig.hear(peer);
     leads(2);
