@@ -271,6 +271,7 @@ class AcceptorProcess implements RunningAcceptor {
       },
       {
         newId,
+        newKey: newId,
         onOpened: ({ journal: { newest, first }, verdict }) => {
           log[verdict.kind === 'torn' ? 'warn' : 'info'](
             { verdict, newest, first },

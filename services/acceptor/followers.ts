@@ -9,6 +9,7 @@ import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { assertNever } from '../../shared/base/assert.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
+import type { Membership } from '../../shared/node/acceptor/membership.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
@@ -23,7 +24,7 @@ import {
   encodeFollowWelcome,
   encodeToLearner,
 } from '../../shared/wire/codec/learner.ts';
-import type { FollowHello, FromLearner } from '../../shared/wire/codec/learner.ts';
+import type { FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
 import { Echo } from './echo.ts';
 import { isLater, receiveFrames } from './frames.ts';
 import type { Claim, ListedLearners } from './listed-learners.ts';
@@ -56,6 +57,8 @@ interface Follower {
   greeted: Greeted | undefined;
   /** The id of the configuration that its hello named. */
   configuration?: string;
+  /** The acceptor's membership in that configuration, which seals the positions of frames. */
+  membership?: Membership;
   /** Its learner could not follow a change of configuration. */
   isEarlier?: boolean;
   /** Known after the hello, if the learner names one. */
@@ -267,8 +270,8 @@ export class Followers {
     for (const follower of this.#byToken.values()) {
       if (follower.greeted === undefined) continue;
       const frame = follower.values
-        ? (full ??= encodeToLearner(votes, this.#position))
-        : (bare ??= encodeToLearner(withoutValues(votes), this.#position));
+        ? (full ??= frameFor(follower, votes, this.#position))
+        : (bare ??= frameFor(follower, withoutValues(votes), this.#position));
       if (follower.writer.write(frame)) continue;
       for (const { log } of votes) follower.dirty.add(log);
       this.#ports.metrics.dropped(votes.length);
@@ -295,7 +298,7 @@ export class Followers {
       case 'tip':
         // The answer to a probe tells the learner that it has heard of all logs. If it is not sent, or does not fit, the learner asks again.
         if (message.id !== PROBE.id || follower.dirty.size === 0)
-          follower.writer.write(encodeToLearner([message], position));
+          follower.writer.write(frameFor(follower, [message], position));
         return;
       default:
         assertNever(message);
@@ -307,13 +310,13 @@ export class Followers {
     const votes = follower.answer;
     follower.answer = [];
     follower.fetches--;
-    if (follower.writer.write(encodeToLearner([...votes, fetched], position))) return;
+    if (follower.writer.write(frameFor(follower, [...votes, fetched], position))) return;
     follower.dirty.add(fetched.log);
     this.#ports.metrics.dropped(votes.length + 1);
   }
 
   #write(follower: Follower, log: string, head: Head | Ended, position: number): void {
-    if (follower.writer.write(encodeToLearner([head], position))) return;
+    if (follower.writer.write(frameFor(follower, [head], position))) return;
     follower.dirty.add(log);
     this.#ports.metrics.dropped(1);
   }
@@ -358,6 +361,7 @@ export class Followers {
     const before = this.#replace(greeted);
     this.#endOtherStarts(id, incarnation);
     follower.greeted = greeted;
+    follower.membership = core.membership;
     follower.configuration = header.configuration;
     follower.isEarlier = header.configurationNumber === undefined;
     follower.incarnation = incarnation;
@@ -531,6 +535,10 @@ export function withoutValues(votes: readonly Votes[]): Votes[] {
     else out.push({ ...vote, batch: undefined });
   }
   return out;
+}
+
+function frameFor({ membership }: Follower, messages: readonly ToLearnerOrTip[], position: number): Buffer {
+  return encodeToLearner(messages, position, membership?.recordAt(position).seal);
 }
 
 function claimOf({ header, learnerDisk: disk, key }: FollowHello, { caller }: StreamContext): Claim {

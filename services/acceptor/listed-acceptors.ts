@@ -54,7 +54,8 @@ export class ListedAcceptors {
       listed.doubted = 0;
       // Anybody can repeat disk and start, so the rest is taken from the address. But a new start names the position at which it began, and
       // what its journal has gained since must not hide an older disk.
-      return { ...said, position: Math.min(said.position, told.position) };
+      const { position, seal } = told.position < said.position ? told : said;
+      return { ...said, position, seal };
     }
     // An empty disk becomes a spare at once (R17), and its start would not be stored anyway.
     if (told.roster.kind === 'none') return undefined;

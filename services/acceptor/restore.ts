@@ -22,6 +22,7 @@ import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
+import { sealOf } from './seal.ts';
 
 export interface RestoreOptions {
   readonly cluster: string;
@@ -38,6 +39,8 @@ export interface RestoreOptions {
 export interface RestorePorts {
   /** Generates the id of a new disk: 32 hex digits. */
   readonly newId: () => string;
+  /** Generates the key of a new disk, which nobody must be able to guess. */
+  readonly newKey: () => string;
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
@@ -55,7 +58,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   if (isChanged) await disk.syncFolder();
   // R17: a disk that knows a later configuration does not ask what the settings say of the first.
   const { configuration } = (isChanged ? await readStamp(disk) : undefined) ?? options;
-  let stamp = await openStamp(disk, { cluster, configuration, role: 'acceptor', id }, ports.newId);
+  let stamp = await openStamp(disk, { cluster, configuration, role: 'acceptor', id }, ports.newId, ports.newKey);
   if (hasChanged(stamp) && !isChanged) throw lostConfigurationsError();
   if (isChanged) stamp = await markChanged(disk, stamp);
   return {
@@ -64,11 +67,18 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     async open(number, mayBeNew) {
       const create = mayBeNew && (number > 1 || !stamp.begun);
       const identity = { cluster, acceptor: id, disk: stamp.disk };
-      return openPart(partOf(disk, number), { ...options, identity, create }, ports, async ({ prepared }) => {
-        if (number === 1) stamp = await markBegun(disk, stamp);
-        // A later configuration is chosen next, and clients then wait for every sync.
-        else await prepared;
-      });
+      const part = await openPart(
+        partOf(disk, number),
+        { ...options, identity, create },
+        ports,
+        async ({ prepared }) => {
+          if (number === 1) stamp = await markBegun(disk, stamp);
+          // A later configuration is chosen next, and clients then wait for every sync.
+          else await prepared;
+        },
+      );
+      const { key } = stamp;
+      return key === undefined ? part : { ...part, seal: (record) => sealOf(key, number, record) };
     },
     async sweep({ history, journals }) {
       const newest = history.at(-1)?.number ?? 0;

@@ -180,16 +180,18 @@ export function readAcceptors(rows: Rows): Map<number, Remembered> {
     // A damaged row counts as none: without a record here, the acceptor is still compared with the records of others (R5).
     if (value.length === 0) continue;
     const from = new ByteReader(value, 'the memory of an acceptor');
-    acceptors.set(numberInKey(key), { start: from.varint(), draw: from.varint(), position: from.varint() - 1 });
+    const record = { start: from.varint(), draw: from.varint(), position: from.varint() - 1 };
+    acceptors.set(numberInKey(key), from.ended ? record : { ...record, seal: from.varint() });
   }
   return acceptors;
 }
 
 export function writeAcceptor(id: number, memory: Remembered): Change {
-  const to = new ByteWriter(24)
+  const to = new ByteWriter(32)
     .varint(memory.start)
     .varint(memory.draw)
     .varint(memory.position + 1);
+  if (memory.seal !== undefined) to.varint(memory.seal);
   return { key: keys.acceptor(id), value: to.done() };
 }
 

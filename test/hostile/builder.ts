@@ -306,8 +306,8 @@ export class Builder {
   }
 }
 
-/** What nobody may say falsely (lies.ts), and a roster: one that is made up would be refused. */
-const LEFT_OUT = new Set(['synod.v1.FollowHello.remembered', 'synod.v1.FollowHello.roster']);
+/** A roster that is made up would be refused. */
+const LEFT_OUT = new Set(['synod.v1.FollowHello.roster']);
 
 function configurationTree(configuration: Configuration): Tree {
   return decode('synod.v1.Configuration', Buffer.from(encodeConfiguration(configuration)));

@@ -4,7 +4,6 @@
  */
 import { readAddress, readConfiguration, readHistory } from '../../shared/wire/codec/configuration.ts';
 import { Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
-import { FollowRequest } from '../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceService, IntroduceRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import {
   BallotRequest,
@@ -17,9 +16,7 @@ import { FaultServiceAddRequest, FaultServiceService } from '../../shared/wire/g
 import type { Known } from './known.ts';
 
 const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> = {
-  // An acceptor ends when a learner proves that its disk is older than it was (R5).
-  [AcceptorServiceService.follow.path]: (frame) => FollowRequest.decode(frame).hello?.remembered !== undefined,
-  // The same, when another acceptor proves it; and nobody takes part with a disk of which a later start is known.
+  // What an acceptor says of its own start is stored, and nobody is a witness for a disk of which a later start is known (R5).
   [AcceptorServiceService.introduce.path]: (frame, { members }) => {
     const { introduction } = IntroduceRequest.decode(frame);
     if (introduction === undefined) return false;

@@ -142,6 +142,27 @@ describe('a disk that is not what it was', () => {
     expect(honest.errors).toHaveLength(1);
   });
 
+  test('an invented record stops no acceptor, and a sealed one stops the copy that lacks its vote', async () => {
+    const disk = new MemoryDisk();
+    const first = await start(configOf(), disk);
+    const before = Buffer.from(disk.bytesOf('roster'));
+    const honest = follow(to(first.acceptor));
+    follow(to(first.acceptor), { learnerDisk: 'dd'.repeat(16) }, 2);
+    await until(() => !before.equals(disk.bytesOf('roster')));
+    const copy = disk.clone();
+    await callAccept(to(first.acceptor), accept(1, 0, ['a']));
+    await until(() => honest.received.some(({ kind }) => kind === 'votes'));
+    const remembered = honest.remembered!;
+    const liar = follow(to(first.acceptor), { remembered: { ...remembered, start: 1_000_000 } });
+    await until(() => liar.welcomes.length + liar.errors.length === 1);
+    expect(first.refusals).toEqual([]);
+    await first.acceptor.stop(100);
+    const older = await start(configOf(), copy);
+    follow(to(older.acceptor), { remembered });
+    await until(() => older.refusals.length === 1);
+    expect(older.refusals[0]).toMatch(/learner 1 was sent journal position \d+, and this disk ended at/);
+  });
+
   const EARLIER = { roster: new Map([[1, 'ee'.repeat(16)]]), remembered: { start: 7, draw: 1, position: 3 } };
 
   test('a learner of an earlier cluster with the same id is refused alone, also after a restart', async () => {

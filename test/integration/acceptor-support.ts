@@ -183,6 +183,8 @@ export interface TestFollower {
   readonly received: ToLearnerOrTip[];
   /** The position of every frame with messages. */
   readonly positions: number[];
+  /** What a learner would keep of the last frame with a position. */
+  remembered: FollowHello['remembered'];
   readonly errors: SynodError[];
   send(...messages: FromLearner[]): void;
   /** Stops and goes on reading: a learner that is busy. */
@@ -198,6 +200,7 @@ export function follow(connection: Connection, change: Partial<FollowHello> = {}
     welcomes: [],
     received: [],
     positions: [],
+    remembered: undefined,
     errors: [],
     send: (...messages) => void stream.write(encodeFromLearner(messages)),
     pause: () => void stream.pause(),
@@ -207,7 +210,8 @@ export function follow(connection: Connection, change: Partial<FollowHello> = {}
     },
   };
   stream.on('data', (bytes: Buffer) => {
-    const { welcome, position, messages } = decodeFollowResponse(bytes);
+    const { welcome, position, seal, messages } = decodeFollowResponse(bytes);
+    if (position >= 0) follower.remembered = { ...follower.welcomes[0]!, position, seal };
     if (welcome !== undefined) follower.welcomes.push(welcome);
     if (messages.length > 0) follower.positions.push(position);
     follower.received.push(...messages);

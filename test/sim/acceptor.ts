@@ -31,7 +31,7 @@ const RESTART_MS = 300;
 
 interface Follower {
   readonly learner: SimLearner;
-  readonly journal: Journal;
+  readonly core: Core;
   /** It wants values with its votes. */
   values: boolean;
 }
@@ -101,10 +101,19 @@ export class SimAcceptor extends SimNode {
     return `${this.name}: ${this.isUp ? (this.own?.silentBecause ?? 'is starting') : 'is down'}`;
   }
 
+  #newKey(): string {
+    return `${this.name}, start ${String(this.startNumber)}`;
+  }
+
   /** Puts a stamp and a complete roster on the disk, as if the cluster had been made long ago. */
   async prepare(disks: ReadonlyMap<number, string>): Promise<void> {
     const { memory } = this.disk;
-    await openStamp(memory, this.#owner(), () => disks.get(this.id) ?? '');
+    await openStamp(
+      memory,
+      this.#owner(),
+      () => disks.get(this.id) ?? '',
+      () => this.#newKey(),
+    );
     await writeRoster(memory, { ...EMPTY_ROSTER_STATE, roster: { kind: 'complete', disks } });
     // All of it is durable.
     this.disk.memory = memory.image();
@@ -202,6 +211,7 @@ export class SimAcceptor extends SimNode {
       },
       {
         newId: () => hex(this.prng, 32),
+        newKey: () => this.#newKey(),
         onOpened: (opened) => {
           if (this.lives(start)) this.#judgeOpened(opened);
         },
@@ -507,7 +517,7 @@ export class SimAcceptor extends SimNode {
     }
     if (!this.isSpeaking) return;
     const welcome = core.welcome();
-    this.#followers.set(learner.name, { learner, values, journal: core.journal });
+    this.#followers.set(learner.name, { learner, values, core });
     const process = this.startNumber;
     this.send(learner, () => {
       answer(process, { welcome, position: -1, messages: [] });
@@ -525,11 +535,12 @@ export class SimAcceptor extends SimNode {
     else this.post({ kind: 'learner', from: learner, disk, message });
   }
 
-  #tell({ learner, journal }: Follower, message: ToLearnerOrTip): void {
-    const [start, number, position] = [this.startNumber, this.#streamsOf, journal.synced];
+  #tell({ learner, core }: Follower, message: ToLearnerOrTip): void {
+    const [start, number] = [this.startNumber, this.#streamsOf];
+    const { position, seal } = core.membership.recordAt(core.journal.synced);
     const from = this.#positionIn(number);
     this.send(learner, () => {
-      learner.hear(number, from, start, { welcome: undefined, position, messages: [message] });
+      learner.hear(number, from, start, { welcome: undefined, position, seal, messages: [message] });
     });
   }
 

@@ -79,7 +79,10 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   for (const [id, folder] of folders.acceptors) {
     const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
     const disk = await openFolder(folder);
-    remembered.set(id, await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation }));
+    remembered.set(
+      id,
+      await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation, key: newId() }),
+    );
   }
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
   await writeLearner(folders.learner, identity, { disks, remembered }, source);

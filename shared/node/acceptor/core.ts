@@ -11,6 +11,7 @@ import type { Owner } from '../../paxos/ballot.ts';
 import type { Introduction, IntroductionAnswer, RosterState } from '../../paxos/membership/introduction.ts';
 import type { Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
+import type { RosterSettings } from '../../paxos/membership/roster.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Journal } from '../../ports/journal.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -41,6 +42,8 @@ export interface CoreOptions {
   readonly acceptors: readonly number[];
   /** The id of its disk. */
   readonly disk: string;
+  /** Seals what it reports about its start (R5). */
+  readonly seal?: RosterSettings['seal'];
   /** `journal.queue.bytes` */
   readonly queueBytesMax: number;
   /** `trim.holders` */
@@ -198,8 +201,8 @@ export class Core {
 
   /** What a new stream is answered with. */
   welcome(): Welcome {
-    const { acceptor, disk, start, draw, roster } = this.membership.present;
-    return { acceptor, disk, start, draw, position: this.journal.synced, roster: disksOf(roster) };
+    const { acceptor, disk, roster } = this.membership.present;
+    return { acceptor, disk, ...this.membership.recordAt(this.journal.synced), roster: disksOf(roster) };
   }
 
   /** Stops all sending, also of messages whose records become durable later. */
@@ -257,9 +260,9 @@ export class Core {
 
   #makeMembership(): Membership {
     const { clock, random, log, ask, saveRoster, onSpeak, onRefused } = this.#ports;
-    const { id, disk, acceptors, holders } = this.#options;
+    const { id, disk, seal, acceptors, holders } = this.#options;
     return new Membership(
-      { acceptor: id, disk, acceptors, holders },
+      { acceptor: id, disk, seal, acceptors, holders },
       {
         clock,
         random,

@@ -79,6 +79,11 @@ export class Membership {
     return this.#keeper.present;
   }
 
+  /** What others should remember if this start reports `position`. */
+  recordAt(position: number): Remembered {
+    return this.#keeper.recordAt(position);
+  }
+
   /** Whether `trim.holders` learners have followed this roster. */
   get isFollowed(): boolean {
     return this.#keeper.isFollowed;
@@ -191,7 +196,10 @@ export class Membership {
       case 'persist':
         return this.#save(effect);
       case 'speak':
-        this.#ports.log.info({ ...this.present, roster: undefined }, 'this acceptor speaks from now on');
+        this.#ports.log.info(
+          { ...this.present, roster: undefined, seal: undefined },
+          'this acceptor speaks from now on',
+        );
         return this.#ports.onSpeak();
       case 'refuse':
         this.#failAsked();
@@ -267,6 +275,12 @@ export class Membership {
         return log.warn(
           { acceptor: note.acceptor, disk: note.disk },
           `acceptor ${String(note.acceptor)} introduced itself with a disk or roster that does not belong to this cluster; it does not count`,
+        );
+      case 'unsealed':
+        return log.error(
+          { start: note.record.start, position: note.record.position },
+          `${note.who} claims that this disk was once further than it is, but this disk has not sealed that record, so it is ignored. ` +
+            'That member is faulty, or of a version that keeps no seals. If this disk was restored from a copy, stop this acceptor and replace its disk',
         );
       default:
         assertNever(note);

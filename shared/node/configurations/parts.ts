@@ -8,7 +8,7 @@ import type { Configuration } from '../../paxos/membership/configuration.ts';
 import type { RosterState } from '../../paxos/membership/introduction.ts';
 import type { ConfigurationState } from '../../paxos/membership/successor.ts';
 import type { Journal } from '../../ports/journal.ts';
-import type { Core, CorePorts } from '../acceptor/core.ts';
+import type { Core, CoreOptions, CorePorts } from '../acceptor/core.ts';
 import type { Place } from './contacts.ts';
 import type { HandOver } from './hand-over.ts';
 import type { Heir } from './heir.ts';
@@ -18,6 +18,8 @@ export interface Opened {
   readonly journal: Journal;
   readonly machine: Acceptor;
   readonly roster: RosterState;
+  /** Seals what the acceptor reports about its starts in this configuration (R5). Undefined for a disk without a key. */
+  readonly seal?: CoreOptions['seal'];
 }
 
 /** An acceptor's data folder. */

@@ -163,7 +163,7 @@ export class Acceptors {
       if (frame.welcome !== undefined) this.#onWelcome(from, frame.welcome);
       if (from.state !== 'heard' || from.start === undefined) return;
       if (frame.position > from.start.position) {
-        from.start = { ...from.start, position: frame.position };
+        from.start = { ...from.start, position: frame.position, seal: frame.seal };
         this.#ports.store.known.remember(from.id, from.start);
       }
     } catch (error) {
@@ -199,18 +199,17 @@ export class Acceptors {
     // The acceptor checks this as well, but a hello may have left before the first roster was known here.
     if (roster !== undefined && welcome.roster !== undefined && !sameDisks(roster, welcome.roster))
       return this.#ignore(from, foreignLearner(roster, welcome.roster));
-    const told: Remembered = { start: welcome.start, draw: welcome.draw, position: welcome.position };
     const before = store.known.remembered(from.id);
-    const kept = remember(before, told);
-    if (!sameStart(kept, told)) {
+    const kept = remember(before, welcome);
+    if (!sameStart(kept, welcome)) {
       // R5: an earlier start, or a disk that holds less than it once sent here. What it says counts for nothing.
-      const reason = `it is start ${String(told.start)} at journal position ${String(told.position)}, and start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
+      const reason = `it is start ${String(welcome.start)} at journal position ${String(welcome.position)}, and start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
       return this.#ignore(from, reason);
     }
     from.state = 'heard';
     from.start = kept;
     from.reason = '';
-    log.info({ acceptor: from.id, start: told.start }, 'an acceptor is heard');
+    log.info({ acceptor: from.id, start: welcome.start }, 'an acceptor is heard');
     const first = roster === undefined ? welcome.roster : undefined;
     if (first !== undefined) store.known.keepRoster(first);
     if (kept !== before || first !== undefined) {

@@ -20,6 +20,8 @@ export interface Remembered {
   readonly start: number;
   readonly draw: number;
   readonly position: number;
+  /** Proves to the acceptor that it reported these three numbers. Undefined if it does not seal. */
+  readonly seal?: number | undefined;
 }
 
 /** The data that an acceptor's disk keeps for R5. */
@@ -56,11 +58,12 @@ export interface IntroductionAnswer {
  * was reported before: the record is the evidence against that start and must be kept (R5).
  */
 export function remember(before: Remembered | undefined, told: Remembered): Remembered {
-  const { start, draw, position } = told;
-  if (before === undefined) return { start, draw, position };
-  if (sameStart(before, told)) return position > before.position ? { start, draw, position } : before;
+  const { start, draw, position, seal } = told;
+  const record = { start, draw, position, seal };
+  if (before === undefined) return record;
+  if (sameStart(before, told)) return position > before.position ? record : before;
   if (start <= before.start || position < before.position) return before;
-  return { start, draw, position };
+  return record;
 }
 
 /**

@@ -39,6 +39,8 @@ export interface RosterSettings {
   readonly disk: string;
   /** The acceptor ids of the configuration, this one included. */
   readonly acceptors: readonly number[];
+  /** Computes the seal of a record. Every copy of this disk computes the same, and nobody else can. Undefined for a disk without a key. */
+  readonly seal?: ((record: Remembered) => number) | undefined;
 }
 
 export type RosterEvent =
@@ -87,7 +89,9 @@ export type RosterNote =
   | { readonly kind: 'roster-complete'; readonly disks: Disks }
   | { readonly kind: 'start-remembered'; readonly by: number; readonly start: number }
   /** An acceptor introduced itself with a disk or a roster that does not belong here. It is ignored. */
-  | { readonly kind: 'stranger'; readonly acceptor: number; readonly disk: string };
+  | { readonly kind: 'stranger'; readonly acceptor: number; readonly disk: string }
+  /** A member's record says that this disk is older than it was, but this disk has not sealed it. It is ignored. */
+  | { readonly kind: 'unsealed'; readonly who: string; readonly record: Remembered };
 
 export type Standing =
   | { readonly kind: 'waiting'; readonly why: string }
@@ -157,6 +161,13 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     return this.#introduction(this.#position);
   }
 
+  /** What others should remember if this start reports `position`. Only after `started`. */
+  recordAt(position: number): Remembered {
+    const record = { ...this.#self(), position };
+    // A sealed record also proves that the disk held the roster.
+    return this.#durable?.roster.kind === 'none' ? record : { ...record, seal: this.#own.seal?.(record) };
+  }
+
   step(event: RosterEvent, moment: Moment): RosterEffect[] {
     if (this.#refused !== undefined) return [];
     const out: RosterEffect[] = [];
@@ -218,7 +229,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** Another acceptor introduces itself. It always gets a reply, but its message may also end this process. */
   #onAsked(asker: Introduction, token: number, out: RosterEffect[]): void {
-    const objection = asker.acceptor === this.#own.acceptor ? this.#meetNamesake(asker) : this.#learnFrom(asker, out);
+    const objection =
+      asker.acceptor === this.#own.acceptor ? this.#meetNamesake(asker, out) : this.#learnFrom(asker, out);
     if (objection === undefined) {
       this.#rememberAsker(asker);
       // R3: the reply contains only durable state, and waits for what this question has changed.
@@ -314,8 +326,9 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   }
 
   /** Another process with the same acceptor id: it uses a copy of the disk, or an empty one. The later start continues. */
-  #meetNamesake(asker: Introduction): string | undefined {
+  #meetNamesake(asker: Introduction, out: RosterEffect[]): string | undefined {
     if (asker.disk !== this.#own.disk || asker.start <= this.#self().start) return undefined;
+    if (!this.#believes('another process', asker, out)) return undefined;
     const why = `says that it is start ${String(asker.start)} of the same disk, and this is start ${String(this.#self().start)}`;
     return refusals.olderThanItWas(this.#own, 'another process', why);
   }
@@ -334,10 +347,23 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const own = { ...this.#self(), position: this.#positionAtStart };
     const isBare = this.#state().roster.kind === 'none';
     // Only starts with the roster are recorded. An earlier start had stored it, but this disk came without it.
-    if (this.#cameBare && !sameStart(own, remembered))
-      return this.#refuse(refusals.lostRoster(this.#own, who, remembered.start), out, isOfOtherDisk && isBare);
+    const hasLostRoster = this.#cameBare && !sameStart(own, remembered);
     const why = this.contradiction(own, remembered);
-    if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out);
+    if ((!hasLostRoster && why === undefined) || !this.#believes(who, remembered, out)) return;
+    if (hasLostRoster)
+      this.#refuse(refusals.lostRoster(this.#own, who, remembered.start), out, isOfOtherDisk && isBare);
+    else if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out);
+  }
+
+  /**
+   * One record is enough to end this process, so it counts only if this disk has sealed it. Until enough learners have followed the roster,
+   * every record counts: it may be about a lost disk, whose key is lost too.
+   */
+  #believes(who: string, record: Remembered, out: RosterEffect[]): boolean {
+    const { seal } = this.#own;
+    if (seal === undefined || !this.isFollowed || record.seal === seal(record)) return true;
+    out.push({ kind: 'note', note: { kind: 'unsealed', who, record } });
+    return false;
   }
 
   /** A roster that too few learners have followed may have been formed by empty disks after the loss of all, and would decide slots anew. */
@@ -412,13 +438,13 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const isOnRoster =
       roster !== undefined && roster.kind !== 'none' && roster.disks.get(asker.acceptor) === asker.disk;
     const known = isOnRoster ? this.#durable?.remembered.get(asker.acceptor) : undefined;
-    const remembered = namesake ? this.#self() : known;
+    const remembered = namesake ? this.recordAt(this.#position) : known;
     out.push({ kind: 'reply', token, answer: { introduction: this.#introduction(this.#position), remembered } });
   }
 
   #introduction(position: number): Introduction {
     const roster: Roster = this.#durable?.roster ?? { kind: 'none' };
-    return { acceptor: this.#own.acceptor, disk: this.#own.disk, roster, ...this.#self(), position };
+    return { acceptor: this.#own.acceptor, disk: this.#own.disk, roster, ...this.recordAt(position) };
   }
 
   #self(): Remembered {

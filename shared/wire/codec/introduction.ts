@@ -38,7 +38,7 @@ export function readWelcome(w: wire.Welcome): Welcome {
 }
 
 export function writeRemembered(r: Remembered): WireRemembered {
-  return { start: r.start, draw: r.draw, position: writeOrNone(r.position) };
+  return { start: r.start, draw: r.draw, position: writeOrNone(r.position), seal: r.seal };
 }
 
 export function readRemembered(r: WireRemembered, field: string): Remembered {
@@ -46,7 +46,12 @@ export function readRemembered(r: WireRemembered, field: string): Remembered {
     start: readStart(r.start, `${field}.start`),
     draw: whole(r.draw, `${field}.draw`),
     position: readOrNone(r.position, `${field}.position`),
+    seal: readSeal(r.seal, `${field}.seal`),
   };
+}
+
+export function readSeal(seal: number | undefined, field: string): number | undefined {
+  return seal === undefined ? undefined : whole(seal, field);
 }
 
 function readStart(start: number, field: string): number {
@@ -94,7 +99,7 @@ export function readIntroduceResponse(answer: IntroduceResponse): IntroductionAn
 export function encodeRosterState(state: RosterState): Buffer {
   const remembered = [...state.remembered]
     .sort(([a], [b]) => a - b)
-    .map(([acceptor, r]) => ({ acceptor, start: r.start, draw: r.draw, position: writeOrNone(r.position) }));
+    .map(([acceptor, r]) => ({ acceptor, ...writeRemembered(r) }));
   const { roster, start, isFollowed: followed = false } = state;
   const record = { state: stateOf(roster), members: writeDisks(disksOf(roster)), start, remembered, followed };
   return Buffer.from(RosterRecord.encode(record).finish());

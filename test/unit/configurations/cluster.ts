@@ -99,7 +99,12 @@ export class Cluster {
     const folder = await openFolderOf(
       disk,
       { cluster: 'c'.repeat(32), configuration, id, ...journal, machine: { graceMs: 0, ...machine } },
-      { newId: () => this.#newId(32), onOpened: NOTHING, onJournalFailed: (error) => this.ends.push(error.message) },
+      {
+        newId: () => this.#newId(32),
+        newKey: () => `key ${String(id)}`,
+        onOpened: NOTHING,
+        onJournalFailed: (error) => this.ends.push(error.message),
+      },
     );
     const first = { id: configuration, quorum: 'majority', addresses: new Map(listed.map((n) => [n, addressOf(n)])) };
     const options = { id, first, incarnation: this.#newId(16), replaceAfterMs, queueBytesMax: Infinity, holders: 2 };

@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { sealOf } from '../../../services/acceptor/seal.ts';
 import type {
   Disks,
   Introduction,
@@ -39,8 +40,9 @@ class Bench {
   now = 1_000;
   effects: RosterEffect[] = [];
 
-  constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3]) {
-    this.keeper = new RosterKeeper({ acceptor, disk, acceptors });
+  constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3], key?: string) {
+    const seal = key === undefined ? undefined : (record: Remembered): number => sealOf(key, 1, record);
+    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal });
   }
 
   feed(event: RosterEvent): this {
@@ -359,5 +361,56 @@ describe('what is remembered of an acceptor', () => {
     expect(contradiction({ start: 4, draw: 2, position: 99 }, before)).toBeDefined();
     expect(contradiction({ start: 4, draw: 2, position: 100 }, before)).toBeUndefined();
     expect(contradiction({ start: 3, draw: 1, position: 0 }, before)).toBeUndefined();
+  });
+});
+
+describe('a record against a disk with a key', () => {
+  const FOLLOWED: RosterState = { ...stored(COMPLETE), isFollowed: true };
+  const LATER = { start: 6, draw: 1, position: 60 };
+  const keyed = (state = FOLLOWED): Bench => new Bench(1, 'd1', [1, 2, 3], 'key').start(state);
+  const sealed = (record: Remembered, key = 'key', configuration = 1): Remembered => ({
+    ...record,
+    seal: sealOf(key, configuration, record),
+  });
+  /** The standing after a learner, an acceptor or a process with its own id has shown the record. */
+  const standings = (remembered: Remembered, state?: RosterState): string[] =>
+    [
+      keyed(state).feed({ kind: 'learner-remembers', learner: 'l1', remembered }),
+      keyed(state).answer(2, COMPLETE, remembered),
+      keyed(state).feed({ kind: 'asked', introduction: intro(1, COMPLETE, remembered), token: 1 }),
+    ].map(({ keeper }) => keeper.standing.kind);
+
+  test.each([
+    ['has no seal', LATER],
+    ['has the seal of an earlier start', { ...sealed({ ...LATER, start: 4 }), start: 6 }],
+    ['has the seal of an earlier position', { ...sealed({ start: 4, draw: 1, position: 50 }), position: 51 }],
+    ['has the seal of another disk', sealed(LATER, 'other key')],
+    ['is from another configuration', sealed(LATER, 'key', 2)],
+  ])('stops nobody if it %s', (_, remembered) => {
+    expect(standings(remembered)).toEqual(['waiting', 'waiting', 'waiting']);
+  });
+
+  test('stops the acceptor if a later state of the disk has sealed it (the control)', () => {
+    const [ask] = keyed({ ...FOLLOWED, start: 5 }).of('ask');
+    expect(standings(remember(undefined, ask!.introduction))).toEqual(['refused', 'refused', 'refused']);
+  });
+
+  test('needs no seal until enough learners have followed: it may be about a lost disk', () => {
+    expect(standings(LATER, stored(COMPLETE))).toEqual(['refused', 'refused', 'refused']);
+  });
+
+  test('that is ignored is reported, and its owner is no witness', () => {
+    const a = keyed().answer(2, COMPLETE, LATER);
+    expect(a.of('note')).toEqual([{ kind: 'note', note: { kind: 'unsealed', who: 'acceptor 2', record: LATER } }]);
+    expect(a.after(OBJECTION_MS).speaks).toBe(false);
+    expect(a.answer(3, COMPLETE, a.mine()).speaks).toBe(true);
+  });
+
+  test('cannot be made of a start without the roster, which seals nothing', () => {
+    expect(
+      keyed(EMPTY_ROSTER_STATE)
+        .of('ask')
+        .map(({ introduction }) => introduction.seal),
+    ).toEqual([undefined, undefined]);
   });
 });

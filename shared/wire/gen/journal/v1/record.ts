@@ -168,7 +168,11 @@ export interface RememberedAcceptor {
   start: number;
   draw: number;
   /** Absent: no position was received. */
-  position?: number | undefined;
+  position?:
+    | number
+    | undefined;
+  /** As synod.v1.Remembered.seal. */
+  seal?: number | undefined;
 }
 
 /** What an acceptor stores about configurations (R17), once a change has been proposed. */
@@ -1177,7 +1181,7 @@ export const RosterMember: MessageFns<RosterMember> = {
 };
 
 function createBaseRememberedAcceptor(): RememberedAcceptor {
-  return { acceptor: 0, start: 0, draw: 0, position: undefined };
+  return { acceptor: 0, start: 0, draw: 0, position: undefined, seal: undefined };
 }
 
 export const RememberedAcceptor: MessageFns<RememberedAcceptor> = {
@@ -1193,6 +1197,9 @@ export const RememberedAcceptor: MessageFns<RememberedAcceptor> = {
     }
     if (message.position !== undefined) {
       writer.uint32(32).uint64(message.position);
+    }
+    if (message.seal !== undefined) {
+      writer.uint32(40).uint64(message.seal);
     }
     return writer;
   },
@@ -1240,6 +1247,14 @@ export const RememberedAcceptor: MessageFns<RememberedAcceptor> = {
             }
 
             message.position = longToNumber(reader.uint64());
+            continue;
+          }
+          case 5: {
+            if (tag !== 40) {
+              break;
+            }
+
+            message.seal = longToNumber(reader.uint64());
             continue;
           }
         }

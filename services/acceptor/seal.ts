@@ -1,0 +1,15 @@
+/**
+ * Seals let an acceptor tell its own words from invented ones (R5). It seals each start and journal position that it reports, and others
+ * keep the seal with their record. The key is in the stamp of the disk, so an older copy of the disk can check what was sealed after it.
+ */
+import { createHmac } from 'node:crypto';
+import type { Remembered } from '../../shared/paxos/membership/introduction.ts';
+
+/** The most that a number holds in whole bytes. Each guess costs a call. */
+const SEAL_BYTES = 6;
+
+/** The first 48 bits of HMAC-SHA-256 (RFC 2104). `configuration`: its number, because starts are counted anew in each. */
+export function sealOf(key: string, configuration: number, { start, draw, position }: Remembered): number {
+  const words = [configuration, start, draw, position].join(' ');
+  return createHmac('sha256', key).update(words).digest().readUIntBE(0, SEAL_BYTES);
+}
