@@ -37,6 +37,7 @@ import { decidersOf, refusals, suffices, waitAnswers, waitReady } from './ready.
 import type { Deciders } from './ready.ts';
 import { RoleProcess } from './role-process.ts';
 import type { RoleCommand } from './role-process.ts';
+import { outliveErrors, stopRequest } from './signals.ts';
 
 export type { Member, Role, Shape } from './layout.ts';
 export type { RoleCommand } from './role-process.ts';
@@ -265,10 +266,13 @@ class LocalCluster implements Cluster {
   async #watch(): Promise<void> {
     // An acceptor becomes a spare when it starts, or when the configuration changes.
     const asked = new Map<number, string>();
+    let trouble = '';
     for (;;) {
       await sleep(WATCH_MS, undefined, { ref: false });
       if (this.#stopping !== undefined) return;
-      await this.#followFolders();
+      const before = trouble;
+      trouble = await this.#followFolders().then(() => '', messageOf);
+      if (trouble !== '' && trouble !== before) this.#say(`The acceptors' folders cannot be read: ${trouble}. The cluster goes on.`);
       for (const each of this.#processes.filter(({ member }) => member.role === 'acceptor')) {
         const state = `${String(each.pid)} ${this.#deciders.ids.join()}`;
         if (asked.get(each.member.id) !== state && (await this.#tell(each))) asked.set(each.member.id, state);
@@ -489,6 +493,7 @@ export async function main(argv: readonly string[]): Promise<void> {
     served = options.noConsole === true ? undefined : new LocalConsole({ ...options, say });
     const own = { laggardsMsMax: LAGGARDS_MS, watches: true, say, signal: abort.signal };
     cluster = await startCluster({ ...options, ...own, onStarting: (starting) => served?.start(starting) });
+    outliveErrors();
     for (const line of readyLines(cluster, options, await served?.address())) say(line);
   } catch (error) {
     await served?.stop();
@@ -502,29 +507,6 @@ export async function main(argv: readonly string[]): Promise<void> {
   await cluster.stop();
   say('Stopped. The data is kept.');
   process.exit(refusal === undefined ? EXIT.ok : EXIT.failed);
-}
-
-/**
- * Resolves when the cluster must stop: at the first SIGINT or SIGTERM, or when npm is gone. Later signals have no effect, because every
- * wait during a stop is limited.
- */
-export function stopRequest(abort: AbortController): Promise<undefined> {
-  return new Promise((resolve) => {
-    const stop = (): void => {
-      abort.abort();
-      resolve(undefined);
-    };
-    for (const signal of ['SIGINT', 'SIGTERM'] as const) process.on(signal, stop);
-    // Else Node opens its debugger.
-    process.on('SIGUSR1', () => undefined);
-    // npm signals the shell between it and this process; the shell dies without passing the signal on. The only trace of that is a
-    // changed parent process.
-    const parent = process.ppid;
-    if (process.env['npm_lifecycle_event'] !== undefined)
-      setInterval(() => {
-        if (process.ppid !== parent) stop();
-      }, 200).unref();
-  });
 }
 
 const startFlags = z

@@ -12,7 +12,7 @@ import { makeFolder } from '../../shared/platform/make-folder.ts';
 import { writeWhole } from '../../shared/platform/whole-file.ts';
 import { prometheusConfig } from '../monitoring/prometheus/config.ts';
 import { filesFor } from './certificates.ts';
-import { stopRequest } from './cluster.ts';
+import { stopRequest } from './signals.ts';
 import { portBase, readFlags } from './flags.ts';
 import { httpOf, isFree } from './layout.ts';
 import { HOW_TO_GET, findProgram, startPrometheus } from './prometheus.ts';

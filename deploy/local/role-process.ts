@@ -2,16 +2,18 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, constants, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import { readFile } from 'node:fs/promises';
 import { get } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
 import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
+import { z } from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
 import { spareKind } from '../../shared/paxos/membership/refusals.ts';
 import { fullText, spaceIn } from '../../shared/platform/disk-error.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
-import { readWhole } from '../../shared/platform/whole-file.ts';
+import { requireFile } from '../../shared/platform/whole-file.ts';
 import type { Member, Role } from './layout.ts';
 
 /** The command of a member, and its first arguments. */
@@ -206,8 +208,15 @@ export class RoleProcess {
   /** Undefined if the role says that it is ready, otherwise what is missing. */
   whyNotReady(): Promise<string | undefined> {
     if (this.#child === undefined) return Promise.resolve(this.#lastEnd);
+    return this.#askWhyNotReady().catch(messageOf);
+  }
+
+  /** Rejects if the authorities cannot be read. */
+  async #askWhyNotReady(): Promise<string | undefined> {
+    const file = this.#options.ca;
+    if (file !== undefined) requireFile(file);
+    const ca = file === undefined ? undefined : await readFile(file);
     return new Promise((resolve) => {
-      const { ca } = this.#options;
       const options = { agent: false, timeout: 2_000 } as const;
       const onResponse = (response: IncomingMessage): void => {
         let body = '';
@@ -228,7 +237,7 @@ export class RoleProcess {
       const request =
         ca === undefined
           ? get(`http://${this.member.http}/readyz`, options, onResponse)
-          : getSecurely(`https://${this.member.http}/readyz`, { ...options, ca: readWhole(ca) }, onResponse);
+          : getSecurely(`https://${this.member.http}/readyz`, { ...options, ca }, onResponse);
       request.on('timeout', () => request.destroy(new Error('no answer within 2000 ms')));
       request.on('error', (error: NodeJS.ErrnoException) => {
         resolve(error.code === 'ECONNREFUSED' ? 'is starting' : messageOf(error));
@@ -277,13 +286,15 @@ export function openLog(file: string): number | undefined {
 }
 
 /**
- * The last output of a process: its last lines of text, or its newest error if it wrote only JSON. If there is none, says that the disk
- * is full if that is the case.
+ * The last output of a process: its last lines of text, or else its newest error. What came before a fatal error is left out. If there is
+ * nothing, says that the disk is full if that is the case.
  */
 export function lastWords(file: string, begin: number): string {
-  const lines = readEnd(file, begin)
+  const all = readEnd(file, begin)
     .split('\n')
     .filter((line) => line.trim() !== '');
+  const fatal = all.findLastIndex((line) => parseLine(line)?.level === 'fatal');
+  const lines = all.slice(Math.max(0, fatal));
   const plain = lines.filter((line) => !line.startsWith('{'));
   // For an uncaught exception, the line with the error; otherwise all lines.
   const thrown = plain.find((line) => /^\w*Error\b/.test(line));
@@ -321,10 +332,12 @@ function readEnd(file: string, begin: number): string {
   }
 }
 
-/** The fields of a JSON line; undefined if it is incomplete. */
-function parseLine(line: string): { readonly level: string; readonly msg: string } | undefined {
+const LOG_LINE = z.object({ level: z.string(), msg: z.string() });
+
+/** The fields of a line that a role has logged. Undefined for any other line: a module writes to the same file, in any form. */
+function parseLine(line: string): z.output<typeof LOG_LINE> | undefined {
   try {
-    return JSON.parse(line) as { level: string; msg: string };
+    return LOG_LINE.safeParse(JSON.parse(line)).data;
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;

@@ -1,0 +1,45 @@
+/** What ends a supervisor, and what does not. All its roles end with it, so it must outlive whatever they outlive. */
+import type { EventEmitter } from 'node:events';
+import { isatty } from 'node:tty';
+import { inspect } from 'node:util';
+import { standardError } from '../../shared/platform/telemetry/output.ts';
+
+/**
+ * Resolves when the cluster must stop: at the first SIGINT or SIGTERM, when its terminal closes, or when npm is gone. Later signals have no
+ * effect, because every wait during a stop is limited.
+ */
+export function stopRequest(
+  abort: AbortController,
+  signals: EventEmitter = process,
+  hasTerminal = [0, 1, 2].some(isatty),
+): Promise<undefined> {
+  return new Promise((resolve) => {
+    const stop = (): void => {
+      abort.abort();
+      resolve(undefined);
+    };
+    const ignore = (): void => undefined;
+    for (const signal of ['SIGINT', 'SIGTERM']) signals.on(signal, stop);
+    // Without listeners, Node opens its debugger on the first and ends on the others, also under nohup.
+    for (const signal of ['SIGUSR1', 'SIGUSR2']) signals.on(signal, ignore);
+    signals.on('SIGHUP', hasTerminal ? stop : ignore);
+    // npm signals the shell between it and this process; the shell dies without passing the signal on. The only trace of that is a
+    // changed parent process.
+    const parent = process.ppid;
+    if (process.env['npm_lifecycle_event'] !== undefined)
+      setInterval(() => {
+        if (process.ppid !== parent) stop();
+      }, 200).unref();
+  });
+}
+
+/** Reports errors that nobody caught, and goes on. A supervisor holds no data that they could damage. */
+export function outliveErrors(
+  signals: EventEmitter = process,
+  write = (text: string): void => void standardError().write(text),
+): void {
+  for (const event of ['uncaughtException', 'unhandledRejection'])
+    signals.on(event, (error: unknown) => {
+      write(`The supervisor has a bug; please report it. The cluster goes on.\n${inspect(error)}\n`);
+    });
+}

@@ -1,0 +1,52 @@
+/** Goal: what a role outlives does not end its supervisor, which would take all roles with it. */
+import { EventEmitter } from 'node:events';
+import { mkdtempSync, rmSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { expect, test } from '@jest/globals';
+import { memberOf } from '../../../deploy/local/layout.ts';
+import { RoleProcess } from '../../../deploy/local/role-process.ts';
+import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
+
+test.each([
+  ['SIGHUP', false, false],
+  ['SIGUSR1', false, false],
+  ['SIGUSR2', true, false],
+  ['SIGHUP', true, true],
+  ['SIGTERM', false, true],
+])('%s is heard; with a terminal: %s; it stops the cluster: %s', (signal, hasTerminal, stops) => {
+  const [abort, signals] = [new AbortController(), new EventEmitter()];
+  void stopRequest(abort, signals, hasTerminal);
+  expect(signals.emit(signal)).toBe(true);
+  expect(abort.signal.aborted).toBe(stops);
+});
+
+test.each(['uncaughtException', 'unhandledRejection'])('an %s is reported', (event) => {
+  const signals = new EventEmitter();
+  const written: string[] = [];
+  outliveErrors(signals, (text) => void written.push(text));
+  signals.emit(event, new TypeError('a mistake'));
+  expect(written).toEqual([expect.stringMatching(/The cluster goes on\.\nTypeError: a mistake/)]);
+});
+
+test('authorities that cannot be read are the reason why a role is not known to be ready', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
+  const role = new RoleProcess({
+    member: memberOf('acceptor', 1, 7000, folder),
+    command: () => ({ command: 'cat', arguments: [] }),
+    arguments: [],
+    env: {},
+    ca: join(folder, 'ca.crt'),
+    restart: false,
+    logFolder: folder,
+    say: () => undefined,
+    onRefused: () => undefined,
+  });
+  role.start();
+  try {
+    await expect(role.whyNotReady()).resolves.toMatch(/ENOENT.*ca\.crt/);
+  } finally {
+    await role.stop(60_000);
+    rmSync(folder, { recursive: true });
+  }
+});
