@@ -273,7 +273,10 @@ spec:
     matchLabels:
       app.kubernetes.io/name: synod-scaler
   strategy:
-    type: Recreate
+    rollingUpdate:
+      maxSurge: 0
+      maxUnavailable: 1
+    type: RollingUpdate
   template:
     metadata:
       labels:

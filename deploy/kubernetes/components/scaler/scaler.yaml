@@ -95,9 +95,12 @@ metadata:
     app.kubernetes.io/name: synod-scaler
 spec:
   replicas: 1
-  # Two of them could each let an acceptor go at the same moment.
+  # No surge: two of them could each let an acceptor go at the same moment. Recreate would wait for ever for a pod on a node that is gone.
   strategy:
-    type: Recreate
+    type: RollingUpdate
+    rollingUpdate:
+      maxSurge: 0
+      maxUnavailable: 1
   selector:
     matchLabels:
       app.kubernetes.io/name: synod-scaler
