@@ -1,6 +1,6 @@
 /** The rows of one log's state machine: in the learner's store, with a fingerprint that every command updates (R16). */
 import { after, briefCopy, copyOf, textOfBytes } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
+import { SynodError, messageOf } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import { bytesOfMachine, KEY_BYTES_MAX } from '../machine/state-machine.ts';
@@ -208,7 +208,7 @@ class Draft implements WritableRows {
       const result = run();
       if (this.#damage === undefined) return result;
     } catch (error) {
-      if (this.#damage === undefined) throw error;
+      if (this.#damage === undefined) throw asError(error);
     } finally {
       this.#isLent = false;
       for (const rows of this.#open) rows.return?.();
@@ -301,4 +301,14 @@ export function describeKey(key: Uint8Array): string {
   const text = decodeText(key);
   if (/^[\x20-\x7e]+$/.test(text)) return JSON.stringify(text);
   return `0x${[...key].map((byte) => byte.toString(16).padStart(2, '0')).join('')}`;
+}
+
+/** A module may throw anything, even a value that throws when it is looked at, such as a revoked proxy. */
+function asError(thrown: unknown): Error {
+  try {
+    if (thrown instanceof Error) return thrown;
+  } catch {
+    // It gets a text below.
+  }
+  return new Error(messageOf(thrown));
 }

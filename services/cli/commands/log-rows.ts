@@ -1,4 +1,5 @@
 /** Logs as a table. */
+import type { Member } from '../../../shared/view/gather.ts';
 import { STOPPED } from '../../../shared/view/log-rows.ts';
 import type { LogRow } from '../../../shared/view/log-rows.ts';
 import { countText, showName } from '../../../shared/view/text.ts';
@@ -9,7 +10,17 @@ export function printLogs(sheet: Sheet, rows: readonly LogRow[]): void {
   sheet.table(head, rows.map(shownLog), { long: 'log' });
 }
 
-/** `3 logs: 2 with a leader, none stopped`. `isCut`: there may be more logs than these. */
+/** A line about logs that learners have stopped and that are not among `rows`; undefined if there are none. */
+export function stoppedUnseen(rows: readonly LogRow[], members: readonly Member[]): string | undefined {
+  const shown = new Set(rows.map(({ log }) => log));
+  const stopped = members.flatMap(({ said }) => (typeof said !== 'string' && said.role === 'learner' ? said.status.stopped : []));
+  const [first, ...others] = new Set(stopped.flatMap(({ log }) => (shown.has(log) ? [] : log)));
+  if (first === undefined) return undefined;
+  const more = others.length > 0 ? ' and others' : '';
+  return `${STOPPED}: ${showName(first)}${more}, not shown here; see --all, --limit or --log`;
+}
+
+/** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these. */
 export function logsSummary(rows: readonly LogRow[], isCut = false): string {
   const all = `${countText(rows.length, 'log')}${isCut ? ' shown' : ''}`;
   const stopped = rows.filter(({ notes }) => notes.some((note) => note.startsWith(STOPPED)));

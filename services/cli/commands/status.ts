@@ -20,7 +20,7 @@ import type { Member, Said } from '../../../shared/view/gather.ts';
 import { isHeard } from '../../../shared/view/hearing.ts';
 import { laterOf, numberOf, waitingSpares } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
-import { logsSummary, printLogs } from './log-rows.ts';
+import { logsSummary, printLogs, stoppedUnseen } from './log-rows.ts';
 import { spareAdvice, spareNote } from './spares.ts';
 
 export interface StatusOptions extends CommonOptions {
@@ -105,8 +105,11 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
     // Logs still show their leaders while nothing can be chosen.
     const { canDecide, summary } = decidingOf(members, context.endpoints.notFound);
     if (canDecide === false) sheet.say(summary);
-    sheet.say(rows.length === 0 ? noLogs(undefined) : logsSummary(rows, isCut));
+    const unseen = stoppedUnseen(rows, members);
+    if (unseen !== undefined) sheet.say(unseen);
+    else if (rows.length === 0) sheet.say(noLogs(undefined));
     if (rows.length > 0) {
+      sheet.say(logsSummary(rows, isCut || unseen !== undefined));
       sheet.say('');
       printLogs(sheet, rows);
     }

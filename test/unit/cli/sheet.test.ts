@@ -1,6 +1,7 @@
 /** Goal: what people read fits their terminal, loses nothing, and has colours only where they are wanted. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { logsSummary } from '../../../services/cli/commands/log-rows.ts';
+import { logsSummary, stoppedUnseen } from '../../../services/cli/commands/log-rows.ts';
+import type { Member } from '../../../shared/view/gather.ts';
 import type { LogRow } from '../../../shared/view/log-rows.ts';
 import { processIo } from '../../../services/cli/io.ts';
 import { Sheet, painted } from '../../../services/cli/sheet.ts';
@@ -61,4 +62,12 @@ test('the first line of logs names a log that is stopped', () => {
   const row = (log: string, ...notes: string[]) => ({ log, state: 'led', notes }) as unknown as LogRow;
   expect(logsSummary([row('a'), row('b', 'kept: 3 slots')])).toBe('2 logs: 2 with a leader, none stopped');
   expect(logsSummary([row('a'), row('b', 'STOPPED at learner 1: x')])).toMatch(/^STOPPED: 1 of 2 logs \(b\)/);
+});
+
+test('a stopped log that is not among the rows is named too', () => {
+  const learner = (...logs: string[]) =>
+    ({ said: { role: 'learner', status: { stopped: logs.map((log) => ({ log })) } } }) as unknown as Member;
+  const rows = [{ log: 'a' }] as LogRow[];
+  expect(stoppedUnseen(rows, [learner('a'), learner()])).toBeUndefined();
+  expect(stoppedUnseen(rows, [learner('a', 'z'), learner('z')])).toMatch(/^STOPPED: z, not shown here; see --all/);
 });

@@ -168,6 +168,20 @@ describe('a log with a state machine', () => {
     expect(everything(store)).toMatchObject({ counters: [{ name: 'y', value: 1 }] });
   });
 
+  test('is not taken for damaged when a command throws what cannot be looked at', async () => {
+    const { proxy, revoke } = Proxy.revocable(new Error(), {});
+    revoke();
+    const apply = (): never => {
+      throw proxy;
+    };
+    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => ({ ...failing, apply }) });
+    await applyAll(
+      store,
+      batchesOf('failing', logOf([add('x')]), () => 9),
+    );
+    expect([...store.stopped()]).toMatchObject([{ log: 'failing', slot: 1, isDamaged: false }]);
+  });
+
   test('stops alone when a command throws, and keeps nothing of it', async () => {
     const store = await openWith(new MemoryDisk());
     await applyAll(
