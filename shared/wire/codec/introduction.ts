@@ -46,12 +46,12 @@ export function readRemembered(r: WireRemembered, field: string): Remembered {
     start: readStart(r.start, `${field}.start`),
     draw: whole(r.draw, `${field}.draw`),
     position: readOrNone(r.position, `${field}.position`),
-    seal: readSeal(r.seal, `${field}.seal`),
+    ...readSeal(r, `${field}.seal`),
   };
 }
 
-export function readSeal(seal: number | undefined, field: string): number | undefined {
-  return seal === undefined ? undefined : whole(seal, field);
+export function readSeal({ seal }: Pick<Remembered, 'seal'>, field: string): Pick<Remembered, 'seal'> {
+  return seal === undefined ? {} : { seal: whole(seal, field) };
 }
 
 function readStart(start: number, field: string): number {

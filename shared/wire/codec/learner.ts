@@ -167,7 +167,7 @@ export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
   return {
     welcome: frame.welcome === undefined ? undefined : readWelcome(frame.welcome),
     position: readOrNone(frame.position, 'position'),
-    seal: readSeal(frame.seal, 'seal'),
+    ...readSeal(frame, 'seal'),
     messages: frame.messages.map(readToLearner),
     ...readNotice(frame.configuration),
     ...readPulse(frame),
