@@ -13,6 +13,8 @@ import { readFolder } from '../../shared/platform/disk.ts';
 import { DEFAULT_PORT_BASE, memberOf } from './layout.ts';
 import type { Member } from './layout.ts';
 
+export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [] };
+
 export interface OnDisk {
   /** The newest configuration that an acceptor has stored; undefined while that is the first. */
   readonly later: Configuration | undefined;
@@ -20,9 +22,9 @@ export interface OnDisk {
   readonly ids: readonly number[];
 }
 
-/** Never fails: an acceptor says by itself what is wrong with its folder. */
+/** Rejects if `data` cannot be listed. An acceptor says by itself what is wrong with its own folder. */
 export async function acceptorsIn(data: string): Promise<OnDisk> {
-  const names = await readdir(data).catch(() => []);
+  const names = await readdir(data);
   const folders = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
   const states = await Promise.all(
     folders.map((id) => readConfigurations(readFolder(join(data, `acceptor-${String(id)}`))).catch(() => undefined)),

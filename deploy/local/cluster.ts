@@ -14,7 +14,7 @@ import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { duration, durationText, integer, optional, text, yesNo } from '../../shared/platform/config/values.ts';
 import { standardError, standardOutput } from '../../shared/platform/telemetry/output.ts';
 import { IS_INSTALLED, LOOKED_AT, START_WITH } from '../../shared/client/local-ports.ts';
-import { acceptorsIn, checkPortBase, spareLine } from './acceptors.ts';
+import { NONE_ON_DISK, acceptorsIn, checkPortBase, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, exportLine, filesFor, tlsVariables } from './certificates.ts';
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
@@ -145,6 +145,7 @@ const READY_MS = 300_000;
 const STOP_MS = 10_000;
 /** How often folders and spares are looked at. Milliseconds. */
 const WATCH_MS = 250;
+const AGAIN_MS = 2_000;
 
 class LocalCluster implements Cluster {
   readonly id: string;
@@ -163,8 +164,8 @@ class LocalCluster implements Cluster {
   #stopping: Promise<void> | undefined;
   /** Of each acceptor: the last line that people were told of it as a spare. */
   readonly #told = new Map<number, string>();
-  /** Further acceptors that could not be started. They are tried again when their folders are made anew. */
-  #failed: readonly number[] = [];
+  /** Further acceptors that could not be started, and for each, when it is tried again. */
+  readonly #failed = new Map<number, number>();
 
   constructor(options: ClusterOptions, shape: Shape, first: Deciders, place: Place) {
     this.id = place.folder.cluster;
@@ -272,7 +273,8 @@ class LocalCluster implements Cluster {
       if (this.#stopping !== undefined) return;
       const before = trouble;
       trouble = await this.#followFolders().then(() => '', messageOf);
-      if (trouble !== '' && trouble !== before) this.#say(`The acceptors' folders cannot be read: ${trouble}. The cluster goes on.`);
+      if (trouble !== '' && trouble !== before)
+        this.#say(`The acceptors' folders cannot be read: ${trouble}. The cluster goes on.`);
       for (const each of this.#processes.filter(({ member }) => member.role === 'acceptor')) {
         const state = `${String(each.pid)} ${this.#deciders.ids.join()}`;
         if (asked.get(each.member.id) !== state && (await this.#tell(each))) asked.set(each.member.id, state);
@@ -285,15 +287,19 @@ class LocalCluster implements Cluster {
     const running = this.members.flatMap(({ role, id }) =>
       role === 'acceptor' && id > this.#shape.acceptors ? id : [],
     );
-    this.#failed = this.#failed.filter((id) => ids.includes(id));
-    for (const id of running.filter((each) => !ids.includes(each))) {
+    for (const id of this.#failed.keys()) if (!ids.includes(id) || running.includes(id)) this.#failed.delete(id);
+    // The configuration that was read last counts, also if no folder can be read now.
+    for (const id of running.filter((each) => !ids.includes(each) && !this.#deciders.ids.includes(each))) {
       await this.#stopAcceptor(id);
       this.#say(`acceptor ${String(id)} is stopped: it is no member, and its folder is gone.`);
     }
-    for (const id of ids.filter((each) => !running.includes(each) && !this.#failed.includes(each)))
+    for (const id of ids.filter(
+      (each) => !running.includes(each) && (this.#failed.get(each) ?? 0) <= performance.now(),
+    ))
       await this.#startAcceptor(id).catch((error: unknown) => {
-        this.#failed = [...this.#failed, id];
-        this.#say(`acceptor ${String(id)} cannot be started: ${messageOf(error)}`);
+        if (!this.#failed.has(id))
+          this.#say(`acceptor ${String(id)} cannot be started, and is tried again: ${messageOf(error)}`);
+        this.#failed.set(id, performance.now() + AGAIN_MS);
       });
   }
 
@@ -375,7 +381,8 @@ async function claimPlace(options: ClusterOptions, shape: Shape): Promise<Place>
   refuseRunning(options.data);
   const claim = await claimPorts(options.portBase ?? 7000, shape);
   try {
-    const onDisk = await acceptorsIn(options.data);
+    // The folder may be new; what else is wrong with it is said when it is claimed.
+    const onDisk = await acceptorsIn(options.data).catch(() => NONE_ON_DISK);
     checkPortBase(onDisk, shape.acceptors, claim.base, options.data);
     const further = onDisk.ids.flatMap((id) =>
       id > shape.acceptors ? memberOf('acceptor', id, claim.base, options.data) : [],

@@ -4,6 +4,10 @@ import { isatty } from 'node:tty';
 import { inspect } from 'node:util';
 import { standardError } from '../../shared/platform/telemetry/output.ts';
 
+/** How often the parent process is looked at, and how long after a SIGHUP its end is taken for the result of that. Milliseconds. */
+const LOOK_MS = 200;
+const HANG_UP_MS = 10_000;
+
 /**
  * Resolves when the cluster must stop: at the first SIGINT or SIGTERM, when its terminal closes, or when npm is gone. Later signals have no
  * effect, because every wait during a stop is limited.
@@ -22,14 +26,18 @@ export function stopRequest(
     for (const signal of ['SIGINT', 'SIGTERM']) signals.on(signal, stop);
     // Without listeners, Node opens its debugger on the first and ends on the others, also under nohup.
     for (const signal of ['SIGUSR1', 'SIGUSR2']) signals.on(signal, ignore);
-    signals.on('SIGHUP', hasTerminal ? stop : ignore);
+    let hungUpAt = -Infinity;
+    signals.on('SIGHUP', hasTerminal ? stop : () => (hungUpAt = performance.now()));
     // npm signals the shell between it and this process; the shell dies without passing the signal on. The only trace of that is a
     // changed parent process.
+    if (process.env['npm_lifecycle_event'] === undefined) return;
     const parent = process.ppid;
-    if (process.env['npm_lifecycle_event'] !== undefined)
-      setInterval(() => {
-        if (process.ppid !== parent) stop();
-      }, 200).unref();
+    const timer = setInterval(() => {
+      if (process.ppid === parent) return;
+      clearInterval(timer);
+      // npm ends on SIGHUP even under nohup, and that is no request to stop. The signal may reach this process a moment later.
+      setTimeout(() => performance.now() - hungUpAt > HANG_UP_MS && stop(), LOOK_MS).unref();
+    }, LOOK_MS).unref();
   });
 }
 

@@ -41,13 +41,14 @@ test('a pipe in the place of a log is not waited for', () => {
   expect(lastWords(file, 0)).toBe('');
 });
 
-test.each(['{"level":"error","message":"of a module"}', '{"level":"error","msg":{"a":1}}', '{"level":"fatal","msg":null}'])(
-  'a line in another form is passed over: %s',
-  (line) => {
-    appendFileSync(file, `${line}\n`);
-    expect(lastWords(file, 0)).toBe('the reason of an earlier end');
-  },
-);
+test.each([
+  '{"level":"error","message":"of a module"}',
+  '{"level":"error","msg":{"a":1}}',
+  '{"level":"fatal","msg":null}',
+])('a line in another form is passed over: %s', (line) => {
+  appendFileSync(file, `${line}\n`);
+  expect(lastWords(file, 0)).toBe('the reason of an earlier end');
+});
 
 test('text from before a fatal error does not hide it; text after it does', () => {
   appendFileSync(file, `a module is loaded\n${fatal('the disk is another')}`);

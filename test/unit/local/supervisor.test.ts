@@ -4,6 +4,7 @@ import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
+import { acceptorsIn } from '../../../deploy/local/acceptors.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
@@ -49,4 +50,8 @@ test('authorities that cannot be read are the reason why a role is not known to 
     await role.stop(60_000);
     rmSync(folder, { recursive: true });
   }
+});
+
+test('a folder that cannot be listed is an error, not a folder without acceptors', async () => {
+  await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'))).rejects.toMatchObject({ code: 'ENOENT' });
 });
