@@ -39,7 +39,10 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
   const found = await Promise.all(
     unasked.map(({ acceptor: id, address }) => ask({ role: 'acceptor', id, address, listening: true }, wanted, brief)),
   );
-  const all = [...asked, ...found.filter(({ said }) => typeof said !== 'string')];
+  const answered = found.filter(({ said }) => typeof said !== 'string');
+  // One process can have two addresses, such as a name and its IP address. The one in the configuration counts.
+  const disks = new Set(answered.flatMap((member) => diskOf(member) ?? []));
+  const all = [...asked.filter((member) => !disks.has(diskOf(member) ?? '')), ...answered];
   return withConfigured(
     all.map((member) => marked(member, later)),
     endpoints,
@@ -61,6 +64,11 @@ export async function withPresentAcceptors<R extends Reach>(reach: R, { spares }
     .map(({ place, id, spare }) => ({ ...place, id, listening: place.listening && (spares || spare === undefined) }));
   const all = [...acceptors, ...places.filter(({ role }) => role !== 'acceptor')];
   return { ...reach, endpoints: new Endpoints(all, source, notFound, portBase) };
+}
+
+function diskOf({ said }: Member): string | undefined {
+  const disk = typeof said !== 'string' && said.role === 'acceptor' ? said.status.introduction?.disk : undefined;
+  return disk === undefined ? undefined : Buffer.from(disk).toString('hex');
 }
 
 function isMember({ place, id, said, spare }: Member, acceptor: number): boolean {
