@@ -90,9 +90,14 @@ export interface IntakePorts {
   readonly pacing?: Pacing | undefined;
 }
 
+/** A proposal that may take longer ends when its caller has gone. Shorter ones are not worth the work. Milliseconds. */
+const LONG_MS = 30_000;
+
 export class Intake {
   readonly #ports: IntakePorts;
   readonly #callers = new BusyMap<Caller>();
+  /** The origins of long proposals that the machine has, by token. */
+  readonly #long = new Map<number, Origin>();
   #next = 1;
 
   constructor(ports: IntakePorts) {
@@ -137,6 +142,7 @@ export class Intake {
     const { log, entry, protocol, retry, decree = protocol === 'basic', progress = false } = demand;
     const stopped = this.#ports.stoppedBecause(log);
     const caller = demand.origin?.source;
+    if (timeoutMs > LONG_MS && demand.origin !== undefined) this.#long.set(token, demand.origin);
     this.#ports.post({
       kind: 'propose',
       token,
@@ -150,6 +156,14 @@ export class Intake {
       stopped,
       caller,
     });
+  }
+
+  /** Call it regularly. In a log that does not go on, a caller that has gone would otherwise hold its room for up to 24 days. */
+  tick(): void {
+    for (const [token, { isCancelled }] of this.#long) {
+      if (isCancelled) this.#ports.post({ kind: 'cancel', token });
+      if (isCancelled || !this.#callers.has(token)) this.#long.delete(token);
+    }
   }
 
   /** The same as a promise. */

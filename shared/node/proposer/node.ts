@@ -108,6 +108,7 @@ export class ProposerNode {
   start(): void {
     this.#stopTicks = everyMs(this.#ports.clock, TICK_MS, () => {
       this.#adjustLimits();
+      this.intake.tick();
       this.post({ kind: 'tick' });
       this.ownSessions.tick();
       this.#pacing?.tick(this.#added.lateMs > 0);

@@ -16,7 +16,7 @@ export interface Outgoing {
  * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would keep its copy until
  * the client's deadline, which may be days away.
  */
-const KEPT_TIMEOUTS = 10;
+export const KEPT_TIMEOUTS = 10;
 
 export class Forwarding {
   readonly #ctx: Context;

@@ -45,8 +45,7 @@ export function admit(ctx: Context, token: number, demand: Demand, via: Proposal
   return proposal;
 }
 
-/** The proposal was answered, or its caller gave up. */
-export function forget(ctx: Context, proposal: Proposal): void {
+function forget(ctx: Context, proposal: Proposal): void {
   proposal.done = true;
   if (!ctx.pending.delete(proposal.token)) return;
   ctx.pendingBytes -= proposal.entry.length;

@@ -14,11 +14,12 @@ import { Decrees } from './decrees.ts';
 import { Election } from './election.ts';
 import { ANY_TABLE, Endings } from './endings.ts';
 import { Finishing } from './finishing.ts';
+import { KEPT_TIMEOUTS } from './forwarding.ts';
 import type { Leader } from './leader.ts';
 import { Leaders } from './leaders.ts';
 import { Moves } from './moves.ts';
 import { Probe } from './probe.ts';
-import { admit, forget, refuse } from './proposals.ts';
+import { admit, refuse } from './proposals.ts';
 import { Routing, SHUTTING_DOWN } from './routing.ts';
 import {
   bringUp,
@@ -100,7 +101,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
         return this.#onPropose(event);
       case 'cancel': {
         const proposal = this.#ctx.pending.get(event.token);
-        if (proposal !== undefined) forget(this.#ctx, proposal);
+        if (proposal !== undefined) proposal.deadline = this.#ctx.now;
         return;
       }
       case 'acceptor':
@@ -208,7 +209,14 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   #onForward(from: number, message: Forward): void {
     const { log, id, incarnation } = message;
-    const proposal = admit(this.#ctx, this.#internalToken--, message, { peer: from, id, incarnation });
+    // A faulty peer must not take the room here for longer than a sound one would ask for.
+    const timeoutMs = Math.min(message.timeoutMs, KEPT_TIMEOUTS * this.#ctx.options.timeoutMs);
+    const proposal = admit(
+      this.#ctx,
+      this.#internalToken--,
+      { ...message, timeoutMs },
+      { peer: from, id, incarnation },
+    );
     if (this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
     const full = this.#fullWith(proposal);
     if (full !== undefined) return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', `the leader holds ${full}`);

@@ -120,7 +120,7 @@ export interface Proposal {
   /** It was answered, or its caller gave up: any part that still holds it drops it. */
   done: boolean;
   readonly since: number;
-  readonly deadline: number;
+  deadline: number;
   /** The peer that forwarded it, with that peer's number for it. Undefined if a client sent it. */
   readonly via: { readonly peer: number; readonly id: number; readonly incarnation: string } | undefined;
   /** The caller that sent it, to this proposer or to the peer. Undefined if it counts for no caller. */
@@ -164,7 +164,7 @@ export type ProposerEvent =
       /** Why the learners do not continue the log; undefined if they do. */
       readonly stopped?: string | undefined;
     }
-  /** The caller is gone: nobody waits for the answer. */
+  /** The caller is gone. The proposal ends with the next tick, as if its time were over. */
   | { readonly kind: 'cancel'; readonly token: number }
   /** `from` is the acceptor's position in the configuration. */
   | { readonly kind: 'acceptor'; readonly from: number; readonly message: FromAcceptor }

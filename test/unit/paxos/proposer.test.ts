@@ -453,7 +453,17 @@ describe('limits', () => {
       expect(refusalOf(rig, 'bob')).toBeUndefined();
       expect(refusalOf(rig, 'ann', 'store')).toBeUndefined();
       rig.step({ kind: 'cancel', token });
+      rig.tick(1);
       expect(refusalOf(rig, 'ann')).toBeUndefined();
+    });
+
+    test('but not for longer than ten timeouts, whatever time a peer asks for', () => {
+      const rig = new ProposerRig(owner(1), [2], { timeoutMs: 1_000 });
+      rig.peer(2, { ...FORWARD, ...FLAGS, timeoutMs: 2 ** 32 - 1 });
+      for (let ms = 100; ms < 10_000; ms += 100) rig.tick(100);
+      expect(rig.machine.pending).toBe(1);
+      rig.tick(100);
+      expect(rig.machine.pending).toBe(0);
     });
 
     test('because a forwarded proposal names its caller', () => {
@@ -504,13 +514,14 @@ describe('limits', () => {
     expect(rig.answerTo(token)).toEqual(expect.objectContaining({ code: 'RESOURCE_EXHAUSTED', outcome: 'none' }));
   });
 
-  test('a caller that is gone is not answered, and its proposal is not sent', () => {
+  test('the proposal of a caller that is gone ends, and is not sent', () => {
     const rig = new ProposerRig();
     const token = rig.propose('x');
     rig.step({ kind: 'cancel', token });
+    rig.tick(1);
+    expect(rig.answerTo(token)).toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'none' });
     const acceptors = new Acceptors();
     converse(rig, owner(1), acceptors);
-    expect(rig.answerTo(token)).toBeUndefined();
     expect(kindsToAcceptors(rig)).not.toContain('accept');
     expect(rig.machine.pending).toBe(0);
   });

@@ -142,3 +142,23 @@ test('a log takes no values once every learner has stopped or lost it; one that 
   expect(renew).toHaveBeenCalledTimes(1);
   expect(links.answers(3)).toBe(false);
 });
+
+test('a proposal with a long deadline is cancelled when its caller has gone, and not before', () => {
+  const posted: string[] = [];
+  const intake = new Intake({ post: ({ kind }) => posted.push(kind), stoppedBecause: () => undefined });
+  const origin = { source: 'ann', isCancelled: false };
+  void intake.ask({
+    log: 'x',
+    entry: new Uint8Array(1),
+    protocol: 'multi',
+    retry: false,
+    timeoutMs: 86_400_000,
+    origin,
+  });
+  intake.tick();
+  expect(posted).toEqual(['propose']);
+  origin.isCancelled = true;
+  intake.tick();
+  intake.tick();
+  expect(posted).toEqual(['propose', 'cancel']);
+});
