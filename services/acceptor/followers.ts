@@ -12,6 +12,7 @@ import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import type { Membership } from '../../shared/node/acceptor/membership.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
+import type { Returned } from '../../shared/paxos/acceptor/types.ts';
 import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
@@ -358,7 +359,7 @@ export class Followers {
     // Also for a hello that is refused below: the learner's next one then takes the place of a process that poses as it.
     if (isConfirmed) this.#endDoubted(id);
     else this.#admitDoubted(id);
-    const before = this.#replace(greeted);
+    this.#requireOneDisk(greeted);
     this.#endOtherStarts(id, incarnation);
     follower.greeted = greeted;
     follower.membership = core.membership;
@@ -368,7 +369,8 @@ export class Followers {
     follower.values = values;
     follower.stream.write(encodeFollowWelcome(core.welcome()));
     this.#byToken.set(follower.token, follower);
-    core.post({ kind: 'learner-joined', from: FOLLOW + follower.token, disk: learnerDisk, before });
+    const joined = isConfirmed ? this.#returned(greeted) : { ...greeted, isDoubted: true };
+    core.post({ kind: 'learner-joined', from: FOLLOW + follower.token, ...joined });
     this.#ports.log.info(
       { learner: id, disk: learnerDisk, values, peer: follower.context.peer },
       'a learner connected',
@@ -418,6 +420,7 @@ export class Followers {
     }
     this.#endDoubt(follower);
     this.#endOldStreams(learner);
+    this.#post(follower, { kind: 'learner-confirmed', ...this.#returned(claim) });
     for (const message of doubted.held.values()) this.#onMessage(follower, claim, message);
   }
 
@@ -446,18 +449,20 @@ export class Followers {
         );
   }
 
-  /** A learner has one disk, the latest that it came with: it must not count for several. Returns the one before, if it was another. */
-  #replace({ learner, disk }: Greeted): string | undefined {
+  /** A learner has one disk, the latest that it was confirmed with: it must not count for several. */
+  #returned({ learner, disk }: Greeted): Returned {
     const before = this.#diskOf.get(learner);
-    if (before === disk) return undefined;
-    const isHere = [...this.#byToken.values()].some(({ greeted }) => greeted?.learner === learner);
-    if (isHere)
-      throw new SynodError(
-        'FAILED_PRECONDITION',
-        `learner ${String(learner)} is connected with disk ${String(before)}, and this is disk ${disk}: two processes have the same --id, or the one before has just gone`,
-      );
     this.#diskOf.set(learner, disk);
-    return before;
+    return { learner, disk, before };
+  }
+
+  #requireOneDisk({ learner, disk }: Greeted): void {
+    for (const { greeted } of this.#byToken.values())
+      if (greeted?.learner === learner && greeted.disk !== disk)
+        throw new SynodError(
+          'FAILED_PRECONDITION',
+          `learner ${String(learner)} is connected with disk ${greeted.disk}, and this is disk ${disk}: two processes have the same --id, or the one before has just gone`,
+        );
   }
 
   /**
@@ -477,7 +482,7 @@ export class Followers {
     }
   }
 
-  #onMessage(follower: Follower, { disk }: Greeted, message: FromLearner): void {
+  #onMessage(follower: Follower, { learner, disk }: Greeted, message: FromLearner): void {
     const from = FOLLOW + follower.token;
     switch (message.kind) {
       case 'wish':
@@ -491,7 +496,8 @@ export class Followers {
         return this.#post(follower, { kind: 'learner', from, disk, message });
       case 'held':
       case 'ended':
-        if (follower.doubted === undefined) return this.#post(follower, { kind: 'learner', from, disk, message });
+        if (follower.doubted === undefined)
+          return this.#post(follower, { kind: 'learner', from, learner, disk, message });
         // A learner repeats that a log was ended until it is answered.
         if (message.kind === 'held') this.#keep(follower.doubted, message);
         return;

@@ -1,6 +1,8 @@
 /** R17: before a member promises, votes or answers a read in a log, it must have inherited that log. Until then, requests wait here. */
 import { LIMITS } from '../../base/limits.ts';
 import type { AcceptorEvent } from '../../paxos/acceptor/acceptor.ts';
+import { keyOf } from '../../paxos/acceptor/log.ts';
+import type { Returned } from '../../paxos/acceptor/types.ts';
 import { CALL } from '../acceptor/calls.ts';
 import type { Core, Gate } from '../acceptor/core.ts';
 import { PROBE } from '../learner/acceptors.ts';
@@ -22,7 +24,7 @@ export class InheritanceGate implements Gate {
   /** What learners hold, by log and disk. They say it once, and it is no reason to hurry. */
   readonly #reports = new Map<string, Map<string, AcceptorEvent>>();
   /** The latest stream of each learner disk. */
-  readonly #learners = new Map<string, string>();
+  readonly #learners = new Map<number | string, string>();
 
   /** `onWanted`: a request waits for a log for which none did. */
   constructor(core: Pick<Core, 'machine' | 'post'>, onWanted: () => void) {
@@ -49,10 +51,12 @@ export class InheritanceGate implements Gate {
   }
 
   passes(event: AcceptorEvent): boolean {
-    if (event.kind === 'learner-joined') this.#onJoined(event);
+    if (event.kind === 'learner-joined') this.#learners.set(event.learner ?? event.disk, event.from);
+    if (event.kind === 'learner-confirmed' || (event.kind === 'learner-joined' && event.isDoubted !== true))
+      this.#dropReports(event);
     const log = logOf(event);
     if (log === undefined || (!this.#waiting.has(log) && this.isWhole(log))) return true;
-    if (event.kind === 'learner' && event.message.kind === 'held') this.#report(log, event.disk, event);
+    if (event.kind === 'learner' && event.message.kind === 'held') this.#report(log, keyOf(event), event);
     else this.#hold(log, event);
     return false;
   }
@@ -87,16 +91,15 @@ export class InheritanceGate implements Gate {
     this.#onWanted();
   }
 
-  #report(log: string, disk: string, event: AcceptorEvent): void {
+  #report(log: string, holder: string, event: AcceptorEvent): void {
     const reports = this.#reports.get(log) ?? new Map<string, AcceptorEvent>();
-    if (this.#reports.size < LOGS_MAX || reports.size > 0) this.#reports.set(log, reports.set(disk, event));
+    if (this.#reports.size < LOGS_MAX || reports.size > 0) this.#reports.set(log, reports.set(holder, event));
   }
 
   /** It tells anew what it holds, which may be less than before. */
-  #onJoined({ from, disk, before = disk }: AcceptorEvent & { kind: 'learner-joined' }): void {
-    this.#learners.delete(before);
-    this.#learners.set(disk, from);
-    for (const reports of this.#reports.values()) for (const each of [disk, before]) reports.delete(each);
+  #dropReports({ learner, disk, before = disk }: Returned): void {
+    const keys = [disk, before].map((each) => keyOf({ learner, disk: each }));
+    for (const reports of this.#reports.values()) for (const key of keys) reports.delete(key);
   }
 }
 

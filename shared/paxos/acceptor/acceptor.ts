@@ -14,6 +14,7 @@ import {
   type AcceptorEvent,
   type AcceptorLogStatus,
   type AcceptorOptions,
+  type Returned,
 } from './types.ts';
 import {
   acceptedAt,
@@ -23,6 +24,7 @@ import {
   headOf,
   higherOf,
   holdersWithout,
+  keyOf,
   isBegun,
   isCrowded,
   isLedByOther,
@@ -119,16 +121,12 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       case 'learner':
         return this.#onLearner(event, loaded);
       case 'learner-joined':
-        // It is here, so it counts again; a learner's disk before this one does not.
-        this.#forgotten.delete(event.disk);
-        if (event.before !== undefined) this.#discount(event.before);
-        this.#ended.forget(event.disk);
-        for (const log of this.#logs.values()) {
-          // It tells anew what its disk holds, which may be less than before: an older copy of a folder.
-          log.holders.delete(event.disk);
+        if (event.isDoubted !== true) this.#countAnew(event);
+        for (const log of this.#logs.values())
           this.#out.push({ kind: 'reply-learner', to: event.from, message: headOf(log) });
-        }
         return;
+      case 'learner-confirmed':
+        return this.#countAnew(event);
       case 'question':
         return this.#onQuestion(event.from, event.message);
       case 'forget':
@@ -447,7 +445,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       case 'held': {
         const log = this.#logs.get(message.log);
         if (log === undefined || this.#forgotten.has(event.disk)) return;
-        log.holders.set(event.disk, message);
+        log.holders.set(keyOf(event), { ...message, disk: event.disk });
         this.#dirty.add(log.name);
         return;
       }
@@ -704,13 +702,22 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
 
   #forget(disk: string): void {
     this.#forgotten.add(disk);
-    this.#discount(disk);
+    this.#ended.forget(disk);
+    for (const { holders } of this.#logs.values())
+      for (const [key, each] of holders) if (each.disk === disk) holders.delete(key);
   }
 
-  /** What the disk holds no longer counts. */
-  #discount(disk: string): void {
-    this.#ended.forget(disk);
-    for (const log of this.#logs.values()) log.holders.delete(disk);
+  /**
+   * A learner is here, so its disk counts again, and the one before does not. It tells anew what it holds, which may be less than before:
+   * an older copy of a folder.
+   */
+  #countAnew({ learner, disk, before = disk }: Returned): void {
+    this.#forgotten.delete(disk);
+    for (const each of new Set([disk, before])) {
+      this.#ended.forget(each);
+      const key = keyOf({ learner, disk: each });
+      for (const log of this.#logs.values()) log.holders.delete(key);
+    }
   }
 
   // ── the journal ──────────────────────────────────────────────────────────────────────────────────────────────────────

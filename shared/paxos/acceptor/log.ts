@@ -16,7 +16,7 @@ import {
 } from '../ballot.ts';
 import { identityOfOne } from '../identity.ts';
 import type { Accept, Accepted, AcceptorRecord, Held, LogState, RejectReason, ToLearner } from '../messages.ts';
-import type { AcceptorLogStatus, AcceptorOptions } from './types.ts';
+import type { AcceptorLogStatus, AcceptorOptions, Holder } from './types.ts';
 import { VoteIndex } from './vote-index.ts';
 
 /** Maximum size of a journal record beyond its values. */
@@ -74,8 +74,8 @@ export interface LogRecord {
   rewriting: boolean;
   /** Learners have asked for slots below this one. */
   asked: number;
-  /** By learner disk. */
-  readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'>>;
+  /** By `keyOf`. */
+  readonly holders: Map<string, Pick<Held, 'held' | 'agreed' | 'isStopped'> & Pick<Holder, 'disk'>>;
 }
 
 export function newVotes(): RangeMap<Vote> {
@@ -124,7 +124,11 @@ export function pageOf(
 
 /** The learner disks, without this one, that hold what the acceptors have dropped. */
 export function holdersWithout(log: LogRecord, disk: string): number {
-  return [...log.holders].filter(([other, { held }]) => other !== disk && held >= log.floor).length;
+  return [...log.holders.values()].filter((each) => each.disk !== disk && each.held >= log.floor).length;
+}
+
+export function keyOf({ learner, disk }: Holder): string {
+  return `${String(learner)} ${disk}`;
 }
 
 /** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted` (`trim.holders`). */
@@ -322,7 +326,7 @@ export function* statusOf(
     watermark: log.watermark,
     floor: log.floor,
     inMemory: log.votes.size,
-    holders: [...log.holders].map(([disk, h]) => ({ disk, held: h.held, agreed: h.agreed })),
+    holders: [...log.holders.values()].map(({ disk, held, agreed }) => ({ disk, held, agreed })),
     ...(isHeldBack(log, options.holders) ? { isHeldBack: true } : {}),
     ...(hasUsedItsPart(log, all, options) ? { hasUsedItsPart: true } : {}),
   };

@@ -45,18 +45,26 @@ export const ACCEPTOR_DEFAULTS: AcceptorOptions = {
   journalBytes: Infinity,
 };
 
+/** The disk of a learner. Any learner can name any disk, so reports count apart for each learner that names it. */
+export interface Holder {
+  readonly disk: string;
+  readonly learner?: number | undefined;
+}
+
+export interface Returned extends Holder {
+  /** Another disk that the same learner had. */
+  readonly before?: string | undefined;
+}
+
 /** `from`: the stream or call that the event came from, to which replies are sent. */
 export type AcceptorEvent =
   | { readonly kind: 'proposer'; readonly from: string; readonly owner: Owner; readonly message: ToAcceptor }
   | { readonly kind: 'proposer-gone'; readonly owner: Owner }
-  | { readonly kind: 'learner'; readonly from: string; readonly disk: string; readonly message: LearnerToAcceptor }
-  /** `before`: another disk that the same learner had. */
-  | {
-      readonly kind: 'learner-joined';
-      readonly from: string;
-      readonly disk: string;
-      readonly before?: string | undefined;
-    }
+  | ({ readonly kind: 'learner'; readonly from: string; readonly message: LearnerToAcceptor } & Holder)
+  /** `isDoubted`: it may not be the learner that it says it is. It gets the heads of all logs, and nothing else changes. */
+  | ({ readonly kind: 'learner-joined'; readonly from: string; readonly isDoubted?: boolean } & Returned)
+  /** A learner that was doubted is who it says. */
+  | ({ readonly kind: 'learner-confirmed' } & Returned)
   | { readonly kind: 'question'; readonly from: string; readonly message: TipQuestion }
   | { readonly kind: 'forget'; readonly from: string; readonly disk: string; readonly force: boolean }
   | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] }

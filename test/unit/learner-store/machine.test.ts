@@ -174,7 +174,10 @@ describe('a log with a state machine', () => {
     const apply = (): never => {
       throw proxy;
     };
-    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf: () => ({ ...failing, apply }) });
+    const store = await openMemoryStore(new MemoryDisk(), {
+      identity: IDENTITY,
+      machineOf: () => ({ ...failing, apply }),
+    });
     await applyAll(
       store,
       batchesOf('failing', logOf([add('x')]), () => 9),

@@ -499,6 +499,28 @@ describe('R10: floors', () => {
     expect(refused?.kind === 'reply-forget' ? refused.refused : '').toContain('below its floor, slot 6');
   });
 
+  test('nobody changes what another learner has reported: not by naming its disk, nor while it is doubted', () => {
+    const a = trimmed();
+    const holders = () => [...a.machine.status()][0]?.holders.filter(({ disk }) => disk === 'of-2');
+    const report = (learner: number, held: number) =>
+      a.step({
+        kind: 'learner',
+        from: 'x',
+        learner,
+        disk: 'of-2',
+        message: { kind: 'held', log: LOG, held, agreed: held },
+      });
+    report(2, 6);
+    a.step({ kind: 'learner-joined', from: 'x', learner: 3, disk: 'of-2' });
+    report(3, 0);
+    a.step({ kind: 'learner-joined', from: 'x', learner: 3, disk: 'of-3', before: 'of-2' });
+    a.step({ kind: 'learner-joined', from: 'x', learner: 2, disk: 'of-2', isDoubted: true });
+    expect(holders()).toEqual([{ disk: 'of-2', held: 6, agreed: 6 }]);
+    // The control: the learner itself reports anew.
+    a.step({ kind: 'learner-confirmed', learner: 2, disk: 'of-2' });
+    expect(holders()).toEqual([]);
+  });
+
   test('a disk that was forgotten counts again once its learner is back', () => {
     const a = trimmed();
     a.step({ kind: 'forget', from: 'x', disk: 'disk-1', force: true });
