@@ -22,6 +22,7 @@ import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts
 import { idOfClient } from './proposal-id.ts';
 import { securedBy } from './tls.ts';
 import type {
+  OpenSessionRequest,
   OpenSessionResponse,
   ProposeRequest,
   ProposeResponse,
@@ -202,7 +203,7 @@ export class SynodClient {
     this.#header = member?.header ?? clientHeader(options.cluster);
     const towards = member?.towards ?? { secured: securedBy(tls) };
     this.#proposers = new Routes('proposer', proposers, realRandom.next(), realClock, towards);
-    this.#lookout = new Lookout(this.#proposers);
+    this.#lookout = new Lookout(this.#proposers, this.#header);
     this.#learners = new Routes('learner', learners, realRandom.next(), realClock, towards);
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
     const { user } = options;
@@ -602,11 +603,14 @@ export class SynodClient {
   #open(log: string, opening: Opening, protocol: ProposeOptions['protocol'], patience: Patience): Promise<Session> {
     const { client } = opening;
     const request = { header: this.#header, log, client, protocol: protocolOf(protocol) };
-    const once = ({ connection, timeoutMs }: Attempt): Promise<OpenSessionResponse> =>
-      connection.unary(ProposerServiceService.openSession, request, { timeoutMs }).catch((error: unknown) => {
+    const once = (attempt: Attempt): Promise<OpenSessionResponse> => {
+      const { connection, timeoutMs } = attempt;
+      const answer = connection.unary(ProposerServiceService.openSession, request, { timeoutMs });
+      return this.#attended(attempt, request, answer).catch((error: unknown) => {
         opening.trouble = error;
         throw error;
       });
+    };
     return opening.wait(async () => {
       const answer = await this.#openings.inTurn(1, { ...patience, signal: undefined }, (timeoutMs) =>
         this.#try(log, { timeoutMs, wholeMs: patience.wholeMs }, once),
@@ -638,11 +642,20 @@ export class SynodClient {
   ): Promise<ProposeResponse> {
     return this.#try(log, options, async (attempt) => {
       const request = { ...proposal, header: this.#header, log, retry: attempt.retry };
-      const answer = await proposeOnce(attempt, request, options);
+      const sent = proposeOnce(attempt, request, options);
+      // An attempt that is left goes on, and would report progress after the answer.
+      const answer = await (options.onProgress === undefined ? this.#attended(attempt, request, sent) : sent);
       // The next proposal goes to the leader that this answer names. A decree has none.
-      if (!proposal.decree) this.#proposers.leads(log, attempt.connection, answer.leaderAddress);
+      if (!proposal.decree) this.#proposers.leads(log, attempt.connection, answer);
       return answer;
     });
+  }
+
+  /** Lets an attempt leave a silent proposer for the leader. Only MULTI has one. A retry stays: it may have left that very leader. */
+  #attended<T>({ connection, retry }: Attempt, request: OpenSessionRequest, answer: Promise<T>): Promise<T> {
+    const { log, client, protocol } = request;
+    if (retry || protocol !== Protocol.PROTOCOL_MULTI) return answer;
+    return this.#lookout.attend({ connection, log, client }, answer);
   }
 
   #try<T>(log: string, options: PartOptions, once: (attempt: Attempt) => Promise<T>): Promise<T> {

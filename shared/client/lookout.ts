@@ -1,85 +1,189 @@
 /**
- * Finds the new leader of a log for a stream whose proposer has fallen silent. A host that vanishes closes no connection, and a busy
- * proposer is silent too. So the stream stays where it is until another proposer names a new leader. Asking changes nothing in the cluster.
+ * Finds the leader of a log for a stream or a call whose proposer has fallen silent. A host that vanishes closes no connection, and a busy
+ * proposer is silent too. So they stay where they are until another proposer leads the log. Asking proposes nothing.
  */
 import { realClock } from '../platform/clock.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
-import type { ProposeStreamHello, ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
+import type { Header } from '../wire/gen/synod/v1/common.ts';
+import { Protocol } from '../wire/gen/synod/v1/proposer.ts';
+import type { ProposeStreamWelcome } from '../wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts';
 import type { ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
+import { ClientError } from './errors.ts';
 import { Line } from './large-values.ts';
 import { sleep } from './retry.ts';
 import type { Routes } from './routes.ts';
 import { onEnd } from './stream-messages.ts';
 
-/** A stream that has waited this long for an answer begins to ask, when it next looks at its time limits. Milliseconds. */
+/** Interval at which streams and calls are checked for silence. Milliseconds. */
+export const WATCH_MS = 250;
+/** A stream or a call that has waited this long for an answer begins to ask, when it is next checked. Milliseconds. */
 export const ASK_AFTER_MS = 150;
 /** The pause after an answer without news. An election takes about so many short ones; after that, the cluster is only slow. */
 const PAUSES = { shortMs: 20, short: 30, longMs: 250 };
 /** The proposer that is asked may be gone as well. Milliseconds. */
 const ANSWER_MS = 500;
+/** A hello without a session would open one. A proposer looks at the number only when proposals follow. */
+export const ANY_SESSION = 2 ** 32;
 
-export interface SilentStream {
+/** What waits for a proposer. */
+export interface Waiting {
   readonly connection: Connection;
-  /** The proposer that chose its last value. */
-  readonly leader: number;
-  /** Must name a session: a hello without one opens one. */
-  readonly hello: ProposeStreamHello;
-  /** False once the stream has heard something, or has ended. */
+  readonly log: string;
+  /** What its requests send as `client`. */
+  readonly client: Uint8Array;
+}
+
+export interface Silent extends Waiting {
+  /** The proposer that chose its last value, if that is known. */
+  readonly leader?: number | undefined;
+  /** False once it has heard something, has moved, or has ended. */
   readonly isSilent: () => boolean;
   /** The routes lead to another proposer now. */
   readonly onMoved: () => void;
 }
 
+interface Call {
+  readonly waiting: Waiting;
+  readonly sentAt: number;
+  readonly reject: (error: ClientError) => void;
+}
+
 export class Lookout {
   readonly #routes: Routes;
-  /** One question at a time: if the cluster is overloaded, all streams of a client are silent. */
-  readonly #line = new Line(1);
-  readonly #watched = new Set<object>();
+  readonly #header: Header;
+  /** One question at a time for each proposer: if the cluster is overloaded, all streams of a client are silent. */
+  readonly #lines = new WeakMap<Connection, Line>();
+  readonly #watched = new Set<object | string>();
+  /** Calls without an answer. They share one timer, which runs while there are any. */
+  readonly #calls = new Set<Call>();
+  #timer: NodeJS.Timeout | undefined;
+  /** When each proposer last answered a call. */
+  readonly #heardAt = new WeakMap<Connection, number>();
 
-  constructor(routes: Routes) {
+  constructor(routes: Routes, header: Header) {
     this.#routes = routes;
+    this.#header = header;
   }
 
-  /** Asks the other proposers in turn while the stream is silent. Does nothing if it asks for this `key` already. Never rejects. */
-  async watch(key: object, stream: SilentStream): Promise<void> {
+  /**
+   * Settles as `answer` does. Rejects earlier, with outcome unknown, if the proposer answers no call and another one leads the log. The call
+   * is not cancelled then, because a signal for that would cost every call. It ends with its time limit.
+   */
+  attend<T>(waiting: Waiting, answer: Promise<T>): Promise<T> {
+    return new Promise((resolve, reject) => {
+      const call = { waiting, sentAt: realClock.now(), reject };
+      this.#calls.add(call);
+      this.#timer ??= setInterval(this.#look.bind(this), WATCH_MS).unref();
+      answer.then(
+        (value) => {
+          this.#calls.delete(call);
+          this.#heardAt.set(waiting.connection, realClock.now());
+          resolve(value);
+        },
+        (error: unknown) => {
+          this.#calls.delete(call);
+          reject(error instanceof Error ? error : new Error(String(error)));
+        },
+      );
+    });
+  }
+
+  #look(): void {
+    if (this.#calls.size === 0) {
+      clearInterval(this.#timer);
+      this.#timer = undefined;
+    }
+    const now = realClock.now();
+    for (const call of this.#calls) {
+      const { connection, log } = call.waiting;
+      const heardAt = this.#heardAt.get(connection);
+      if (now - Math.max(call.sentAt, heardAt ?? call.sentAt) <= ASK_AFTER_MS) continue;
+      // One call asks for all of its log.
+      void this.watch(`${connection.address} ${log}`, {
+        ...call.waiting,
+        isSilent: () => this.#calls.has(call) && this.#heardAt.get(connection) === heardAt,
+        onMoved: () => {
+          this.#giveUp(call.waiting);
+        },
+      });
+    }
+  }
+
+  /** Ends the attempts of all calls for this log at this proposer. */
+  #giveUp({ connection, log }: Waiting): void {
+    const { address } = connection;
+    const text = `${address} did not answer, and another proposer leads log "${log}"`;
+    const error = new ClientError('UNAVAILABLE', text, 'unknown', { address, leader: this.#routes.pick(log).address });
+    for (const call of this.#calls) {
+      if (call.waiting.connection !== connection || call.waiting.log !== log) continue;
+      this.#calls.delete(call);
+      call.reject(error);
+    }
+  }
+
+  /**
+   * Asks the other proposers while the silence lasts. They are asked side by side, so that one that is gone too delays nothing. Does nothing
+   * if it asks for this `key` already. Never rejects.
+   */
+  async watch(key: object | string, silent: Silent): Promise<void> {
     if (this.#watched.has(key)) return;
+    const others = this.#routes.others(silent.connection);
+    if (others.length === 0) return;
     this.#watched.add(key);
-    for (let asked = 0; !(await this.#ask(stream, asked)); asked++)
-      await sleep(realClock, asked < PAUSES.short ? PAUSES.shortMs : PAUSES.longMs, this.#routes.closed);
+    const own = this.#routes.leaderAt(silent.log, silent.connection);
+    let isOver = false;
+    const watched = { ...silent, leader: own ?? silent.leader, isSilent: () => !isOver && silent.isSilent() };
+    await Promise.race(others.map((other) => this.#keepAsking(other, watched, own !== undefined)));
+    isOver = true;
     this.#watched.delete(key);
   }
 
-  /** True if there is nothing more to ask. */
-  async #ask({ connection, leader, hello, isSilent, onMoved }: SilentStream, asked: number): Promise<boolean> {
-    const { turn, leave } = this.#line.lineUp(1);
-    await turn;
-    const others = isSilent() && !this.#routes.closed.aborted ? this.#routes.others(connection) : [];
-    const other = others[asked % others.length];
-    const welcome = other === undefined ? undefined : await welcomeOf(other, hello);
-    leave();
-    if (other === undefined || !isSilent()) return true;
-    // The list of proposers may have changed meanwhile, and may be empty.
-    if (!this.#routes.others(connection).includes(other)) return false;
-    if (welcome?.leader === undefined || welcome.leader === leader) return false;
-    this.#routes.answered(other);
-    this.#routes.leads(hello.log, other, welcome.leaderAddress);
-    // The routes pass over a leader that has failed lately, and the new leader may be the silent proposer itself.
-    if (this.#routes.pick(hello.log) !== connection) onMoved();
-    return true;
+  /** `hasLed`: the silent proposer said that it leads the log. */
+  async #keepAsking(other: Connection, silent: Silent, hasLed: boolean): Promise<void> {
+    const routes = this.#routes;
+    const { connection, log } = silent;
+    // The list of proposers may change meanwhile, and may become empty.
+    const isWanted = (): boolean =>
+      silent.isSilent() && !routes.closed.aborted && routes.others(connection).includes(other);
+    const line = this.#lines.get(other) ?? new Line(1);
+    this.#lines.set(other, line);
+    for (let asked = 0; ; asked++) {
+      const { turn, leave } = line.lineUp(1);
+      await turn;
+      const welcome = isWanted() ? await this.#welcomeOf(other, silent) : undefined;
+      leave();
+      if (!isWanted()) return;
+      if (welcome !== undefined && this.#isNews(other, welcome, silent.leader, hasLed)) {
+        routes.turnTo(other);
+        routes.leads(log, other, welcome);
+        // The new leader may be the silent proposer itself.
+        if (routes.pick(log) !== connection) silent.onMoved();
+        return;
+      }
+      await sleep(realClock, asked < PAUSES.short ? PAUSES.shortMs : PAUSES.longMs, routes.closed);
+    }
   }
-}
 
-/** Opens a stream only for its welcome. Undefined if none comes in time. */
-function welcomeOf(connection: Connection, hello: ProposeStreamHello): Promise<ProposeStreamWelcome | undefined> {
-  return new Promise((resolve) => {
-    const stream = connection.bidi(ProposerServiceService.proposeStream, { timeoutMs: ANSWER_MS });
-    stream.on('data', ({ welcome }: ProposeStreamResponse) => {
-      resolve(welcome);
+  #isNews(other: Connection, welcome: ProposeStreamWelcome, leader: number | undefined, hasLed: boolean): boolean {
+    if (welcome.leader === undefined) return false;
+    if (leader !== undefined && welcome.leader !== leader) return true;
+    // The silent proposer may only forward, and wait for a leader that is gone or too slow. So the leader must speak for itself.
+    return !hasLed && welcome.leaderAddress === '' && this.#routes.isUsable(other);
+  }
+
+  /** Opens a stream only for its welcome. Undefined if none comes in time. */
+  #welcomeOf(connection: Connection, { log, client }: Waiting): Promise<ProposeStreamWelcome | undefined> {
+    const hello = { header: this.#header, log, protocol: Protocol.PROTOCOL_MULTI, client, session: ANY_SESSION };
+    return new Promise((resolve) => {
+      const stream = connection.bidi(ProposerServiceService.proposeStream, { timeoutMs: ANSWER_MS });
+      stream.on('data', ({ welcome }: ProposeStreamResponse) => {
+        resolve(welcome);
+      });
+      onEnd(stream, connection, () => {
+        resolve(undefined);
+      });
+      stream.end({ hello, proposals: [] });
     });
-    onEnd(stream, connection, () => {
-      resolve(undefined);
-    });
-    stream.end({ hello, proposals: [] });
-  });
+  }
 }

@@ -23,7 +23,7 @@ import { ProposerServiceService } from '../wire/gen/synod/v1/proposer_service.ts
 import type { ProposeStreamRequest, ProposeStreamResponse } from '../wire/gen/synod/v1/proposer_service.ts';
 import { bytesOfValue } from './arguments.ts';
 import { ClientError, closedError, worthRetrying } from './errors.ts';
-import { ASK_AFTER_MS } from './lookout.ts';
+import { ASK_AFTER_MS, WATCH_MS } from './lookout.ts';
 import { Misses } from './misses.ts';
 import { readTold } from './progress.ts';
 import { asClientError } from './retry.ts';
@@ -44,9 +44,6 @@ type State =
 
 /** Limit for doubling the time that a stream may be silent. */
 const SILENCES_MAX = 3;
-
-/** Interval at which a silent stream is checked. */
-const WATCH_MS = 250;
 
 /**
  * Many proposals to one log, made by `proposeStream`. They are sent in batches and go on at another proposer if one fails. Each takes effect
@@ -389,7 +386,7 @@ export class ProposeStream {
     this.#trouble = '';
     this.#wasUp = true;
     this.#setup.routes.answered(connection);
-    this.#setup.routes.leads(this.#setup.log, connection, welcome.leaderAddress);
+    this.#setup.routes.leads(this.#setup.log, connection, welcome);
     // Another proposer than the leader forwards everything. If the leader is elsewhere again, it has just changed or cannot be reached.
     const isMoving = !this.#hasMoved && this.#setup.routes.pick(this.#setup.log) !== connection;
     this.#hasMoved = isMoving;
@@ -516,17 +513,18 @@ export class ProposeStream {
         this.#onBroken(new ClientError('DEADLINE_EXCEEDED', text, 'unknown', { address, silent: true }));
       } else if (this.#state.kind === 'opening' && silentMs > CONNECT_MS && !connection.isUp)
         this.#onBroken(notReached(connection, CONNECT_MS));
-      else if (silentMs > ASK_AFTER_MS && this.#leader !== undefined) this.#lookElsewhere(this.#state, this.#leader);
+      else if (silentMs > ASK_AFTER_MS) this.#lookElsewhere(this.#state);
     }
   }
 
-  /** Moves the stream as soon as another proposer has taken over its log. */
-  #lookElsewhere(state: State & { kind: 'opening' | 'up' }, leader: number): void {
+  /** Moves the stream as soon as another proposer leads its log. */
+  #lookElsewhere(state: State & { kind: 'opening' | 'up' }): void {
     const heardAt = this.#heardAt;
-    void this.#setup.lookout.watch(this, {
+    void this.#setup.lookout.watch(state, {
       connection: state.connection,
-      leader,
-      hello: this.#hello(),
+      log: this.#setup.log,
+      client: this.#client.sent,
+      leader: this.#leader,
       isSilent: () => this.#state === state && this.#heardAt === heardAt,
       onMoved: () => {
         this.#reopen(state.stream);

@@ -32,6 +32,19 @@ interface Route {
   lookedUpAt: number;
 }
 
+/** The leader of a log, or at least a member that answers for it. */
+interface Hint {
+  readonly route: Route;
+  /** Its number, if it said itself that it leads the log. */
+  readonly leader: number | undefined;
+}
+
+/** What an answer says of the leader of its log. The address is empty if the member that answers leads, or knows no leader. */
+interface Named {
+  readonly leader?: number | undefined;
+  readonly leaderAddress: string;
+}
+
 /** What connections to members need. */
 export type Towards = Pick<ConnectOptions, 'metadata' | 'secured'>;
 
@@ -40,8 +53,7 @@ export class Routes {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #towards: Towards;
   #routes: readonly Route[] = [];
-  /** The leader of each log, or at least a member that answers for it. */
-  readonly #hints = new Map<string, Route>();
+  readonly #hints = new Map<string, Hint>();
   #current = 0;
   #hasAnswered = false;
   readonly #closing = new AbortController();
@@ -93,7 +105,7 @@ export class Routes {
 
   /** The member to ask about a log: its leader, if known and reachable, otherwise one that has not failed. */
   pick(log: string): Connection {
-    const hinted = this.#hints.get(log);
+    const hinted = this.#hints.get(log)?.route;
     const found = hinted !== undefined && this.#isUsable(hinted) ? hinted : this.#routes[this.#current];
     if (found === undefined)
       throw new ClientError(
@@ -105,11 +117,14 @@ export class Routes {
     return found.connection;
   }
 
-  /** The connections to all other members, without those that have failed lately unless all have. */
+  /** The connections to all other members. */
   others(than: Connection): Connection[] {
-    const others = this.#routes.filter(({ connection }) => connection !== than);
-    const usable = others.filter((route) => this.#isUsable(route));
-    return (usable.length > 0 ? usable : others).map(({ connection }) => connection);
+    return this.#routes.map(({ connection }) => connection).filter((each) => each !== than);
+  }
+
+  /** Whether this member has not failed lately. */
+  isUsable(connection: Connection): boolean {
+    return this.#isUsable(this.#routes.find((each) => each.connection === connection));
   }
 
   /** Whether all other members have failed lately, so that no leader would be picked instead of this one. */
@@ -130,9 +145,22 @@ export class Routes {
   }
 
   /** The member answered for a log, and named the leader's address if it is a different one. That address may not be one of ours. */
-  leads(log: string, connection: Connection, address: string): void {
-    const route = this.#named(address) ?? this.#routes.find((each) => each.connection === connection);
-    if (route !== undefined) this.#hint(log, route);
+  leads(log: string, connection: Connection, { leader, leaderAddress }: Named): void {
+    const route = this.#named(leaderAddress) ?? this.#routes.find((each) => each.connection === connection);
+    if (route !== undefined) this.#hint(log, route, leaderAddress === '' ? leader : undefined);
+  }
+
+  /** The number of this member, if the last word about the log was its own, that it leads. */
+  leaderAt(log: string, connection: Connection): number | undefined {
+    const hint = this.#hints.get(log);
+    return hint?.route.connection === connection ? hint.leader : undefined;
+  }
+
+  /** The member answered while another one was silent. It is asked from now on where no leader is known, or the leader has failed lately. */
+  turnTo(connection: Connection): void {
+    this.answered(connection);
+    const at = this.#routes.findIndex((each) => each.connection === connection);
+    if (at >= 0) this.#current = at;
   }
 
   /** The member failed: the next attempt goes to the leader that it named, if that is one of ours, otherwise to the next member. */
@@ -198,9 +226,9 @@ export class Routes {
     return false;
   }
 
-  #hint(log: string, route: Route): void {
+  #hint(log: string, route: Route, leader?: number): void {
     if (this.#hints.size >= HINTS_MAX && !this.#hints.has(log)) this.#hints.clear();
-    this.#hints.set(log, route);
+    this.#hints.set(log, { route, leader });
   }
 }
 

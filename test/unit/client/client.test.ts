@@ -13,6 +13,7 @@ import { needsKey } from '../../../shared/machine/client-id.ts';
 import { Results } from '../../../shared/node/learner/results.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
+import { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeLearner, fakeProposer } from './fakes.ts';
 import type { FakeProposer } from './fakes.ts';
@@ -137,6 +138,32 @@ describe('one proposal', () => {
     const synod = client({ attemptMs: 500, timeoutMs: 60_000 });
     for (let i = 0; i < 3; i++) await synod.propose('a', Buffer.from(String(i)));
     expect(log.texts()).toEqual(['0', '1', '2']);
+  });
+
+  test('stays with a silent leader while the others name it, and leaves it once they name a new one', async () => {
+    const synod = client({ attemptMs: 60_000 });
+    await synod.propose('a', 'x');
+    const [before, after] = one.requests.length > 0 ? [one, two] : [two, one];
+    before.silent = true;
+    after.answersQuestions = true;
+    after.leaderAddress = before.address;
+    const chosen = [synod.propose('a', 'y'), synod.propose('a', 'z')];
+    await until(() => after.questions >= 3);
+    expect(after.requests).toEqual([]);
+    [after.leader, after.leaderAddress] = [2, ''];
+    await Promise.all(chosen);
+    expect(after.requests).toMatchObject([2, 3].map((sequence) => ({ sequence, retry: true })));
+    expect([log.texts(), log.sessions]).toEqual([['x', 'y', 'z'], 1]);
+  });
+
+  test('opens its session at the leader of the log if the proposer that was asked first is silent', async () => {
+    const synod = client({ attemptMs: 60_000 });
+    await synod.propose('a', 'x');
+    const [before, after] = one.requests.length > 0 ? [one, two] : [two, one];
+    before.heldOpenings = [];
+    after.answersQuestions = true;
+    await synod.propose('b', 'y');
+    expect([after.requests.length, log.sessions]).toEqual([1, 2]);
   });
 
   test('follows the leader that a proposer names', async () => {
@@ -546,9 +573,10 @@ describe('a stream of proposals', () => {
     await stream.propose('x');
     const [before, after] = one.streamed.length > 0 ? [one, two] : [two, one];
     before.silent = true;
+    after.answersQuestions = true;
     after.leaderAddress = before.address;
     const chosen = stream.propose('y');
-    await until(() => after.streamed.length >= 3);
+    await until(() => after.questions >= 3);
     expect(after.streamed.flatMap(({ proposals }) => proposals)).toEqual([]);
     [after.leader, after.leaderAddress] = [2, ''];
     expect(await chosen).toMatchObject({ slot: 1, leader: 2 });
@@ -556,18 +584,52 @@ describe('a stream of proposals', () => {
     expect([log.texts(), log.sessions]).toEqual([['x', 'y'], 1]);
   });
 
+  test('leaves a silent proposer at which it has had no value chosen, or no session yet', async () => {
+    const synod = client({ attemptMs: 60_000 });
+    const stream = synod.proposeStream('a');
+    await stream.opened();
+    const [before, after] = one.streamed.length > 0 ? [one, two] : [two, one];
+    before.silent = after.answersQuestions = true;
+    after.leader = 2;
+    await Promise.all([stream.propose('x'), synod.proposeStream('b').propose('y')]);
+    expect([log.texts().sort(), log.sessions]).toEqual([['x', 'y'], 2]);
+  });
+
+  test('finds the new leader while other proposers are silent too', async () => {
+    // Questions get no time limit, so whoever waits for a silent proposer waits for ever.
+    const { bidi } = Connection.prototype as { bidi: (this: Connection, method: unknown) => never };
+    const endless = jest.spyOn(Connection.prototype, 'bidi').mockImplementation(function (this: Connection, method) {
+      return bidi.call(this, method);
+    });
+    cleanups.push(() => endless.mockRestore());
+    const all = [one, two, await fakeProposer(log), await fakeProposer(log)];
+    cleanups.push(...all.slice(2).map(({ stop }) => stop));
+    const stream = client({ proposers: all.map(({ address }) => address), attemptMs: 60_000 }).proposeStream('a');
+    await stream.propose('x');
+    const [, , after] = all.filter(({ streamed }) => streamed.length === 0);
+    for (const each of all) each.silent = each !== after;
+    after!.answersQuestions = true;
+    const chosen = stream.propose('y');
+    await until(() => after!.questions >= 3);
+    after!.leader = 2;
+    expect(await chosen).toMatchObject({ leader: 2 });
+  });
+
   test('goes on, and throws nothing, when its proposers are taken away while it asks who leads', async () => {
     const synod = client({ attemptMs: 60_000 });
     const stream = synod.proposeStream('a');
     await stream.propose('x');
     const [before, after] = one.streamed.length > 0 ? [one, two] : [two, one];
-    before.silent = true;
+    before.silent = after.answersQuestions = true;
     after.leader = 2;
-    const push = after.streamed.push.bind(after.streamed);
-    after.streamed.push = (...messages) => (synod.setProposers([]), push(...messages));
+    let isAsked = false;
+    const onQuestion = (): void => {
+      isAsked = true;
+      synod.setProposers([]);
+    };
+    Object.defineProperty(after, 'questions', { get: () => 0, set: onQuestion });
     const chosen = stream.propose('y');
-    await until(() => after.streamed.length > 0);
-    after.streamed.push = push;
+    await until(() => isAsked);
     // The welcome is on its way, and a later call to the same proposer is answered after it.
     await client({ proposers: [after.address] }).propose('b', 'z');
     stream.close();
@@ -655,7 +717,8 @@ describe('a member', () => {
     const commands = new Commands(client());
     const names = Array.from({ length: 110 }, (_, i) => `log ${i}`);
     await Promise.all(names.map((name) => commands.propose(name, Buffer.from(name), 60_000)));
-    expect([...one.streamed, ...two.streamed].filter(({ hello }) => hello !== undefined)).toHaveLength(100);
+    const streamed = [...one.streamed, ...two.streamed].flatMap(({ hello }) => hello?.log ?? []);
+    expect(new Set(streamed).size).toBe(100);
     expect(log.texts().sort()).toEqual([...names].sort());
   });
 });

@@ -1,6 +1,7 @@
 /** A proposer and a learner that keep one log in memory, served over real gRPC on free ports; faults are planted one by one. */
 import { Metadata, Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
+import { ANY_SESSION } from '../../../shared/client/lookout.ts';
 import { idOfClient } from '../../../shared/client/proposal-id.ts';
 import type { Outcome } from '../../../shared/base/errors.ts';
 import type { LearnedEntry } from '../../../shared/wire/gen/synod/v1/learner.ts';
@@ -101,6 +102,10 @@ export interface Fake {
 export interface FakeProposer extends Fake {
   readonly requests: ProposeRequest[];
   readonly streamed: ProposeStreamRequest[];
+  /** How often it was asked who leads. Such streams are not in `streamed`. */
+  questions: number;
+  /** Whether it names the leader then. Default false: all fakes say that they lead, and a busy machine must not move a client. */
+  answersQuestions: boolean;
   /** The next requests fail with these, one after the other. */
   readonly faults: Fault[];
   /** Answers are held back while set. */
@@ -124,6 +129,8 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
     address: '',
     requests: [] as ProposeRequest[],
     streamed: [] as ProposeStreamRequest[],
+    questions: 0,
+    answersQuestions: false,
     faults: [] as Fault[],
     silent: false,
     breakStreamAfter: Infinity,
@@ -209,9 +216,11 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
         stream.on('error', () => {});
         stream.on('end', () => stream.end());
         stream.on('data', (message: ProposeStreamRequest) => {
-          fake.streamed.push(message);
-          if (fake.silent) return;
           const { hello } = message;
+          const isQuestion = hello?.session === ANY_SESSION;
+          if (isQuestion) fake.questions++;
+          else fake.streamed.push(message);
+          if (fake.silent || (isQuestion && !fake.answersQuestions)) return;
           if (hello !== undefined) {
             client = hello.client;
             session = hello.session ?? log.open(client);

@@ -42,7 +42,7 @@ async function asked(addresses: readonly string[], leader: string, count: number
   const options = { routes, log: 'a', timeoutMs: 30_000, timeoutName: 'timeoutMs', attemptMs: 2_000, failFast: false };
   for (let call = 0; call < count; call++)
     await withRetries(options, ({ connection }) => {
-      routes.leads('a', connection, leader);
+      routes.leads('a', connection, { leaderAddress: leader });
       return Promise.resolve();
     });
   routes.close();
@@ -75,10 +75,23 @@ test('a leader that answered nothing in time is not taken for one again until it
   routes.failed('a', first, new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { silent: true }));
   const other = routes.pick('a');
   expect(other.address).toBe(two.address);
-  routes.leads('a', other, one.address);
+  routes.leads('a', other, { leaderAddress: one.address });
   expect(routes.pick('a')).toBe(other);
   now = 60_000;
   expect(routes.pick('a')).toBe(first);
+});
+
+test('a member that answered during the silence of another is asked in place of a leader that has failed lately', () => {
+  const [silent, failed, answering] = [deadAddress(), deadAddress(), deadAddress()];
+  const routes = new Routes('proposer', [silent, failed, answering], 0);
+  cleanups.push(() => {
+    routes.close();
+  });
+  const [leader, other] = routes.others(routes.pick('a')) as [Connection, Connection];
+  routes.failed('a', leader, new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { silent: true }));
+  routes.turnTo(other);
+  routes.leads('a', other, { leader: 2, leaderAddress: failed });
+  expect(routes.pick('a')).toBe(other);
 });
 
 test('a proposal, a stream of them, a subscription and a trace go past an address that takes no connection', async () => {
