@@ -11,6 +11,7 @@ import { join } from 'node:path';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { MARKER_PREFIX } from '../../services/cli/store/marker.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { ClientError } from '../../shared/client/index.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
@@ -23,9 +24,10 @@ import {
   KVService,
   LeaseService,
   MaintenanceService,
+  RangeRequest,
   SnapshotResponse,
 } from '../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { LocalStore } from './local-store.ts';
 import { synodctl } from './synodctl.ts';
@@ -165,6 +167,10 @@ const key = (name: string, value: string, lease = 0n): Recorded => ({
 });
 const kv = async (...args: string[]): Promise<string[]> => (await synodctl(store.address, ['kv', ...args])).out;
 const WRITES = [KVService.put, KVService.txn];
+const isMarker = (request: unknown): boolean =>
+  Buffer.from((request as { key?: Uint8Array }).key ?? [])
+    .toString()
+    .startsWith(MARKER_PREFIX);
 const SILENCE = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { address: 'learner-1:2379' });
 const { call } = StoreClient.prototype as { call: (this: StoreClient, ...args: unknown[]) => Promise<unknown> };
 
@@ -177,11 +183,11 @@ function intercept(
   });
 }
 
-/** The first call of one of these methods gets no answer. Returns what lets it arrive. `meanwhile`: before the caller gives up. */
+/** The first call of one of these methods, except for the marker, gets no answer. Returns what lets it arrive. `meanwhile`: before the caller gives up. */
 function holdBack(methods: readonly unknown[], meanwhile?: () => Promise<unknown>): () => Promise<unknown> {
   let held: [unknown, unknown] | undefined;
   intercept(async (method, request, send) => {
-    if (held !== undefined || !methods.includes(method)) return send();
+    if (held !== undefined || !methods.includes(method) || isMarker(request)) return send();
     held = [method, request];
     await meanwhile?.();
     throw SILENCE;
@@ -199,11 +205,51 @@ test('a write that a copy gave up changes nothing when it arrives after later wr
   for (const name of names) expect(await kv('get', name)).toEqual(['later']);
 });
 
+const ALL = RangeRequest.fromPartial({ key: utf8('\0'), rangeEnd: utf8('\0') });
+const allKeys = async (): Promise<string[]> =>
+  (await root.call(KVService.range, ALL)).kvs.map((each) => Buffer.from(each.key).toString());
+
+test('no request of a copy brings a key back that clients have deleted since', async () => {
+  const sent: [unknown, unknown][] = [];
+  intercept((method, request, send) => (sent.push([method, request]), send()));
+  expect(await restore([key('a', 'copied'), key('b', 'copied')])).toMatchObject({ code: 0 });
+  jest.restoreAllMocks();
+  expect(await allKeys()).toEqual(['a', 'b']);
+  for (const name of ['a', 'b']) await kv('del', name);
+  for (const each of sent) {
+    await call.call(root, ...each).catch(() => undefined);
+    expect(await allKeys()).toEqual([]);
+  }
+});
+
+test('a copy whose marker has gone makes another one, and leaves none behind', async () => {
+  let markers = 0;
+  intercept(async (method, request, send) => {
+    const answer = await send();
+    if (method === KVService.put && isMarker(request) && ++markers === 1)
+      await call.call(root, LeaseService.leaseRevoke, { ID: (request as PutRequest).lease });
+    return answer;
+  });
+  expect(await restore([key('a', 'copied')])).toMatchObject({ code: 0 });
+  expect([markers, await allKeys()]).toEqual([2, ['a']]);
+});
+
+test('a user who may not write the marker copies without it, and hears of a write that got no answer', async () => {
+  let writes = 0;
+  intercept((method, request, send) => {
+    if (isMarker(request)) throw new ClientError('PERMISSION_DENIED', 'permission denied', 'none');
+    return method === KVService.txn && writes++ === 0 ? Promise.reject(SILENCE) : send();
+  });
+  const { code, err } = await restore([key('a', 'copied')]);
+  expect([code, err, await allKeys()]).toEqual([3, [expect.stringContaining('a write of new keys at')], ['a']]);
+});
+
 test('a write whose answer was lost counts as written, and is not made twice', async () => {
   const arrive: () => Promise<unknown> = holdBack(WRITES, () => arrive());
   const file = fileOf([key('a', '1'), key('b', '2')]);
   const { code, out } = await synodctl(store.address, ['snapshot', 'restore', file, '--json']);
-  expect([code, JSON.parse(out[0]!), store.node.head.revision]).toMatchObject([0, { keys: 2, written: 2 }, 2]);
+  // The marker takes two revisions.
+  expect([code, JSON.parse(out[0]!), store.node.head.revision]).toMatchObject([0, { keys: 2, written: 2 }, 4]);
 });
 
 test.each([

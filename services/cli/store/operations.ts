@@ -10,8 +10,8 @@ export interface Change {
   readonly seen: bigint;
 }
 
-/** Of one transaction, as etcd and Synod have it. */
-const OPS_MAX = 128;
+/** A transaction has at most 128 conditions, in etcd and in Synod. One is for the marker. */
+const OPS_MAX = 127;
 const TXN_BYTES_MAX = 1024 * 1024;
 
 /** Gathers operations up to the size of a transaction. */

@@ -3,7 +3,7 @@
  * keys are made equal to the records: what is there already is not written again, so a copy that broke off goes on quickly.
  *
  * A request without an answer is sent again, but may still arrive, also after later writes of others. So a key is changed only if it has the
- * revision that was seen. What cannot have such a condition is reported (`Target.unanswered`).
+ * revision that was seen, and added only while the copy's marker is there. What cannot have such a condition is reported (`Target.unanswered`).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { compareBytes } from '../../../shared/base/batch.ts';
@@ -22,13 +22,14 @@ import {
   PutRequest,
   RangeRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RequestOp, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RequestOp, TxnRequest, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { countText } from '../../../shared/view/text.ts';
 import { isRefusal, renewLeases } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
 import { isInLine, Lines } from './lines.ts';
+import { Marker, NO_LEASE } from './marker.ts';
 import { Operations } from './operations.ts';
 import type { Change } from './operations.ts';
 import { RightsWriter } from './rights-writer.ts';
@@ -78,7 +79,6 @@ const AGAIN_MS = 200;
 const TICK_MS = 500;
 /** How often a key is read again because somebody else was faster. */
 const TRIES_MAX = 10;
-const NO_LEASE = 'requested lease not found';
 
 /** A lease that was granted in the store. */
 interface Lease {
@@ -111,6 +111,7 @@ export class StoreWriter {
   /** They are renewed, because they must not end while their keys come. */
   readonly #leases = new Map<bigint, Lease>();
   readonly #rights: RightsWriter;
+  readonly #marker: Marker;
   /** Keys of locks and elections. They are written last, because any batch may bring one that is ahead of the others. */
   readonly #lines = new Lines<Change>();
   #isRenewing = false;
@@ -128,6 +129,7 @@ export class StoreWriter {
     this.target = target;
     this.#client = client;
     this.#rights = new RightsWriter(client, this.done);
+    this.#marker = new Marker(client, (run) => this.#insist(run));
     this.#isEmpty = isEmpty;
     this.#timer = setInterval(() => {
       void this.#onTick();
@@ -171,6 +173,7 @@ export class StoreWriter {
       await ops.end();
       await this.#landed();
     }
+    await this.#marker.remove();
     await this.#insist(() => this.#renew(this.#due()));
     this.#countLost();
     try {
@@ -187,6 +190,10 @@ export class StoreWriter {
     clearInterval(this.#timer);
     this.#isClosed = true;
     await Promise.all(this.#flights);
+    await this.#marker.remove().catch((error: unknown) => {
+      // It ends with its lease.
+      if (!(error instanceof ClientError)) throw error;
+    });
   }
 
   /** Makes the store equal to the batch, from where the last one ended up to `next`; undefined: to the last key. */
@@ -211,7 +218,7 @@ export class StoreWriter {
           const name = nameOf(key);
           const kv = wanted.get(name);
           if (kv === undefined) {
-            if (this.#mayChange(modRevision) && !this.#spared.has(name))
+            if (this.#mayChange(modRevision) && !this.#spared.has(name) && !this.#marker.has(name))
               await ops.add({ key, put: undefined, seen: modRevision });
           } else if (isSame(kv, there)) wanted.delete(name);
           else seen.set(kv, modRevision);
@@ -275,7 +282,7 @@ export class StoreWriter {
   /** Resolves to the revision of the changes; to undefined if a key is not as it was seen, and nothing was changed. */
   async #send(changes: readonly Change[]): Promise<bigint | undefined> {
     try {
-      const { succeeded, header } = await this.#insist(() => this.#client.call(KVService.txn, txnOf(changes)));
+      const { succeeded, header } = await this.#transact(changes);
       return succeeded ? (header?.revision ?? 0n) : undefined;
     } catch (error) {
       const [{ put, seen } = {}] = changes.length === 1 ? changes : [];
@@ -284,6 +291,19 @@ export class StoreWriter {
       const what = `write of key ${showBytes(put.key)}`;
       const { header } = await this.#insistWithoutCondition(what, () => this.#client.call(KVService.put, put));
       return header?.revision ?? 0n;
+    }
+  }
+
+  async #transact(changes: readonly Change[]): Promise<TxnResponse> {
+    const send = (marker?: Uint8Array): Promise<TxnResponse> =>
+      this.#client.call(KVService.txn, txnOf(changes, marker));
+    // The revision of a key that is there never comes back, so one such key is enough.
+    if (changes.some(({ seen }) => seen !== 0n)) return this.#insist(send);
+    for (let tries = 1; ; tries++) {
+      const marker = await this.#marker.key();
+      if (marker === undefined) return this.#insistWithoutCondition('a write of new keys', send);
+      const answer = await this.#insist(() => send(marker));
+      if (answer.succeeded || tries === TRIES_MAX || !(await this.#marker.isLost(marker))) return answer;
     }
   }
 
@@ -458,7 +478,7 @@ export class StoreWriter {
   }
 }
 
-function txnOf(changes: readonly Change[]): TxnRequest {
+function txnOf(changes: readonly Change[], marker: Uint8Array | undefined): TxnRequest {
   const compare = changes.map(({ key, seen }) =>
     Compare.fromPartial({
       key,
@@ -467,6 +487,15 @@ function txnOf(changes: readonly Change[]): TxnRequest {
       targetUnion: { $case: 'modRevision', value: seen },
     }),
   );
+  if (marker !== undefined)
+    compare.push(
+      Compare.fromPartial({
+        key: marker,
+        target: Compare_CompareTarget.MOD,
+        result: Compare_CompareResult.GREATER,
+        targetUnion: { $case: 'modRevision', value: 0n },
+      }),
+    );
   const success = changes.map(({ key, put }): RequestOp =>
     put === undefined
       ? { request: { $case: 'requestDeleteRange', value: DeleteRangeRequest.fromPartial({ key }) } }

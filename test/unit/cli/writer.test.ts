@@ -2,6 +2,7 @@
 import { Transform } from 'node:stream';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
+import { MARKER_PREFIX } from '../../../services/cli/store/marker.ts';
 import { StoreWriter } from '../../../services/cli/store/writer.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -10,6 +11,7 @@ import type { PutRequest, TxnRequest } from '../../../shared/wire/gen-store/etcd
 import { utf8 } from '../../support/store.ts';
 
 const TTL = 5n;
+const MARKER_LEASE = 1n << 40n;
 
 let deadlines: Map<bigint, number>;
 let puts: PutRequest[];
@@ -28,9 +30,8 @@ function put(all: readonly PutRequest[]): void {
 
 async function call(method: unknown, request: unknown): Promise<unknown> {
   if (method === LeaseService.leaseGrant) prolong((request as { ID: bigint }).ID);
-  if (method === KVService.put) put([request as PutRequest]);
   if (method === KVService.txn) put((request as TxnRequest).success.map((op) => op.request?.value as PutRequest));
-  return { TTL, users: [], succeeded: true };
+  return { ID: MARKER_LEASE, TTL, users: [], succeeded: true };
 }
 
 const bidi = (): Transform =>
@@ -124,8 +125,9 @@ test.each([
   let sent = 0;
   const racing = async (method: unknown, request: { key: Uint8Array }): Promise<unknown> => {
     if (method === KVService.txn) return { succeeded: ++sent > 1, header: { revision: 9n } };
-    if (method !== KVService.range) return { users: [] };
-    const modRevision = found.get(Buffer.from(request.key).toString());
+    if (method !== KVService.range) return { ID: MARKER_LEASE, users: [] };
+    const name = Buffer.from(request.key).toString();
+    const modRevision = name.startsWith(MARKER_PREFIX) ? 1n : found.get(name);
     return { kvs: modRevision === undefined ? [] : [KeyValue.fromPartial({ key: request.key, modRevision })] };
   };
   await writer.close();
