@@ -4,7 +4,7 @@ import { LIMITS } from '../../shared/base/limits.ts';
 import { PROPOSER_DEFAULTS } from '../../shared/paxos/proposer/types.ts';
 import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../shared/paxos/quorum/quorum.ts';
 import { addressBook, commonSettings, discoverySettings, quorumFault } from '../../shared/platform/config/common.ts';
-import { choice, duration, integer, isFixed, size } from '../../shared/platform/config/values.ts';
+import { choice, duration, integer, isFixed, optional, size } from '../../shared/platform/config/values.ts';
 
 const MIB = 1024 * 1024;
 const ms = (of: number): string => `${String(of)}ms`;
@@ -51,12 +51,13 @@ export const proposerSettings = z
       min: 20,
       max: 60_000,
     }),
-    'peer.silence.max': duration({
-      describe: 'the upper end of that range',
-      default: ms(PROPOSER_DEFAULTS.silenceMsMax),
-      min: 20,
-      max: 60_000,
-    }),
+    'peer.silence.max': optional(
+      duration({
+        describe: 'the upper end of that range (default: a third more than peer.silence.min)',
+        min: 20,
+        max: 60_000,
+      }),
+    ),
     'round.timeout': duration({
       describe: 'how long a phase waits for its quorum before it is retried',
       default: ms(PROPOSER_DEFAULTS.timeoutMs),
@@ -123,9 +124,9 @@ export const proposerSettings = z
     if (count < ACCEPTORS_MIN || count > ACCEPTORS_MAX)
       fault(`--acceptors names ${String(count)}; a cluster has ${String(ACCEPTORS_MIN)} to ${String(ACCEPTORS_MAX)}`);
     else if (unsafe !== undefined) fault(unsafe);
-    if (config['peer.silence.max'] < config['peer.silence.min'])
+    if (silenceMsMax(config) < config['peer.silence.min'])
       fault(
-        `--peer-silence-max is ${ms(config['peer.silence.max'])}, below --peer-silence-min, which is ${ms(config['peer.silence.min'])}`,
+        `--peer-silence-max is ${ms(silenceMsMax(config))}, below --peer-silence-min, which is ${ms(config['peer.silence.min'])}`,
       );
     if (config['fast.wait.max'] < config['fast.wait.min'])
       fault(
@@ -138,3 +139,9 @@ export const proposerSettings = z
   });
 
 export type ProposerConfig = z.output<typeof proposerSettings>;
+
+/** `peer.silence.max`, or its default, which follows `peer.silence.min`. Milliseconds. */
+export function silenceMsMax(config: { 'peer.silence.min': number; 'peer.silence.max'?: number | undefined }): number {
+  const ratio = PROPOSER_DEFAULTS.silenceMsMax / PROPOSER_DEFAULTS.silenceMsMin;
+  return config['peer.silence.max'] ?? Math.round(ratio * config['peer.silence.min']);
+}

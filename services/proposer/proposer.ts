@@ -18,6 +18,7 @@ import { Host } from '../../shared/platform/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/host.ts';
 import type { Queue } from '../../shared/wire/gen/synod/v1/common.ts';
 import { statusOf } from '../../shared/wire/status.ts';
+import { silenceMsMax } from './config.ts';
 import type { ProposerConfig } from './config.ts';
 import { Links } from './links.ts';
 import { proposerMetrics } from './metrics.ts';
@@ -366,7 +367,7 @@ function machineOptions(config: ProposerConfig): ProposerNodeOptions['machine'] 
   return {
     heartbeatMs: config['heartbeat.interval'],
     silenceMsMin: config['peer.silence.min'],
-    silenceMsMax: config['peer.silence.max'],
+    silenceMsMax: silenceMsMax(config),
     timeoutMs: config['round.timeout'],
     fastMs: config['fast.timeout'],
     fastRecovery: config['fast.recovery'],

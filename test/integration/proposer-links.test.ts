@@ -6,7 +6,7 @@
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { ConfigError, loadConfig } from '../../shared/platform/config/load.ts';
-import { proposerSettings } from '../../services/proposer/config.ts';
+import { proposerSettings, silenceMsMax } from '../../services/proposer/config.ts';
 import { encodePeerHello } from '../../shared/wire/codec/peers.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
@@ -127,6 +127,16 @@ describe('peers', () => {
 });
 
 describe('settings', () => {
+  test.each([
+    [{}, 600],
+    [{ 'peer.silence.min': '3s' }, 4_000],
+    [{ 'peer.silence.min': '3s', 'peer.silence.max': '3s' }, 3_000],
+  ])('peer.silence.max follows peer.silence.min unless it is given: %j', (given, ms) => {
+    const members = { acceptors: '1=h:1,2=h:2,3=h:3', proposers: '1=h:4', learners: '1=h:5' };
+    const config = proposerSettings.parse({ cluster: 'c', id: '1', listen: '127.0.0.1:1', ...members, ...given });
+    expect(silenceMsMax(config)).toBe(ms);
+  });
+
   test('every fault is named at once', () => {
     const argv = [
       ...['--cluster', 'c', '--id', '3', '--listen', '127.0.0.1:1', '--acceptors', '1=h:1', '--proposers', '1=h:2'],
