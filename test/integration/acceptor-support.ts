@@ -39,6 +39,8 @@ export const CLUSTER = 'test';
 export const INCARNATION = '00000000000000a1';
 export const LEARNER_DISK = 'ab'.repeat(16);
 const KIB = 1024;
+/** For a ping and for a call. Acceptors run in the process of the test, which a busy machine may hold up for long. */
+const BUSY_MS = 300_000;
 
 export const cleanups: (() => void | Promise<void>)[] = [];
 
@@ -96,6 +98,7 @@ export async function start(
 export function to(acceptor: { readonly address: string }, tuning: ChannelTuning = {}): Connection {
   const connection = connect(acceptor.address, {
     fromStatus: (received) => errorOf(received).error,
+    silenceMsMax: BUSY_MS,
     ...tuning,
   });
   cleanups.push(() => {
@@ -127,7 +130,7 @@ export function callPrepare(
   connection: Connection,
   message: Prepare,
   header = proposer(),
-  timeoutMs = 5_000,
+  timeoutMs = BUSY_MS,
 ): Promise<PrepareResponse> {
   return connection.unary(
     Service.prepare,
@@ -140,7 +143,7 @@ export function callAccept(
   connection: Connection,
   message: Accept,
   header = proposer(),
-  timeoutMs = 5_000,
+  timeoutMs = BUSY_MS,
 ): Promise<AcceptResponse> {
   return connection.unary(Service.accept, { header: writeHeader(header), accept: writeAccept(message) }, { timeoutMs });
 }

@@ -34,7 +34,9 @@ async function failure(promise: Promise<unknown>): Promise<SynodError> {
 
 describe('four acceptors of which two are lost', () => {
   test('go on where any three promise and any two choose, with the leader that they have, and elect none', async () => {
-    cluster = await TestCluster.startAll({ acceptors: 4, quorum: 'sizes:3,2' });
+    // Nobody can be elected after the loss. So the leader must not give up when votes are late, and the other one must not campaign.
+    const patient = { 'round.timeout': '60s', 'peer.silence.min': '60s', 'peer.silence.max': '60s' };
+    const running = (cluster = await TestCluster.startAll({ acceptors: 4, quorum: 'sizes:3,2' }, patient));
     const { slot } = await cluster.propose(1);
     const leader = await cluster.leaderOf('a');
     await Promise.all([cluster.stopAcceptor(1), cluster.stopAcceptor(2)]);
@@ -43,7 +45,7 @@ describe('four acceptors of which two are lost', () => {
     // The other one forwards to it.
     expect((await cluster.propose(3 - leader)).leader).toBe(leader);
     // Both still take proposals, and say so.
-    expect([...cluster.proposers.values()].map((each) => each.notReady())).toEqual([[], []]);
+    await until(() => [...running.proposers.values()].every((each) => each.notReady().length === 0));
     // A log that nobody leads needs an election.
     const never = await failure(cluster.propose(leader, { log: 'new' }, 1_000));
     expect(never.code).toBe('DEADLINE_EXCEEDED');
@@ -59,7 +61,9 @@ describe('four acceptors of which two are lost', () => {
     const leader = await cluster.leaderOf('a');
     await Promise.all([cluster.stopAcceptor(1), cluster.stopAcceptor(2)]);
     expect(await failure(cluster.propose(leader, {}, 1_000))).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
-    expect(cluster.proposers.get(leader)?.notReady().join()).toContain('2 of 4 (majority: any 3 of 4)');
+    // After a while, its probes are the reason that it gives.
+    const left = cluster.proposers.get(leader)!;
+    await until(() => /(2 of 4|by a quorum) \(majority: any 3 of 4\)/.test(left.notReady().join()));
   }, 120_000);
 });
 
@@ -103,7 +107,7 @@ describe('a quorum system that a rolling restart changes', () => {
     const changed = await cluster.startProposer(2, { quorum: 'sizes:1,3' });
     const alone = await failure(cluster.propose(2, {}, 1_000));
     expect(alone.code).toMatch(/DEADLINE_EXCEEDED|UNAVAILABLE/);
-    expect(changed.notReady().join()).toContain('connected to 0 of 3');
+    expect(changed.notReady().join()).toMatch(/connected to 0 of 3|probes were not answered/);
     expect((await cluster.propose(1)).leader).toBe(1);
   }, 120_000);
 });

@@ -90,10 +90,13 @@ export class TestCluster {
     return cluster;
   }
 
-  /** A cluster whose two proposers are ready, hear each other, and are connected to every acceptor and to the learner. */
-  static async startAll(options: Parameters<typeof TestCluster.start>[0] = {}): Promise<TestCluster> {
+  /** A cluster whose two proposers are ready, hear each other, and are connected to every acceptor and to the learner. `changes`: of their settings. */
+  static async startAll(
+    options: Parameters<typeof TestCluster.start>[0] = {},
+    changes: Record<string, string> = {},
+  ): Promise<TestCluster> {
     const cluster = await TestCluster.start(options);
-    await Promise.all([cluster.startProposer(1), cluster.startProposer(2)]);
+    await Promise.all([cluster.startProposer(1, changes), cluster.startProposer(2, changes)]);
     await cluster.ready();
     // A proposer is ready with a classic quorum. Fast ballots need more, and an acceptor that connects late misses votes.
     await until(() => [...cluster.proposers.values()].every((p) => p.links.rows().every((link) => link.connected)));
