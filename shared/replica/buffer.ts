@@ -5,7 +5,7 @@
 import { after, textOfBytes } from '../base/bytes.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
 import { Changes, merge } from './changes.ts';
-import type { Rows, RowSnapshot } from './rows.ts';
+import type { Change, Rows, RowSnapshot } from './rows.ts';
 
 /** How many rows are kept after they were read from disk, and the bytes of the largest, with its key. */
 const KEPT = { rows: 8_192, bytes: 1_024 };
@@ -46,16 +46,20 @@ export class RowBuffer {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const text = textOfBytes(key);
-    const change = this.#fresh.get(text) ?? this.#leaving.get(text);
+    const change = this.#changeOf(textOfBytes(key));
     return change === undefined ? this.#rows.get(key) : change.value;
+  }
+
+  /** The latest change of a row that is not on disk yet. */
+  #changeOf(text: string): Change | undefined {
+    return this.#fresh.get(text) ?? this.#leaving.get(text);
   }
 
   #getAndKeep(key: Uint8Array): Uint8Array | undefined {
     const text = textOfBytes(key);
     const kept = this.#kept.get(text);
     if (kept !== undefined) return kept ?? undefined;
-    const change = this.#fresh.get(text) ?? this.#leaving.get(text);
+    const change = this.#changeOf(text);
     if (change !== undefined) return change.value;
     const value = this.#rows.get(key);
     if (this.#kept.size >= KEPT.rows) this.#kept.clear();

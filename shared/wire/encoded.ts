@@ -1,4 +1,4 @@
-/** Encoding for what is sent with every call. A new writer needs a new buffer, which costs more than the encoding of a small message. */
+/** Encoding for what is sent with every call. A new writer for each message would add half or more to the time for a small one: under a microsecond. */
 import { BinaryWriter } from '@bufbuild/protobuf/wire';
 
 /** The part of a generated message that is used here. */

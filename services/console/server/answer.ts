@@ -5,6 +5,7 @@ import { json } from 'node:stream/consumers';
 import { SynodError, shortened } from '../../../shared/base/errors.ts';
 import { sizeText } from '../../../shared/platform/config/values.ts';
 import type { Log } from '../../../shared/ports/telemetry.ts';
+import { setBounded } from './bounded.ts';
 import { errorOf, sendError } from './failure.ts';
 import { Refusal } from './guard.ts';
 import type { User } from './login.ts';
@@ -107,8 +108,7 @@ export class Answers {
     if (given === undefined) return this.#audited(asked, input, run);
     const key = JSON.stringify([asked.name, given]);
     const outcome = this.#outcomes.get(key) ?? this.#audited(asked, input, run);
-    this.#outcomes.set(key, outcome);
-    for (const old of [...this.#outcomes.keys()].slice(0, -REMEMBERED_MAX)) this.#outcomes.delete(old);
+    void setBounded(this.#outcomes, key, outcome, REMEMBERED_MAX);
     return outcome;
   }
 

@@ -1,6 +1,7 @@
 /** The stories that the server holds: the newest ones, and those that somebody has stopped at. */
 import { Steps } from './story.ts';
 import type { Story } from './story.ts';
+import { setBounded } from '../bounded.ts';
 
 /** Limit for stories that outlast the newest ones because a link may name them. */
 const KEPT_MAX = 300;
@@ -106,13 +107,4 @@ function indexOf(sorted: readonly Story[], slot: number): number {
     else high = middle;
   }
   return low;
-}
-
-/** Sets an entry. Above the limit, it removes the oldest one and returns its value. */
-export function setBounded<Key, Value>(map: Map<Key, Value>, key: Key, value: Value, max: number): Value | undefined {
-  map.set(key, value);
-  if (map.size <= max) return undefined;
-  const [oldest, removed] = map.entries().next().value as [Key, Value];
-  map.delete(oldest);
-  return removed;
 }
