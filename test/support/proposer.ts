@@ -96,10 +96,16 @@ export class TestCluster {
     changes: Record<string, string> = {},
   ): Promise<TestCluster> {
     const cluster = await TestCluster.start(options);
-    await Promise.all([cluster.startProposer(1, changes), cluster.startProposer(2, changes)]);
-    await cluster.ready();
-    // A proposer is ready with a classic quorum. Fast ballots need more, and an acceptor that connects late misses votes.
-    await until(() => [...cluster.proposers.values()].every((p) => p.links.rows().every((link) => link.connected)));
+    try {
+      await Promise.all([cluster.startProposer(1, changes), cluster.startProposer(2, changes)]);
+      await cluster.ready();
+      // A proposer is ready with a classic quorum. Fast ballots need more, and an acceptor that connects late misses votes.
+      await until(() => [...cluster.proposers.values()].every((p) => p.links.rows().every((link) => link.connected)));
+    } catch (error) {
+      // The test has no cluster to end, and this one would take the processor from the next tests.
+      await cluster.end();
+      throw error;
+    }
     return cluster;
   }
 
