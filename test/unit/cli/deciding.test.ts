@@ -5,9 +5,12 @@
 import { describe, expect, test } from '@jest/globals';
 import { withConfigured } from '../../../shared/view/configured.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
+import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { marked } from '../../../shared/view/later.ts';
-import type { RoleName } from '../../../shared/view/endpoints.ts';
+import { Endpoints } from '../../../shared/view/endpoints.ts';
+import type { Place, RoleName } from '../../../shared/view/endpoints.ts';
+import type { Reach } from '../../../shared/view/reach.ts';
 import { whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
@@ -216,6 +219,27 @@ describe('the first line of status', () => {
     expect(all).toHaveLength(rows);
     expect(all.at(-1)?.place.address).toBe(address);
     expect(JSON.stringify(all).includes('acceptor replace 3')).toBe(rows === 3);
+  });
+
+  test('a spare that answers at two addresses has one row, and has not moved', async () => {
+    const members = [memberOf(1), memberOf(2), { ...memberOf(3, 33), address: 'its-name:7000', isPinned: true }];
+    const later = successorOf(firstOf(), { ...firstOf(), members });
+    const acceptors = cluster({}).filter(({ place }) => place.role === 'acceptor');
+    const ask = (place: Place): Promise<Member> => {
+      const status = {
+        ...(acceptors[place.id - 1]!.said as Said).status,
+        links: [],
+        introduction: { disk: Buffer.from(diskOf(place.id), 'hex') },
+        process: { notReady: [], configuration: writeConfiguration(later) },
+      };
+      return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
+    };
+    const endpoints = new Endpoints(
+      acceptors.map(({ place }) => place),
+      '--endpoints',
+    );
+    const all = await gather({ endpoints, timeoutMs: 1 } as Reach, { all: false, logsMax: 0 }, ask);
+    expect(all.filter(({ id }) => id === 3)).toMatchObject([{ place: { address: 'its-name:7000' }, spare: 'lost' }]);
   });
 
   test('says that it is not known where nobody tells of quorums', () => {
