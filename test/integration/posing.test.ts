@@ -228,14 +228,14 @@ describe('an introduction', () => {
   test('in the name of another acceptor is not stored, whether that one runs or not', async () => {
     const { second, config, disk, introduce } = await two();
     const { present } = second.acceptor.core.membership;
-    const { start: number, draw, position } = present;
+    const { start: number, draw, position, seal } = present;
     const lies = [
       { ...present, start: 1e6 },
       { ...present, position: 1e9 },
     ];
-    for (const lie of lies) expect(await introduce(lie)).toEqual({ start: number, draw, position });
+    for (const lie of lies) expect(await introduce(lie)).toEqual({ start: number, draw, position, seal });
     await second.acceptor.stop(100);
-    for (const lie of lies) expect(await introduce(lie)).toEqual({ start: number, draw, position });
+    for (const lie of lies) expect(await introduce(lie)).toEqual({ start: number, draw, position, seal });
     const again = await start(config, disk);
     await until(() => speaks(again));
   });
