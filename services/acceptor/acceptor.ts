@@ -332,7 +332,7 @@ class AcceptorProcess implements RunningAcceptor {
       trace: new AcceptorTrace(this.#host.tracer, (token) => this.followers.learnerOf(token)),
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
-      askLearners: () => this.#learners.later(),
+      askLearners: () => this.#learners.later(this.#config['trim.holders']),
       note: this.#metrics.note,
       recorded: this.#metrics.recorded,
       busy: this.#metrics.busy,

@@ -4,6 +4,7 @@
  * and asks whether the stream is from there: one address stands for one learner.
  */
 import { messageOf } from '../../shared/base/errors.ts';
+import { saidTogether } from '../../shared/node/configurations/founding.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
 import type { LearnersSay } from '../../shared/node/configurations/founding.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
@@ -95,8 +96,8 @@ export class ListedLearners {
     return (listed.asking ??= this.#call(listed).finally(() => (listed.asking = undefined)));
   }
 
-  /** What the learners say of their configuration within a moment. Never rejects. */
-  async later(): Promise<LearnersSay> {
+  /** What the learners say of their configuration within a moment. `holders`: `trim.holders`. Never rejects. */
+  async later(holders: number): Promise<LearnersSay> {
     const directory = this.#directory;
     if (directory === undefined) return 'first';
     const { clock } = this.#host;
@@ -107,8 +108,7 @@ export class ListedLearners {
     const ms = Math.max(1, end - clock.now());
     const told = await Promise.all(members.map((member) => configurationOf(member.asked(), ms, this.#tellOnce)));
     for (const member of members) member.close();
-    const later = told.filter((each) => typeof each !== 'string').sort((a, b) => b.number - a.number);
-    const said = later[0] ?? (told.includes('first') ? 'first' : 'silent');
+    const said = saidTogether(told, holders, directory.isFixed);
     if (said === 'silent' && end - clock.now() < this.#laterMs / 2)
       this.#laterMs = Math.min(2 * this.#laterMs, LATER_MS.max);
     return said;
@@ -119,7 +119,7 @@ export class ListedLearners {
     const text = JSON.stringify(facts);
     if (this.#told.size >= TOLD_MAX || this.#told.has(text)) return;
     this.#told.add(text);
-    this.#host.log.info(facts, 'a learner does not answer; a new cluster waits until one has');
+    this.#host.log.info(facts, 'a learner does not answer; a new cluster waits until enough have (trim.holders)');
   };
 
   async #call(listed: Listed): Promise<void> {

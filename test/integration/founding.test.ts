@@ -1,5 +1,5 @@
 /**
- * Goal: empty acceptors ask the learners before they form a cluster, and wait until one has answered. A learner that is ahead makes them
+ * Goal: empty acceptors ask the learners before they form a cluster, and wait until enough have answered. A learner that is ahead makes them
  * pause (R17).
  * Method: real acceptors on loopback. The learner is a server that only answers `Status`.
  */
@@ -62,8 +62,8 @@ test('a learner that does not answer keeps them waiting, and they form a cluster
   let answers = false;
   const started = await empty(() => (answers ? statusWith() : undefined));
   const { configurations } = started[0]!.acceptor;
-  await until(() => configurations.silentBecause?.includes('when a learner has answered') !== false);
-  expect(configurations.silentBecause).toContain('when a learner has answered');
+  await until(() => configurations.silentBecause?.includes('when enough learners have answered') !== false);
+  expect(configurations.silentBecause).toContain('when enough learners have answered');
   answers = true;
   await until(() => started.every(({ acceptor }) => acceptor.configurations.silentBecause === undefined));
   expect(started.flatMap(({ refusals }) => refusals)).toEqual([]);

@@ -1,16 +1,26 @@
 /**
  * Empty acceptors build a first roster only if nobody remembers their cluster (R17). Retired acceptors that come back with empty disks and
- * the first settings know none of the present members. The learners do, so one of them must answer.
+ * the first settings know none of the present members. The learners do, so enough of them must answer.
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
-import { NO_LEARNER_ANSWERS, rememberedByLearner } from '../../paxos/membership/refusals.ts';
+import { rememberedByLearner, TOO_FEW_LEARNERS_ANSWER } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Contacts } from './contacts.ts';
 
-/** The newest configuration that a learner names; `first`: none knows a later one, or none is listed; `silent`: none answers. */
+/** The newest configuration that a learner names; `first`: none knows a later one, or none is listed; `silent`: too few answer. */
 export type LearnersSay = Configuration | 'first' | 'silent';
+
+/**
+ * What the listed learners say together. A learner with an empty disk knows no later configuration either, so `holders` (`trim.holders`)
+ * must say so: a cluster outlives the loss of fewer learner disks (R5). `isFixed`: the list names all learners, which DNS need not.
+ */
+export function saidTogether(told: readonly LearnersSay[], holders: number, isFixed: boolean): LearnersSay {
+  const [newest] = told.filter((each) => typeof each !== 'string').sort((a, b) => b.number - a.number);
+  const needed = isFixed ? Math.min(holders, told.length) : holders;
+  return newest ?? (told.filter((each) => each === 'first').length >= needed ? 'first' : 'silent');
+}
 
 export interface FoundingPorts {
   readonly clock: Clock;
@@ -42,7 +52,7 @@ export class Founding {
     await this.#asked;
     if (this.#remembered !== undefined)
       throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(this.#remembered));
-    if (this.#isSilent) throw new SynodError('UNAVAILABLE', NO_LEARNER_ANSWERS);
+    if (this.#isSilent) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);
     return answer;
   }
 

@@ -166,9 +166,10 @@ export function rememberedByLearner(known: Configuration): string {
   );
 }
 
-export const NO_LEARNER_ANSWERS =
-  'its disk is empty like this one, and a new cluster is formed only when a learner has answered, for it may remember an earlier one. ' +
-  'Start a learner, check --learners, and let acceptors connect to learners. The log says why they do not answer';
+export const TOO_FEW_LEARNERS_ANSWER =
+  'its disk is empty like this one, and a new cluster is formed only when enough learners have answered, for they may remember an earlier one: ' +
+  'as many as trim.holders, or all of a shorter fixed list. Start the learners, check --learners, and let acceptors connect to learners. ' +
+  'The log says why they do not answer. For a single learner, set trim.holders to 1';
 
 export function overtakenByLearner(learner: number, theirs: number, own: number): string {
   return (

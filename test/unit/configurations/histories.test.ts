@@ -1,6 +1,8 @@
 // Goal: the histories that broke earlier versions of R17 end well. Method: each is played on the shipped classes, and again as a negative
 // control without the rule that prevents it. Where a history cannot arise at all, the test shows why. C1, C2 and C3 follow one another.
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { saidTogether } from '../../../shared/node/configurations/founding.ts';
+import type { LearnersSay } from '../../../shared/node/configurations/founding.ts';
 import { Sources } from '../../../shared/node/configurations/sources.ts';
 import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
@@ -411,15 +413,25 @@ describe('15: a cluster without memory', () => {
     expect(cluster.own(1).silentBecause).toMatch(/a learner knows configuration 2 .*synodctl cluster restore/);
   });
 
-  test('they build no roster before a learner has answered', async () => {
+  test('they build no roster before enough learners have answered', async () => {
     const cluster = await retired('silent');
     expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
-    expect(cluster.own(1).silentBecause).toMatch(/only when a learner has answered/);
+    expect(cluster.own(1).silentBecause).toMatch(/only when enough learners have answered/);
     cluster.learners = () => Promise.resolve('first');
     await cluster.until(() => cluster.own(1).standing.speaks);
   });
 
-  test('control: if only an empty learner answers, they form a second cluster', async () => {
+  test.each<[string, LearnersSay[], number, boolean, LearnersSay]>([
+    ['one of two on a list is too few', ['first', 'silent'], 2, true, 'silent'],
+    ['the only one that DNS lists is too few', ['first'], 2, false, 'silent'],
+    ['the only one that DNS lists is enough for one holder', ['first'], 1, false, 'first'],
+    ['the only one on a list is enough', ['first'], 2, true, 'first'],
+    ['two of three are enough', ['first', 'silent', 'first'], 2, true, 'first'],
+  ])('of learners that know no later configuration, %s', (_, told, holders, isFixed, said) => {
+    expect(saidTogether(told, holders, isFixed)).toBe(said);
+  });
+
+  test('control: if all learners that answer are empty, and are enough, they form a second cluster', async () => {
     expect(standings(await retired('first'))).toEqual(new Array(3).fill([1, true]));
   });
 
