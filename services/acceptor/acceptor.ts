@@ -27,6 +27,7 @@ import { configurationService } from './configuration-service.ts';
 import { Followers } from './followers.ts';
 import { ListedAcceptors } from './listed-acceptors.ts';
 import { ListedLearners } from './listed-learners.ts';
+import { ListedProposers } from './listed-proposers.ts';
 import { acceptorActivity, acceptorMetrics, callMetrics } from './metrics.ts';
 import type { AcceptorMetrics } from './metrics.ts';
 import { Peers } from './peers.ts';
@@ -109,6 +110,7 @@ class AcceptorProcess implements RunningAcceptor {
   readonly #peers: Peers;
   readonly #streams: StreamPorts;
   readonly #learners: ListedLearners;
+  readonly #proposers: ListedProposers;
   readonly sessions: Sessions;
   readonly followers: Followers;
   #disk: TimedDisk | undefined;
@@ -134,6 +136,7 @@ class AcceptorProcess implements RunningAcceptor {
       },
       later,
       onOvertaken: (hello) => this.#own?.heardLearner(hello),
+      isAtAddress: (owner) => this.#proposers.isAtAddress(owner),
       core: () => this.core,
       metrics: this.#metrics,
       queueBytesMax: config['stream.queue.bytes'],
@@ -141,6 +144,8 @@ class AcceptorProcess implements RunningAcceptor {
       clock: this.#host.clock,
     };
     this.#streams = streams;
+    const proposers = config.proposers && directoryOf(config.proposers, 'proposer', config, ports.log);
+    this.#proposers = new ListedProposers(proposers, this.#host);
     this.sessions = new Sessions(streams);
     const directory = config.learners && directoryOf(config.learners, 'learner', config, ports.log);
     this.#learners = new ListedLearners(directory, this.#host);
@@ -233,6 +238,7 @@ class AcceptorProcess implements RunningAcceptor {
 
   async #close(): Promise<void> {
     this.#learners.close();
+    this.#proposers.close();
     await this.#own?.close();
     this.#peers.close();
   }

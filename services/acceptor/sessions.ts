@@ -35,6 +35,8 @@ export interface StreamPorts {
   readonly later?: () => Configuration | undefined;
   /** The hello of a confirmed learner names a later one. */
   readonly onOvertaken?: (hello: Header) => void;
+  /** Whether this start of a proposer answers at its listed address. Asked only if another start runs. Default: it is not known. */
+  readonly isAtAddress?: (owner: Owner) => boolean;
   readonly metrics: AcceptorMetrics;
   readonly queueBytesMax: number;
   readonly log: Log;
@@ -187,7 +189,8 @@ export class Sessions {
     const before = this.#byProposer.get(owner.proposer);
     const other = before?.owner?.incarnation === owner.incarnation ? undefined : before?.owner;
     // Two processes would take the session from each other without end. A start whose host vanished has closed nothing, but is silent.
-    if (before !== undefined && other !== undefined && session.heardAt - before.heardAt < HEARD_MS)
+    const isTaken = before !== undefined && other !== undefined && session.heardAt - before.heardAt < HEARD_MS;
+    if (isTaken && this.#ports.isAtAddress?.(owner) !== true)
       throw new SynodError(
         'FAILED_PRECONDITION',
         `proposer ${String(owner.proposer)} runs already, as start ${other.incarnation.slice(0, 8)} from ${before.context.peer}, ` +
@@ -196,12 +199,12 @@ export class Sessions {
     session.owner = owner;
     this.#byProposer.set(owner.proposer, session);
     if (before !== undefined) {
-      // The earlier start of this proposer has ended, so it leads no log: its grace period ends here.
+      // The earlier start of this proposer has ended or makes way, so it leads no log: its grace period ends here.
       if (other !== undefined) this.#ports.core().post({ kind: 'proposer-gone', owner: other });
       const what =
         other === undefined
           ? 'it opened another session'
-          : `another start of it, ${owner.incarnation}, connected while this one was silent`;
+          : `another start of it, ${owner.incarnation}, connected ${isTaken ? 'from the address that --proposers gives' : 'while this one was silent'}`;
       this.#fail(before, new SynodError('ABORTED', `proposer ${String(owner.proposer)}: ${what}`, 'unknown'));
     }
     session.stream.write(encodeSessionWelcome(this.#ports.core().welcome()));

@@ -260,7 +260,8 @@ export class Peers {
     const disk = hexOf(request.disk, ID_BYTES, 'disk');
     // R11: two learners with the same number would be counted as one. A learner that was cut off does not count as running.
     const isHeard = link.inbound > 0 && (link.member.heardMsAgo ?? Infinity) < HEARD_MS;
-    if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk)
+    // Of two that run, the one at the listed address is meant, whichever came first.
+    if (isHeard && link.saidDisk !== undefined && link.saidDisk !== disk && link.disk !== disk)
       throw new SynodError(
         'FAILED_PRECONDITION',
         `learner ${String(hello.id)} runs already, with disk ${link.saidDisk}, and this is disk ${disk}: two processes have the same --id`,

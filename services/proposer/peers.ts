@@ -24,6 +24,8 @@ interface Peer {
   readonly member: Member;
   readonly heartbeats: PeerStream;
   readonly forwarding: PeerStream;
+  /** The start that answered last at its address. */
+  incarnation: string | undefined;
 }
 
 /** A proposer whose last message is this recent is alive: heartbeats are ten times as frequent. Milliseconds. */
@@ -110,7 +112,7 @@ export class PeerLinks {
         // Either side may hear its first acceptor after the stream was opened.
         sender = hello ?? sender;
         if (sender !== undefined) checkOrigin(sender, this.#expected);
-        this.#heard(from);
+        this.#heard(from, sender?.incarnation);
         for (const message of messages) this.#receive(from, message);
       } catch (error) {
         context.fail(error);
@@ -160,7 +162,8 @@ export class PeerLinks {
     const other = this.#starts.get(id);
     // A start that was cut off does not count as running: the next one may be at another address.
     const isRunning = other !== undefined && (this.#inbound.get(id) ?? 0) > 0 && now - other.heardAt < HEARD_MS;
-    if (isRunning && other.incarnation !== incarnation)
+    // Of two that run, the one at the listed address is meant, whichever came first.
+    if (isRunning && other.incarnation !== incarnation && this.#peers.get(id)?.incarnation !== incarnation)
       throw new SynodError(
         'FAILED_PRECONDITION',
         `proposer ${String(id)} runs already, as start ${other.incarnation.slice(0, 8)}, and this is start ${incarnation.slice(0, 8)}: ` +
@@ -170,10 +173,13 @@ export class PeerLinks {
     return id;
   }
 
-  #heard(id: number): void {
-    this.#peers.get(id)?.member.heard();
+  /** Throws ABORTED if another start has taken the place of this one. */
+  #heard(id: number, incarnation = ''): void {
     const start = this.#starts.get(id);
-    if (start !== undefined) start.heardAt = this.#ports.clock.now();
+    if (start?.incarnation !== incarnation)
+      throw new SynodError('ABORTED', `proposer ${String(id)}: another start of it has connected`);
+    this.#peers.get(id)?.member.heard();
+    start.heardAt = this.#ports.clock.now();
   }
 
   #receive(from: number, message: PeerMessage): void {
@@ -213,13 +219,22 @@ export class PeerLinks {
         queueBytesMax: this.#ports.queueBytesMax,
         read: decodePeerFrame,
         welcome: (frame) => frame.hello,
+        onUp: ({ hello }) => {
+          peer.incarnation = hello?.incarnation;
+        },
         onDown: (_reason, refused) => {
           // If the peer has a stream open here, it runs, and the refusal is an old one that a connection repeats until it tries again.
           const isGone = refused && (this.#inbound.get(id) ?? 0) === 0;
           this.#ports.post({ kind: 'peer-down', peer: id, refused: isGone });
         },
       });
-    return { member, heartbeats: open('heartbeats'), forwarding: open('forwarding', member.connect()) };
+    const peer: Peer = {
+      member,
+      heartbeats: open('heartbeats'),
+      forwarding: open('forwarding', member.connect()),
+      incarnation: undefined,
+    };
+    return peer;
   }
 
   #count(peer: number, by: number): void {

@@ -2,6 +2,7 @@
  * Goal: of two proposers or learners with one id, the one at the listed address stays, whichever began first; an acceptor serves one start
  * of a learner at a time. Method: real gRPC in one process, or scripted answers; every wait is for a condition.
  */
+import { once } from 'node:events';
 import { join } from 'node:path';
 import { afterEach, expect, test } from '@jest/globals';
 import { realClock } from '../../shared/platform/clock.ts';
@@ -9,7 +10,10 @@ import type { Said } from '../../shared/platform/discovery/arrival.ts';
 import { OwnAddress } from '../../shared/platform/discovery/own-address.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
+import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
+import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ManualClock } from '../support/manual-clock.ts';
+import { freePorts } from '../support/ports.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestCluster as Learners } from '../support/learner.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
@@ -17,6 +21,8 @@ import { MemoryDisk as LearnerDisk, openMemoryStore } from '../../services/embed
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 import { cleanUp, cleanups, configOf, follow, proposer, start, to } from './acceptor-support.ts';
+
+const CALL = { timeoutMs: 300_000 };
 
 afterEach(cleanUp);
 
@@ -33,6 +39,41 @@ test('a proposer at another address gives way to the listed one, although it has
   await until(() => listed.notReady().length === 0);
   await cluster.propose(1, { log: 'a' });
   expect(cluster.fatals).toEqual([expect.stringContaining(`proposer 1 runs already at ${listed.address}`)]);
+});
+
+test('a proposer that lists its own address loses its place at acceptors and peers to the one that they list', async () => {
+  const cluster = await TestCluster.start();
+  cleanups.push(() => cluster.end());
+  const peer = await cluster.startProposer(2);
+  const listen = `127.0.0.1:${String((await freePorts(1))[0])}`;
+  const second = await cluster.startProposer(1, { listen, proposers: `1=${listen},2=${peer.address}` });
+  cleanups.push(() => second.stop(0));
+  const placeOf = ({ links }: typeof peer): string =>
+    `${String(links.acceptors.connected)} ${String(links.peers.links().find(({ id }) => id === 2)?.connected)}`;
+  await until(() => placeOf(second) === '7 true');
+  const listed = await cluster.startProposer(1);
+  await until(() => placeOf(listed) === '7 true' && placeOf(second) === '0 false');
+  expect(cluster.fatals).toEqual([]);
+});
+
+test('a learner takes the stream of the one at the listed address, although another one with its id came first', async () => {
+  const cluster = await Learners.start(2);
+  cleanups.push(() => cluster.end());
+  const first = await cluster.startLearner(1);
+  const stream = cluster.client(first).bidi(LearnerServiceService.compare);
+  const hello = writeHeader({ ...first.host.header, id: 2 });
+  const said = { hello, disk: Buffer.alloc(16, 1), digests: [], learned: [], machines: [] };
+  await until(() => !first.host.notReady().some((why) => why.startsWith('acceptors: ')));
+  stream.on('error', () => undefined);
+  stream.write(said);
+  await once(stream, 'data');
+  const listed = await cluster.startLearner(2);
+  const isTaken = async (): Promise<boolean> => {
+    stream.write(said);
+    const { links } = await cluster.client(listed).unary(LearnerServiceService.status, { header: undefined }, CALL);
+    return links.some(({ role, connected }) => role === Role.ROLE_LEARNER && connected);
+  };
+  while (!(await isTaken()));
 });
 
 test('a learner on a copy of the disk of a running one ends, and the first one goes on', async () => {
