@@ -4,12 +4,13 @@ import type { Configurations } from '../../shared/node/configurations/configurat
 import type { Host } from '../../shared/platform/host.ts';
 import { SortedNames } from '../../shared/platform/shared-work.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { CHECKPOINT_SLOTS } from '../../shared/replica/types.ts';
 import { LOG_STATES } from '../../shared/wire/codec/acceptor.ts';
 import { bytesOf, ID_BYTES, writeBallot, writeOrNone } from '../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { writeIntroduction } from '../../shared/wire/codec/introduction.ts';
-import type { AcceptorLog } from '../../shared/wire/gen/synod/v1/acceptor.ts';
+import type { AcceptorLog, JournalStatus } from '../../shared/wire/gen/synod/v1/acceptor.ts';
 import type {
   AcceptorServiceLogsRequest,
   AcceptorServiceLogsResponse,
@@ -19,6 +20,7 @@ import type { Link, Queue } from '../../shared/wire/gen/synod/v1/common.ts';
 import type { FollowerStatus } from './followers.ts';
 
 const LOGS_A_PAGE = 1_000;
+const REFUSED_MAX = 100;
 
 export interface StatusParts {
   readonly journalBytesMax: number;
@@ -47,7 +49,7 @@ export function statusResponse(
       bytes: core.journal.bytes,
       bytesMax: journalBytesMax,
       hasRoom: core.journal.hasRoom,
-      keptBecause: oldestKept(core.machine, core.journal.hasRoom),
+      ...keptFor(core.machine, core.journal.hasRoom),
       syncUs: syncMs === undefined ? undefined : Math.round(syncMs * 1_000),
     },
     logs: core?.machine.logs ?? 0,
@@ -122,11 +124,24 @@ function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     : `${slots}: held by ${String(held)} learner disks, whose digests agree below slot ${String(agreedTo)} only (${compared})`;
 }
 
+/** What the status of a journal says of the logs in it. */
+export function keptFor(machine: Acceptor, hasRoom: boolean): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
+  // Finding them takes a look at every log, so it is done once.
+  const keepers = [...machine.keepers()];
+  // The log that ends other logs is never refused.
+  const refused = keepers.filter(({ log, hasUsedItsPart }) => hasUsedItsPart === true && log !== RETENTION_LOG);
+  const names = refused.map(({ log }) => log).sort();
+  return {
+    keptBecause: oldestKept({ keepers: () => keepers.values() }, hasRoom),
+    refusedLogs: names.slice(0, REFUSED_MAX),
+  };
+}
+
 /**
  * Which log the journal is kept for, for a person: the one with the most slots above its floor. Those that are stopped or refused come first,
  * because they wait for that person. Synod's own come last, unless the journal is full.
  */
-export function oldestKept(machine: Acceptor, hasRoom: boolean): string {
+export function oldestKept(machine: Pick<Acceptor, 'keepers'>, hasRoom: boolean): string {
   const rank = (log: AcceptorLogStatus): number =>
     (log.isHeldBack ?? log.hasUsedItsPart) === true ? 2 : hasRoom && isOwn(log.log) ? 0 : 1;
   let most: AcceptorLogStatus | undefined;

@@ -9,6 +9,7 @@ import type { RoleName } from './endpoints.ts';
 import { isHeard, linkOf } from './hearing.ts';
 import { laterOf, waitingSpares } from './later.ts';
 import type { Member, Said } from './member.ts';
+import { showName } from './text.ts';
 
 export interface Deciding {
   /** Null: the members that answer do not tell. */
@@ -30,9 +31,12 @@ export type DecidingCode =
   | 'NO ELECTIONS'
   | 'NOT READY'
   | 'VALUES MISSING'
+  | 'LOGS REFUSED'
   | 'QUORUMS DIFFER'
   | 'CLUSTERS DIFFER'
   | 'SAME ID';
+
+const ALL_WELL = 'values can be chosen';
 
 /** `notFound`: why the name of a role led to no member. */
 export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error> = new Map()): Deciding {
@@ -43,11 +47,50 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
       'CLUSTERS DIFFER',
       `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
     );
-  const verdict = verdictOf(members);
+  const verdict = withRefusals(verdictOf(members), members);
   const found = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
+}
+
+/** The cluster goes on while acceptors refuse single logs, but not all is well. */
+function withRefusals(verdict: Deciding, members: readonly Member[]): Deciding {
+  const logs = [...new Set(members.flatMap(({ said }) => refusedLogs(said)))].sort();
+  if (verdict.code !== 'OK' || logs.length === 0) return verdict;
+  const voters = votersOf(members);
+  const stuck = logs.filter((log) => lacksRoom(log, members, voters));
+  if (stuck.length > 0)
+    return answer(
+      true,
+      'LOGS REFUSED',
+      `${logsText(stuck)} ${stuck.length === 1 ? 'has used its part' : 'have used their parts'} of too many journals. Only other logs take new values, until enough learners hold the old ones (trim.holders)`,
+    );
+  const refusing = members.flatMap(({ id, said }) => (refusedLogs(said).length > 0 ? id : []));
+  const refusal = `${names(refusing)} ${refusing.length === 1 ? 'refuses' : 'refuse'} new values for ${logsText(logs)}`;
+  return answer(true, 'OK', `${verdict.reason}${verdict.reason === ALL_WELL ? ', although' : ' and'} ${refusal}`);
+}
+
+/** The logs for which an acceptor takes no new values, though its journal has room. Earlier versions name none. */
+export function refusedLogs(said: Said | string): readonly string[] {
+  if (typeof said === 'string' || said.role !== 'acceptor' || said.status.journal?.hasRoom !== true) return [];
+  return said.status.journal.refusedLogs;
+}
+
+/** Whether acceptors refuse a log, and the rest of those that can vote are no quorum. */
+export function lacksRoom(
+  log: string,
+  members: readonly Member[],
+  { ids, voting, quorum }: Pick<Voters, 'ids' | 'voting' | 'quorum'>,
+): boolean {
+  const refusing = members.flatMap(({ id, said }) => (refusedLogs(said).includes(log) ? id : []));
+  const willing = voting.filter((id) => !refusing.includes(id));
+  return refusing.length > 0 && quorum?.isPhase2(maskOf(ids, willing)) === false;
+}
+
+/** `log orders`, or `log orders and 2 more` */
+function logsText([first = '', ...more]: readonly string[]): string {
+  return `log ${showName(first)}${more.length === 0 ? '' : ` and ${String(more.length)} more`}`;
 }
 
 /** The cluster ids in the answers, each with the addresses that gave it. */
@@ -218,7 +261,7 @@ function judge(
   if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
-  return answer(true, 'OK', `values can be chosen${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
+  return answer(true, 'OK', `${ALL_WELL}${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
 }
 
 /** Logs of which a learner lacks what no other one could give it, where all learners answer. */

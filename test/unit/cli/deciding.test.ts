@@ -38,6 +38,8 @@ interface World {
   readonly deaf?: boolean;
   /** Learner 1 lacks values of these logs, which nobody can give. */
   readonly lost?: readonly string[];
+  /** Logs that have used their parts of the journals, by the names of the acceptors. */
+  readonly refused?: Readonly<Record<string, readonly string[]>>;
 }
 
 /** A cluster with two proposers and two learners, as `gather` asked it. */
@@ -52,6 +54,7 @@ function cluster({
   cut = false,
   deaf = false,
   lost = [],
+  refused = {},
 }: World): Member[] {
   const all = (
     [
@@ -83,7 +86,7 @@ function cluster({
       const isWaiting = waiting.includes(each.name);
       const why = isWaiting ? 'its disk is full' : notReady[each.name];
       const process = { quorum: '', quorumSetting: setting, notReady: why === undefined ? [] : [why] };
-      const journal = { hasRoom: !isWaiting };
+      const journal = { hasRoom: !isWaiting, refusedLogs: refused[each.name] ?? [] };
       return {
         place,
         id: each.id,
@@ -138,6 +141,19 @@ describe('the first line of status', () => {
       { waiting: ['a1', 'a3'], led: 1 },
       false,
       'NO ROOM: 2 of 3 acceptors are full; nothing can be chosen',
+    ],
+    [
+      'too many acceptors refuse a log',
+      { refused: { a1: ['x', 'y'], a2: ['y'] } },
+      true,
+      'LOGS REFUSED: log y has used its part of too many journals',
+    ],
+    ['one that a quorum needs refuses a log', { refused: { a1: ['x'] }, down: ['a2'] }, true, 'LOGS REFUSED: log x'],
+    [
+      'the others take a log that one refuses',
+      { refused: { a1: ['x'] } },
+      true,
+      'OK: values can be chosen, although acceptor 1 refuses new values for log x',
     ],
     ['no learner has what was dropped', { lost: ['x'] }, true, 'VALUES MISSING: no learner has'],
     ['who may have it is away', { lost: ['x'], down: ['l2'] }, true, 'OK: values can be chosen, although'],

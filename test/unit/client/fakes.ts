@@ -365,7 +365,7 @@ export async function fakeAcceptor(
 ): Promise<Fake> {
   const server = new Server();
   const { status, logs } = AcceptorServiceService;
-  const journal = { first: 0, synced: 9, bytesMax: 2, keptBecause, ...room };
+  const journal = { first: 0, synced: 9, bytesMax: 2, keptBecause, refusedLogs: [], ...room };
   server.addService(
     { status, logs },
     {

@@ -2,7 +2,7 @@
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
-import { oldestKept } from '../../../services/acceptor/status.ts';
+import { keptFor } from '../../../services/acceptor/status.ts';
 import type { Overview } from '../../../services/console/api/overview.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
@@ -210,20 +210,25 @@ test('a log that has ended, and that a proposer still lists, is not green', () =
 test('acceptors at which a log has used its part are named, and the log is red if the others are no quorum', () => {
   const keptBy = (hasUsedItsPart: boolean): object => {
     const machine = { keepers: () => [{ log: 'orders', floor: 0, highest: 3, hasUsedItsPart }] };
-    return { journal: { hasRoom: true, keptBecause: oldestKept(machine as unknown as Acceptor, true) } };
+    return { journal: { hasRoom: true, ...keptFor(machine as unknown as Acceptor, true) } };
   };
   const one = { ...LED, says: { a1: keptBy(true), a2: keptBy(false) } };
   expect(titles(after(one, one))).toEqual(['acceptor 1 refuses new values for the log orders']);
   expect(after(one, one).logs.shown).toMatchObject([{ health: 'good' }]);
   const two = { ...LED, says: { a1: keptBy(true), a2: keptBy(true) } };
   expect(after(two, two).logs.shown).toMatchObject([{ health: 'bad', note: { en: 'no room' } }]);
+  expect(after(two, two).verdict.title.en).toBe('The cluster can decide, but some logs take no new values');
 });
 
 test.each([
   [40_000_000, 'bad'],
   [500, 'warn'],
 ])('silent acceptors whose sync takes %i µs come before the proposer that they do not elect', (syncUs, health) => {
-  const silent = { speaks: false, silentBecause: 'a cause', journal: { hasRoom: true, keptBecause: '', syncUs } };
+  const silent = {
+    speaks: false,
+    silentBecause: 'a cause',
+    journal: { hasRoom: true, keptBecause: '', refusedLogs: [], syncUs },
+  };
   const world = { claim: { leading: Leading.LEADING_CANDIDATE }, says: { a2: silent, a3: silent } };
   const { verdict, troubles } = after(world, world, world);
   expect(verdict.why.en).toMatch(/Look at acceptors 2, 3\.$/);

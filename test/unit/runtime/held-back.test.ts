@@ -4,7 +4,7 @@
  * limits are tested on the acceptor alone, which is told the size of its journal or the room that is left.
  */
 import { describe, expect, test } from '@jest/globals';
-import { oldestKept } from '../../../services/acceptor/status.ts';
+import { keptFor, oldestKept } from '../../../services/acceptor/status.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import type { Journal } from '../../../shared/ports/journal.ts';
 import { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
@@ -246,7 +246,9 @@ describe('a log that no learner holds', () => {
     const a = refusing();
     vote(a, 'longer', 1_000, 'x');
     expect(oldestKept(a.machine, true)).toMatch(new RegExp(`^log "${LOG}".* has used its part`));
+    expect(keptFor(a.machine, true).refusedLogs).toEqual([LOG]);
     hold(a, LOG, 46);
+    expect(keptFor(a.machine, true).refusedLogs).toEqual([]);
     expect(oldestKept(a.machine, true)).not.toMatch('has used its part');
     expect(vote(a, LOG, 46)).toBe('accepted');
   });

@@ -1,4 +1,5 @@
 /** What is wrong with single members, by their own word or by their silence. */
+import { refusedLogs } from '../../../../shared/view/deciding.ts';
 import type { Member, Said } from '../../../../shared/view/member.ts';
 import { bytesText } from '../../../../shared/view/text.ts';
 import { keyOf } from '../../api/overview.ts';
@@ -19,8 +20,6 @@ export interface Finding extends Pick<Trouble, 'kind' | 'log' | 'title' | 'detai
 const SLOW_SYNC_MS = 100;
 /** The disk of a silent acceptor hangs if a sync takes this long. Milliseconds. */
 const HUNG_SYNC_MS = 1_000;
-/** How `kept_because` of a journal names a log that gets no new slots. The status has no field for that. */
-const USED_ITS_PART = /^log ("(?:[^"\\]|\\.)*"): .*; it has used its part of the journal/s;
 
 interface Kind {
   readonly health: Trouble['health'];
@@ -96,17 +95,6 @@ function withStop(said: string): Text {
   return text(quoted(said).replace(/(?<![.…])$/, '.'));
 }
 
-/** The log for which an acceptor takes no new values, though its journal has room. Of several, it names one. */
-export function refusedLog(said: Said | string): string | undefined {
-  if (typeof said === 'string' || said.role !== 'acceptor' || said.status.journal?.hasRoom !== true) return undefined;
-  const [, name] = USED_ITS_PART.exec(said.status.journal.keptBecause) ?? [];
-  try {
-    return name === undefined ? undefined : (JSON.parse(name) as string);
-  } catch {
-    return undefined;
-  }
-}
-
 function refusalFinding(member: Who, log: string): Finding {
   return {
     kind: 'refuses',
@@ -122,7 +110,7 @@ function refusalFinding(member: Who, log: string): Finding {
 function diskFindings(member: Who, said: Said & { role: 'acceptor' }): Finding[] {
   const { journal, speaks } = said.status;
   if (journal === undefined) return [];
-  const refused = refusedLog(said);
+  const [refused] = refusedLogs(said);
   const found = refused === undefined ? [] : [refusalFinding(member, refused)];
   if (!journal.hasRoom) {
     const limit = bytesText(journal.bytesMax);

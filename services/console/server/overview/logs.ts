@@ -1,6 +1,6 @@
 /** Who leads what, what waits, and which learners lag. It compares a look with those before, and keeps nothing of logs that are gone. */
 import { RESERVED_LOG_PREFIX } from '../../../../shared/base/limits.ts';
-import { maskOf } from '../../../../shared/view/deciding.ts';
+import { lacksRoom } from '../../../../shared/view/deciding.ts';
 import type { Voters } from '../../../../shared/view/deciding.ts';
 import { logRows } from '../../../../shared/view/log-rows.ts';
 import type { LogRow } from '../../../../shared/view/log-rows.ts';
@@ -13,7 +13,6 @@ import type { LogLine, Wait, Who } from '../../api/overview.ts';
 import type { Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import { LOGS_MAX, isPending } from './asker.ts';
-import { refusedLog } from './findings.ts';
 import type { Finding } from './findings.ts';
 import { whoOf } from './hearings.ts';
 import type { Lasting } from './lasting.ts';
@@ -121,9 +120,7 @@ function hindranceOf(
 ): Pick<LogLine, 'health' | 'note'> | undefined {
   const leader = proposers.find(({ id }) => id === line.leader);
   if (leader?.isEnough === false) return { health: 'bad', note: text('no quorum', '达不到法定人数') };
-  const refusing = members.flatMap(({ id, said }) => (refusedLog(said) === log ? id : []));
-  const willing = (leader?.voting ?? voting).filter((id) => !refusing.includes(id));
-  if (refusing.length > 0 && quorum?.isPhase2(maskOf(ids, willing)) === false)
+  if (lacksRoom(log, members, { ids, quorum, voting: leader?.voting ?? voting }))
     return { health: 'bad', note: text('no room', '没有空间') };
   if (leader?.lacksLearner === true) return { health: 'warn', note: text('no learner', '没有学习者') };
   const hasLearner = members.some(({ said }) => typeof said !== 'string' && said.role === 'learner');

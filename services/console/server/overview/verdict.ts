@@ -18,6 +18,7 @@ const REASONS: Readonly<Record<DecidingCode, Text | undefined>> = {
   'NO ELECTIONS': text('no new leader can be elected', '无法选出新的领导者'),
   'NOT READY': text('no proposer is ready', '没有就绪的提议者'),
   'VALUES MISSING': text('values are missing', '有值缺失'),
+  'LOGS REFUSED': text('some logs take no new values', '部分日志不接收新值'),
   'QUORUMS DIFFER': text('quorum systems differ', '法定人数的设置不一致'),
   'CLUSTERS DIFFER': text('the members belong to different clusters', '成员属于不同的集群'),
   'SAME ID': text('two members have the same id', '两个成员的 id 相同'),

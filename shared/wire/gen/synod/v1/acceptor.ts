@@ -554,7 +554,11 @@ export interface JournalStatus {
   /** For people: what keeps the oldest segment from being deleted. */
   keptBecause: string;
   /** How long a sync takes now, in microseconds: the median of the last three, or the age of one that is overdue. Absent: too few yet. */
-  syncUs?: number | undefined;
+  syncUs?:
+    | number
+    | undefined;
+  /** Logs that have used their parts of the journal, and get no new slots: the first 100 by name. */
+  refusedLogs: string[];
 }
 
 function createBasePrepare(): Prepare {
@@ -3639,7 +3643,16 @@ export const HolderReport: MessageFns<HolderReport> = {
 };
 
 function createBaseJournalStatus(): JournalStatus {
-  return { first: 0, synced: undefined, bytes: 0, bytesMax: 0, hasRoom: false, keptBecause: "", syncUs: undefined };
+  return {
+    first: 0,
+    synced: undefined,
+    bytes: 0,
+    bytesMax: 0,
+    hasRoom: false,
+    keptBecause: "",
+    syncUs: undefined,
+    refusedLogs: [],
+  };
 }
 
 export const JournalStatus: MessageFns<JournalStatus> = {
@@ -3664,6 +3677,9 @@ export const JournalStatus: MessageFns<JournalStatus> = {
     }
     if (message.syncUs !== undefined) {
       writer.uint32(56).uint64(message.syncUs);
+    }
+    for (const v of message.refusedLogs) {
+      writer.uint32(66).string(v!);
     }
     return writer;
   },
@@ -3735,6 +3751,14 @@ export const JournalStatus: MessageFns<JournalStatus> = {
             }
 
             message.syncUs = longToNumber(reader.uint64());
+            continue;
+          }
+          case 8: {
+            if (tag !== 66) {
+              break;
+            }
+
+            message.refusedLogs.push(reader.string());
             continue;
           }
         }
