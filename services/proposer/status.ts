@@ -31,6 +31,8 @@ export interface Sums {
   readonly queued: number;
   /** Logs with proposals that wait here and that this proposer does not lead. */
   readonly leaderless: number;
+  /** Logs that it leads, and that go on without a learner. */
+  readonly ledWithTable: number;
 }
 
 /** Over all logs that this proposer leads or tries to. */
@@ -39,23 +41,26 @@ export function sumsOf(machine: Proposer): Sums {
   let inFlight = 0;
   let queued = 0;
   let leaderless = 0;
+  let ledWithTable = 0;
   for (const log of machine.status()) {
     logs++;
     inFlight += log.inFlight;
     queued += log.queued;
     // Of a log that another one leads nothing waits here: it is forwarded.
     if (log.state !== 'leading' && log.queued > 0) leaderless++;
+    if (log.hasTable) ledWithTable++;
   }
-  return { logs, inFlight, queued, leaderless };
+  return { logs, inFlight, queued, leaderless, ledWithTable };
 }
 
 export function statusResponse(parts: StatusParts): ProposerServiceStatusResponse {
   const { machine } = parts;
-  const { logs, inFlight, queued } = sumsOf(machine);
+  const { logs, inFlight, queued, ledWithTable } = sumsOf(machine);
   return {
     process: parts.process,
     header: writeHeader(parts.header),
     led: machine.ledCount,
+    ledWithTable,
     logs: logs + machine.peers().reduce((sum, peer) => sum + peer.led, 0),
     inFlight,
     queued,
@@ -108,7 +113,15 @@ export function statusPage(parts: StatusParts): object {
   };
 }
 
-const NOTHING_KNOWN = { next: 0, watermark: 0, floor: 0, inFlight: 0, queued: 0, stopped: '' } as const;
+const NOTHING_KNOWN = {
+  next: 0,
+  watermark: 0,
+  floor: 0,
+  inFlight: 0,
+  queued: 0,
+  stopped: '',
+  lacksTable: false,
+} as const;
 
 function logOf(machine: Proposer, status: ProposerLogStatus): ProposerLog {
   const { log, state, ballot, next, watermark, inFlight, queued, stopped } = status;
@@ -128,5 +141,6 @@ function logOf(machine: Proposer, status: ProposerLogStatus): ProposerLog {
     inFlight,
     queued,
     stopped,
+    lacksTable: state === 'leading' && !status.hasTable,
   };
 }

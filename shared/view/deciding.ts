@@ -235,17 +235,21 @@ function judge(
   const connected = answering.filter(({ reached }) => quorum.isPhase2(maskOf(ids, reached)));
   if (answering.length > 0 && connected.length === 0)
     return answer(false, 'NO QUORUM', 'no proposer is connected to enough acceptors; nothing can be chosen');
-  if (!quorum.isPhase1(maskOf(ids, up)))
-    return isLed
-      ? answer(true, 'NO ELECTIONS', `${silent}; logs with a leader go on, and no other leader can be elected`)
-      : answer(false, 'NO QUORUM', `${silent}, and no log has a leader; nothing can be chosen`);
+  const canElect = quorum.isPhase1(maskOf(ids, up));
+  const unlearned = withoutLearner(
+    learners.text,
+    members.filter(({ id }) => connected.some((each) => each.id === id)),
+  );
+  if (!canElect && !isLed)
+    return answer(false, 'NO QUORUM', `${silent}, and no log has a leader; nothing can be chosen`);
+  // No learner can be connected to a phase-1 quorum now, and those that run still send session tables.
+  if (!canElect && unlearned.canDecide !== true && awayOf('learner', members, () => true).all) return unlearned;
+  if (!canElect)
+    return answer(true, 'NO ELECTIONS', `${silent}; logs with a leader go on, and no other leader can be elected`);
   // Pulses may get through while votes do not, and earlier versions send none. A proposer finds that out with its probes.
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
     return answer(false, 'NO QUORUM', 'no proposer gets answers from enough acceptors; nothing can be chosen');
-  if (learners.all) {
-    const why = learners.text === '' ? 'none is connected to enough acceptors' : learners.text;
-    return answer(isLed, 'NO LEARNER', `${why}; nothing can be read, and no new leader can begin`);
-  }
+  if (learners.all) return unlearned;
   // One that lacks learners, or is not found yet, may still choose values.
   const isNoneReady = awayOf('proposer', members, isReady).all;
   const lost = lostLogs(members);
@@ -262,6 +266,26 @@ function judge(
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
   const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
   return answer(true, 'OK', `${ALL_WELL}${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
+}
+
+/** A leader takes values only with the session table of its log, which a learner sends. `away`: the learners, in words. */
+function withoutLearner(away: string, members: readonly Member[]): Deciding {
+  const leaders = members.flatMap(({ said }) =>
+    typeof said !== 'string' && said.role === 'proposer' && said.status.led > 0 ? said.status : [],
+  );
+  const led = leaders.reduce((sum, each) => sum + each.led, 0);
+  const able = leaders.reduce((sum, each) => sum + (each.ledWithTable ?? 0), 0);
+  const says = (canDecide: boolean | null, rest: string): Deciding =>
+    answer(
+      canDecide,
+      'NO LEARNER',
+      `${away || 'none is connected to enough acceptors'}; nothing can be read, and ${rest}`,
+    );
+  if (able === led || leaders.some(({ ledWithTable }) => ledWithTable === undefined))
+    return says(able > 0 || (led === 0 ? false : null), 'no new leader can begin');
+  return able === 0
+    ? says(false, 'no leader has the session table that it needs to take values')
+    : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);
 }
 
 /** Logs of which a learner lacks what no other one could give it, where all learners answer. */
@@ -331,7 +355,9 @@ function reachedByProposers(members: readonly Member[]): { id: number; reached: 
   return members.flatMap(({ id, said }) => {
     if (typeof said === 'string' || said.role !== 'proposer') return [];
     const learners = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
-    const lacksLearner = learners.length > 0 && !learners.some((link) => isHeard(said, link));
+    // Where learners are found by DNS, it may know none.
+    const lacksLearner =
+      learners.length === 0 ? failsCheck(said, 'learners') : !learners.some((link) => isHeard(said, link));
     return [{ id, reached: heardBy(said).filter((each) => !misses(each, id)), lacksLearner }];
   });
 }

@@ -466,6 +466,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       next: leader.next,
       queued: leader.queued,
       inFlight: leader.inFlight,
+      hasTable: leader.hasTable,
       stopped: stopped ?? '',
     };
   }
@@ -499,8 +500,18 @@ export interface ProposerLogStatus {
   readonly next: number;
   readonly queued: number;
   readonly inFlight: number;
+  /** It leads, and has the session table without which it takes no values. */
+  readonly hasTable: boolean;
   /** Why the log could not go on here when it was last tried; empty where it can. */
   readonly stopped: string;
 }
 
-const NOTHING = { state: 'idle', ballot: BALLOT_ZERO, watermark: 0, next: 0, queued: 0, inFlight: 0 } as const;
+const NOTHING = {
+  state: 'idle',
+  ballot: BALLOT_ZERO,
+  watermark: 0,
+  next: 0,
+  queued: 0,
+  inFlight: 0,
+  hasTable: false,
+} as const;

@@ -26,6 +26,8 @@ interface World {
   readonly down?: readonly string[];
   /** Logs that each proposer leads. */
   readonly led?: number;
+  /** Those of them whose session tables it has. Earlier versions do not tell. */
+  readonly ledWithTable?: number;
   /** Members that no address here leads to. */
   readonly unnamed?: readonly string[];
   /** Acceptors whose journals take no votes, and learners that are not ready. */
@@ -48,6 +50,7 @@ function cluster({
   setting = 'majority',
   down = [],
   led = 0,
+  ledWithTable,
   unnamed = [],
   waiting = [],
   notReady = {},
@@ -92,7 +95,7 @@ function cluster({
         id: each.id,
         said: {
           role: each.role,
-          status: { process, links, led, speaks: true, journal, lost: each.name === 'l1' ? lost : [] },
+          status: { process, links, led, ledWithTable, speaks: true, journal, lost: each.name === 'l1' ? lost : [] },
           logs: [],
         } as unknown as Said,
       };
@@ -134,6 +137,25 @@ describe('the first line of status', () => {
       { deaf: true },
       false,
       'NO LEARNER: none is connected to enough acceptors',
+    ],
+    [
+      'leaders were elected while no learner ran',
+      { down: ['l1', 'l2'], led: 1, ledWithTable: 0 },
+      false,
+      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and no leader has the session table that it needs to take values',
+    ],
+    [
+      'some leaders are from before the learners stopped',
+      { down: ['l1', 'l2'], led: 3, ledWithTable: 1 },
+      true,
+      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and only 2 of 6 logs with a leader take values',
+    ],
+    ['leaders do not tell whether they need a learner', { down: ['l1', 'l2'], led: 1 }, null, 'NO LEARNER'],
+    [
+      'a leader that nobody can follow waits for a learner',
+      { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2', 'l1', 'l2'], led: 1, ledWithTable: 0 },
+      false,
+      'NO LEARNER',
     ],
     ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen'],
     [

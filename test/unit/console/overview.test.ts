@@ -207,6 +207,14 @@ test('a log that has ended, and that a proposer still lists, is not green', () =
   expect(after({ ...LED, applied: {} }).logs.shown).toMatchObject([{ health: 'unknown' }]);
 });
 
+test.each([
+  [true, 'bad'],
+  [false, 'warn'],
+])('the log of a leader that hears no learner, and lacks its session table (%s), is %s', (lacksTable, health) => {
+  const world = { ...LED, silent: /l.>p/, claim: { ...LED.claim, lacksTable } };
+  expect(after(world).logs.shown).toMatchObject([{ health, note: { en: 'no learner' } }]);
+});
+
 test('acceptors at which a log has used its part are named, and the log is red if the others are no quorum', () => {
   const keptBy = (hasUsedItsPart: boolean): object => {
     const machine = { keepers: () => [{ log: 'orders', floor: 0, highest: 3, hasUsedItsPart }] };

@@ -1,6 +1,7 @@
 // Goal: Multi-Paxos at a leader, sentence by sentence (R2, R8, R10, R12, R15). Method: one proposer by hand,
 // acceptors' answers by hand; where the course of things matters, real acceptors.
 import { describe, expect, test } from '@jest/globals';
+import { sumsOf } from '../../../services/proposer/status.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Promised, Rejected } from '../../../shared/paxos/messages.ts';
 import type { Verdict } from '../../../shared/paxos/proposer/types.ts';
@@ -215,9 +216,11 @@ describe('a new leader', () => {
     const early = table();
     rig.step({ kind: 'sessions', log: LOG, next: 1, admission: early });
     expect(sentBy(rig)).toEqual([]);
+    expect(sumsOf(rig.machine).ledWithTable).toBe(0);
     const admission = table();
     rig.step({ kind: 'sessions', log: LOG, next: 2, admission });
     expect(sentBy(rig)).toEqual(['3 x']);
+    expect(sumsOf(rig.machine).ledWithTable).toBe(1);
     // What it proposed again is in the table too, before anything new.
     expect(admission.fed).toEqual(['2 c', '3 x']);
   });

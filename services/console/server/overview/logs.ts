@@ -53,8 +53,9 @@ export class LogWatch {
     const orphans: Orphan[] = [];
     const claims = claimsOf(members);
     const lines = rows.map((row): LogLine => {
-      const line = this.#line(row, claims.get(row.log) ?? [], members, before.get(row.log), orphans);
-      return { ...line, ...(voters && hindranceOf(line, row, members, voters)) };
+      const own = claims.get(row.log) ?? [];
+      const line = this.#line(row, own, members, before.get(row.log), orphans);
+      return { ...line, ...(voters && hindranceOf(line, row, members, voters, own)) };
     });
     const findings = leaderless(orphans);
     const lags = this.#lags(rows, members, nowMs, findings);
@@ -117,12 +118,15 @@ function hindranceOf(
   { log, applied }: LogRow,
   members: readonly Member[],
   { ids, voting, quorum, proposers }: Voters,
+  claims: readonly Claim[],
 ): Pick<LogLine, 'health' | 'note'> | undefined {
   const leader = proposers.find(({ id }) => id === line.leader);
   if (leader?.isEnough === false) return { health: 'bad', note: text('no quorum', '达不到法定人数') };
   if (lacksRoom(log, members, { ids, quorum, voting: leader?.voting ?? voting }))
     return { health: 'bad', note: text('no room', '没有空间') };
-  if (leader?.lacksLearner === true) return { health: 'warn', note: text('no learner', '没有学习者') };
+  const lacksTable = claims.some((claim) => claim.member.id === line.leader && claim.lacksTable);
+  if (leader?.lacksLearner === true)
+    return { health: lacksTable ? 'bad' : 'warn', note: text('no learner', '没有学习者') };
   const hasLearner = members.some(({ said }) => typeof said !== 'string' && said.role === 'learner');
   // A proposer may still list a log that has ended.
   if (line.health === 'good' && line.chosen > 0 && hasLearner && Object.keys(applied).length === 0)

@@ -189,6 +189,8 @@ export interface ProposerLog {
   queued: number;
   /** Why this proposer stopped the log at the last attempt. Empty if it is not stopped. */
   stopped: string;
+  /** It leads the log without its session table, so it takes no values until a learner has sent that. */
+  lacksTable: boolean;
 }
 
 function createBaseProposeStreamHello(): ProposeStreamHello {
@@ -754,6 +756,7 @@ function createBaseProposerLog(): ProposerLog {
     inFlight: 0,
     queued: 0,
     stopped: "",
+    lacksTable: false,
   };
 }
 
@@ -788,6 +791,9 @@ export const ProposerLog: MessageFns<ProposerLog> = {
     }
     if (message.stopped !== "") {
       writer.uint32(82).string(message.stopped);
+    }
+    if (message.lacksTable !== false) {
+      writer.uint32(88).bool(message.lacksTable);
     }
     return writer;
   },
@@ -883,6 +889,14 @@ export const ProposerLog: MessageFns<ProposerLog> = {
             }
 
             message.stopped = reader.string();
+            continue;
+          }
+          case 11: {
+            if (tag !== 88) {
+              break;
+            }
+
+            message.lacksTable = reader.bool();
             continue;
           }
         }

@@ -179,7 +179,11 @@ export interface ProposerServiceStatusResponse {
   queued: number;
   queues: Queue[];
   links: Link[];
-  activity: Activity | undefined;
+  activity:
+    | Activity
+    | undefined;
+  /** The number of logs that it leads and whose session tables it has: these go on without a learner. Absent: not reported. */
+  ledWithTable?: number | undefined;
 }
 
 export interface ProposerServiceLogsRequest {
@@ -1166,6 +1170,7 @@ function createBaseProposerServiceStatusResponse(): ProposerServiceStatusRespons
     queues: [],
     links: [],
     activity: undefined,
+    ledWithTable: undefined,
   };
 }
 
@@ -1197,6 +1202,9 @@ export const ProposerServiceStatusResponse: MessageFns<ProposerServiceStatusResp
     }
     if (message.activity !== undefined) {
       Activity.encode(message.activity, writer.uint32(74).fork()).join();
+    }
+    if (message.ledWithTable !== undefined) {
+      writer.uint32(80).uint64(message.ledWithTable);
     }
     return writer;
   },
@@ -1284,6 +1292,14 @@ export const ProposerServiceStatusResponse: MessageFns<ProposerServiceStatusResp
             }
 
             message.activity = Activity.decode(reader, reader.uint32());
+            continue;
+          }
+          case 10: {
+            if (tag !== 80) {
+              break;
+            }
+
+            message.ledWithTable = longToNumber(reader.uint64());
             continue;
           }
         }
