@@ -9,6 +9,7 @@ import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/view/con
 import { secretOf, usualDataOf } from '../../../shared/view/configuration/secret.ts';
 import type { SecretOptions } from '../../../shared/view/configuration/secret.ts';
 import {
+  changeText,
   doneLines,
   historyLines,
   lossesOf,
@@ -70,10 +71,13 @@ export async function change(verb: Verb, args: readonly string[], options: Chang
 export async function configurationHistory(context: Context): Promise<number> {
   const { history, proposed } = await acceptorsOf(context, context.io.signal).look();
   const { io, json } = context;
-  for (const line of json ? history.map((each) => JSON.stringify(each)) : historyLines(history)) io.out(line);
+  const jsonOf = (each: Configuration): string => JSON.stringify({ ...each, changed: changeText(history, each) });
+  for (const line of json ? history.map(jsonOf) : historyLines(history)) io.out(line);
   if (proposed !== undefined)
     io.err(
-      showLine(`A further change has votes, and is not known to be agreed: ${proposed.change}, by ${proposed.by}`),
+      showLine(
+        `A further change has votes, and is not known to be agreed: ${changeText(history, proposed)}, by ${proposed.by}`,
+      ),
     );
   return OK;
 }
@@ -129,7 +133,7 @@ function plannedJson(plan: Plan): object {
 
 function foundLines(last: Configuration, { replace = [] }: Wish): string[] {
   return [
-    `That was the last change: configuration ${String(last.number)} (${last.change}), by ${last.by} at ${whenOf(last) ?? '–'}. Nothing new is begun.`,
+    `That was the last change: configuration ${String(last.number)}, by ${last.by} at ${whenOf(last) ?? '–'}. Nothing new is begun.`,
     ...(replace.length === 0
       ? []
       : ['To replace a disk once more, start its acceptor with an empty data folder first.']),

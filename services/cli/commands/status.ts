@@ -7,7 +7,7 @@ import type { Process, Queue } from '../../../shared/wire/gen/synod/v1/common.ts
 import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { progressOf } from '../../../shared/view/configuration/progress.ts';
 import type { MemberProgress } from '../../../shared/view/configuration/progress.ts';
-import { membersText } from '../../../shared/view/configuration/words.ts';
+import { changeText, membersText } from '../../../shared/view/configuration/words.ts';
 import { OK, parseNumber } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
@@ -246,7 +246,8 @@ async function configurationRow(
     .catch((error: unknown) => {
       if (!(error instanceof SynodError)) throw error;
     });
-  const { number, change } = later;
+  const { number } = later;
+  const change = changeText(view?.history ?? [], later);
   const progress = view?.present.number === number ? progressOf(view) : undefined;
   const done = progress === undefined ? null : progress.stage === 'done';
   return { number, change, acceptors: idsOf(later), done, members: progress?.members ?? null };

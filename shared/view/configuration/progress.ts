@@ -82,7 +82,7 @@ export function isLastChange(view: View, { replace = [], add = [], remove = [], 
   );
 }
 
-export function previousOf({ history }: View, { previous }: Configuration): Configuration | undefined {
+export function previousOf({ history }: Pick<View, 'history'>, { previous }: Configuration): Configuration | undefined {
   return history.find(({ id }) => id === previous);
 }
 

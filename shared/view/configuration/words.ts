@@ -35,7 +35,7 @@ export function planLines(plan: Plan): string[] {
     silent.length === 0 ? 'all answer' : outText(silent, lossesOf(each, silent)),
   ];
   return [
-    `Configuration ${String(successor.number)} would follow: ${successor.change}.`,
+    `Configuration ${String(successor.number)} would follow: ${changeText([present], successor)}.`,
     ...differencesOf(present, successor).map(({ text }) => `  ${text}`),
     '',
     ...table(
@@ -70,6 +70,15 @@ const RISKS = {
 
 export type Risk = keyof typeof RISKS | 'full';
 export type Difference = 'leaves' | 'joins' | 'disk' | 'moves' | 'quorum';
+
+/** In the order in which a change names them. */
+const STEPS: Readonly<Record<Difference, string>> = {
+  disk: 'replace',
+  moves: 'move',
+  joins: 'add',
+  leaves: 'remove',
+  quorum: 'set the quorum system',
+};
 
 export function warningsOf(plan: Plan): string[] {
   return risksOf(plan).map(({ text }) => text);
@@ -208,17 +217,41 @@ function leftLocally(left: readonly number[], first: readonly number[], { data }
   ].filter((line) => line !== false);
 }
 
+/**
+ * What differs from the configuration before: `replace 3, add 4`. Nobody checks the words in `change`, which the caller of Change chose,
+ * so they are shown only as a remark.
+ */
+export function changeText(history: readonly Configuration[], next: Configuration): string {
+  if (next.number === 1) return 'the first, from the settings';
+  const previous = previousOf({ history }, next);
+  if (previous === undefined) return 'change not known';
+  const differences = differencesOf(previous, next);
+  const steps = Object.entries(STEPS).flatMap(([kind, step]) =>
+    differences
+      .filter((each) => each.kind === kind)
+      .map(({ acceptor }) => (acceptor === undefined ? step : `${step} ${String(acceptor)}`)),
+  );
+  return steps.join(', ') || 'the same acceptors and quorum system';
+}
+
+/** The words that came with a change, in quotes; empty if they are those of `changeText`. */
+export function remarkText(history: readonly Configuration[], next: Configuration): string {
+  return next.change === '' || next.change === changeText(history, next) ? '' : JSON.stringify(next.change);
+}
+
 export function historyLines(history: readonly Configuration[]): string[] {
+  const hasRemarks = history.some((each) => remarkText(history, each) !== '');
   return table(
-    ['number', 'when', 'by', 'change', 'acceptors', 'quorums', 'id'],
+    ['number', 'when', 'by', 'change', 'acceptors', 'quorums', 'id', ...(hasRemarks ? ['remark (not checked)'] : [])],
     history.map((each) => [
       String(each.number),
       whenOf(each) ?? '–',
       each.by || '–',
-      each.change || 'the first, from the settings',
+      changeText(history, each),
       idsOf(each).join(', '),
       each.quorum,
       each.id,
+      ...(hasRemarks ? [remarkText(history, each)] : []),
     ]),
   );
 }

@@ -7,7 +7,7 @@ import { wishOf } from '../../../services/cli/commands/change.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
 import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
-import { doneLines, lossesOf, progressLines } from '../../../shared/view/configuration/words.ts';
+import { doneLines, historyLines, lossesOf, progressLines } from '../../../shared/view/configuration/words.ts';
 import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
@@ -186,4 +186,20 @@ test('the secret of a data folder is for the ports of its acceptors, and for add
   } finally {
     rmSync(data, { recursive: true });
   }
+});
+
+test('the history shows what differs between configurations, and other words for it only as a remark', () => {
+  const rowOf = (disks: string, change: string, quorum = 'majority', before = [first]): string[] => {
+    const next = successorOf(first, { ...PLAIN, quorum, change, members: membersOn(disks) });
+    const cells = historyLines([...before, next])
+      .at(-1)!
+      .split(/ {2,}/);
+    return [cells[3]!, ...cells.slice(7)];
+  };
+  expect(rowOf('1 2 3b', 'replace 3')).toEqual(['replace 3']);
+  expect(rowOf('1 3b 4 5', 'add 4', 'sizes:3,2')).toEqual([
+    'replace 3, add 4, add 5, remove 2, set the quorum system',
+    '"add 4"',
+  ]);
+  expect(rowOf('1 2 3b', 'add 4', 'majority', [])).toEqual(['change not known', '"add 4"']);
 });

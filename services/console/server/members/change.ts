@@ -5,7 +5,14 @@ import type { Configuration } from '../../../../shared/paxos/membership/configur
 import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuration/acceptors.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
 import { secretOf } from '../../../../shared/view/configuration/secret.ts';
-import { differencesOf, lossesOf, names, outThen, risksOf } from '../../../../shared/view/configuration/words.ts';
+import {
+  changeText,
+  differencesOf,
+  lossesOf,
+  names,
+  outThen,
+  risksOf,
+} from '../../../../shared/view/configuration/words.ts';
 import type { Difference, Remark, Risk } from '../../../../shared/view/configuration/words.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
@@ -40,11 +47,11 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
     setting,
     AbortSignal.any([setting.stopping, AbortSignal.timeout(Math.max(CHANGE_MS, 2 * setting.patienceMs))]),
   );
-  const { present } = await acceptors.look();
+  const { present, history } = await acceptors.look();
   if (present.id !== previewed.present)
     throw new SynodError(
       'ABORTED',
-      `the configuration has changed since the preview: it is number ${present.number} now (${present.change}). Preview the change again`,
+      `the configuration has changed since the preview: it is number ${present.number} now (${changeText(history, present)}). Preview the change again`,
     );
   const plan = await planOf(acceptors, reach, wish);
   // This id covers the configuration before and every disk. The acceptors refuse a successor of any but the current configuration.
@@ -116,10 +123,7 @@ async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Pro
   if ('successor' in plan) return plan;
   const again =
     wish.verb === 'replace' ? '. To replace a disk once more, start its acceptor with an empty data folder first' : '';
-  throw new SynodError(
-    'ALREADY_EXISTS',
-    `that was the last change: configuration ${plan.number} (${plan.change})${again}`,
-  );
+  throw new SynodError('ALREADY_EXISTS', `that was the last change: configuration ${plan.number}${again}`);
 }
 
 function wishOf({ verb, id = 0, address, quorum }: ChangeWish): Wish {

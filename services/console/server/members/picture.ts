@@ -5,8 +5,17 @@ import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
 import { legalSystems } from '../../../../shared/view/configuration/operator.ts';
 import { progressOf } from '../../../../shared/view/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/view/configuration/progress.ts';
+import { changeText } from '../../../../shared/view/configuration/words.ts';
 import { votersOf } from '../../../../shared/view/deciding.ts';
-import type { Certificate, ChangeProgress, MemberDetail, MemberRow, Members, Problem } from '../../api/members.ts';
+import type {
+  Certificate,
+  ChangeProgress,
+  MemberDetail,
+  MemberRow,
+  Members,
+  PastConfiguration,
+  Problem,
+} from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
 import { keyOf } from '../../api/overview.ts';
 import type { TroubleKind } from '../../api/overview.ts';
@@ -47,16 +56,7 @@ export function pictureOf(look: Look): Members {
     quorums,
     losses: standing === undefined ? [] : lossesNow(standing),
     systems: standing === undefined ? [] : legalSystems(standing.ids).map(({ setting }) => setting),
-    history: (view?.history ?? [])
-      .map(({ number, members: named, quorum, change, by, atMs }) => ({
-        number,
-        acceptors: idsOf({ members: named }),
-        quorum,
-        change,
-        by,
-        atMs,
-      }))
-      .reverse(),
+    history: pastOf(view?.history ?? []),
     progress,
     members: rows,
     hasTls: certificates !== undefined,
@@ -67,6 +67,23 @@ export function pictureOf(look: Look): Members {
     leadersMore: Math.max(0, leaders.size - LEADERS_MAX) + ledUnseen(members),
     logsMax: LOGS_MAX,
   };
+}
+
+/** The newest first. */
+function pastOf(history: View['history']): PastConfiguration[] {
+  return history
+    .map((each) => {
+      const { number, quorum, by, atMs } = each;
+      return {
+        number,
+        acceptors: idsOf(each),
+        quorum,
+        change: number === 1 ? '' : changeText(history, each),
+        by,
+        atMs,
+      };
+    })
+    .reverse();
 }
 
 /** `at`: the address of a spare. Without it, a member goes before a spare that runs under its id. */
@@ -154,7 +171,7 @@ function remarksOf(rows: readonly MemberRow[], view: View | undefined): Told[] {
     .filter(({ journal }) => journal?.health === 'warn')
     .map(({ name }) => name)
     .join(', ');
-  const proposed = view?.proposed?.change;
+  const proposed = view?.proposed && changeText(view.history, view.proposed);
   return [
     proposed !== undefined &&
       verdict(
