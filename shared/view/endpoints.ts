@@ -2,6 +2,7 @@
 import { ClientError } from '../client/index.ts';
 import { PORT_BASES, isAddress, readEndpoint, readPortBase } from '../client/places.ts';
 import { SynodError } from '../base/errors.ts';
+import { ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
 import { dnsNameText, parseDnsName, parseIpPort } from '../platform/config/values.ts';
 import type { DnsName, HostPort } from '../platform/config/values.ts';
 import { memberNumber } from '../platform/discovery/directory.ts';
@@ -21,6 +22,8 @@ export interface Place {
   readonly address: string;
   /** False: known to be down. */
   readonly listening: boolean;
+  /** A port that not every local cluster uses, so another program may have it. */
+  readonly isGuessed?: boolean;
 }
 
 export interface EndpointOptions {
@@ -86,6 +89,10 @@ export class Endpoints {
       { unreachable: true },
     );
   }
+}
+
+export function guessedAmong(places: readonly Place[]): string[] {
+  return places.flatMap(({ address, isGuessed }) => (isGuessed === true ? address : []));
 }
 
 /** Flags come before the environment, endpoints before a port base. Throws UsageError for what is neither. */
@@ -186,6 +193,8 @@ export function parsePortBase(given: string, name: string): number {
 
 /** More closed ports in a row are not taken for members that are down: the open port above them may be another program's. */
 const GAP_MAX = 3;
+/** So many run in every local cluster. The first acceptors also run after they were removed. */
+const FEWEST: Readonly<Record<RoleName, number>> = { acceptor: ACCEPTORS_MIN, proposer: 1, learner: 1 };
 
 /** A local cluster: whoever listens, and whoever should. */
 async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<Endpoints> {
@@ -193,7 +202,7 @@ async function local(base: number, io: Pick<Surroundings, 'listens'>): Promise<E
     ROLES.flatMap((role) =>
       Array.from({ length: LOOKED_AT }, async (_, at) => {
         const address = `${HOST}:${String(base + FIRST_PORT[role] + at)}`;
-        return { role, id: at + 1, address, listening: await io.listens(address) };
+        return { role, id: at + 1, address, listening: await io.listens(address), isGuessed: at >= FEWEST[role] };
       }),
     ),
   );

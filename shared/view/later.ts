@@ -3,11 +3,19 @@ import { SynodError } from '../base/errors.ts';
 import type { Configuration } from '../paxos/membership/configuration.ts';
 import { spareKind } from '../paxos/membership/refusals.ts';
 import { readConfiguration } from '../wire/codec/configuration.ts';
+import { Role } from '../wire/gen/synod/v1/common.ts';
+import { believed } from './believed.ts';
 import type { Member, Said } from './member.ts';
 
-/** The newest that a member names; undefined while that is the first. */
+/** The newest that a member names which is believed; undefined while that is the first. */
 export function laterOf(members: readonly Member[]): Configuration | undefined {
-  const named = members.flatMap(({ said }) => (typeof said === 'string' ? [] : (namedBy(said) ?? [])));
+  const answers = members.flatMap(({ place, said }) =>
+    typeof said === 'string' ? [] : { place, said, later: namedBy(said) },
+  );
+  const named = believed(answers, ({ place: { address, isGuessed = false }, said, later }) => {
+    const acceptors = later?.members ?? said.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
+    return { address, isGuessed, names: acceptors.map((each) => each.address) };
+  }).flatMap(({ later }) => later ?? []);
   // A disk of an earlier cluster with the same id may know a higher number.
   const support = ({ origin }: Configuration): number => named.filter((each) => each.origin === origin).length;
   return [...named].sort((a, b) => support(b) - support(a) || b.number - a.number)[0];

@@ -15,6 +15,7 @@ import { Sheet } from '../sheet.ts';
 import type { Row } from '../sheet.ts';
 import { ageText, bytesText, showLine, showName } from '../../../shared/view/text.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
+import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { isHeard } from '../../../shared/view/hearing.ts';
@@ -241,7 +242,8 @@ async function configurationRow(
   const addresses = members.flatMap(({ place, said }) =>
     typeof said !== 'string' && said.role === 'acceptor' ? place.address : [],
   );
-  const view = await new Acceptors({ addresses, tls: context.tls, timeoutMs: context.timeoutMs })
+  const guessed = guessedAmong(context.endpoints.places);
+  const view = await new Acceptors({ addresses, guessed, tls: context.tls, timeoutMs: context.timeoutMs })
     .look()
     .catch((error: unknown) => {
       if (!(error instanceof SynodError)) throw error;

@@ -4,6 +4,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { parseHostPort } from '../../../shared/platform/config/values.ts';
 import { ACCEPTORS_MAX } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
+import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import { QUORUM_MAX } from '../../../shared/wire/codec/configuration.ts';
 import { VERBS } from '../api/members.ts';
@@ -106,7 +107,13 @@ function looker(setting: Setting): () => Promise<Omit<Look, 'overview'>> {
     const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
     const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([
-      new Acceptors({ addresses, tls: reach.tls, timeoutMs: reach.timeoutMs, signal: setting.stopping })
+      new Acceptors({
+        addresses,
+        guessed: guessedAmong(answering),
+        tls: reach.tls,
+        timeoutMs: reach.timeoutMs,
+        signal: setting.stopping,
+      })
         .look()
         .catch((error: unknown) => {
           if (error instanceof SynodError) return undefined;

@@ -19,6 +19,7 @@ import { readConfiguration, readHistory, writeConfiguration } from '../../wire/c
 import { readStanding } from '../../wire/codec/succession.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/configuration_service.ts';
+import { believed } from '../believed.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
 
@@ -27,6 +28,8 @@ export type { Wish } from '../../node/configurations/plan.ts';
 export interface AcceptorsOptions {
   /** Where acceptors are, members or not. The others are found through them. */
   readonly addresses: readonly string[];
+  /** Those of them that nobody named. What is said there counts only as `believed` allows. Default: none. */
+  readonly guessed?: readonly string[] | undefined;
   /** The files of an operator. */
   readonly tls?: TlsFiles | undefined;
   /** Without TLS: the cluster's secret. It is never sent to addresses that only acceptors name, since anybody could have named them. */
@@ -62,6 +65,8 @@ interface Answer {
 /** A view, and who answered where. */
 export interface Seen extends View {
   readonly answers: readonly Pick<Answer, 'address' | 'standing'>[];
+  /** All that know a configuration answered at guessed addresses. */
+  readonly isGuessed: boolean;
 }
 
 export type OnProgress = (progress: Progress, view: View) => void;
@@ -93,12 +98,12 @@ export class Acceptors {
    * may be another cluster's. Rejects if no acceptor answers that knows a configuration.
    */
   async look(): Promise<Seen> {
-    const { addresses } = this.#options;
+    const { addresses, guessed } = this.#options;
     const answers = await this.#getAll(addresses);
-    const seen = seenIn(answers);
+    const seen = seenIn(answers, guessed);
     if (membersIn(seen).length > 0) return seen;
     const named = addressesIn(seen.present).filter((address) => !addresses.includes(address));
-    return seenIn([...answers, ...(await this.#getAll(named).catch(() => []))]);
+    return seenIn([...answers, ...(await this.#getAll(named).catch(() => []))], guessed);
   }
 
   /** What would follow from a wish; nothing changes. If the last change was this one, its configuration instead. */
@@ -148,9 +153,14 @@ export class Acceptors {
 
   /** The acceptors at the given addresses may have left with this change, and be stopped or cut off. */
   async #lookAfter(chosen: Configuration): Promise<Seen> {
+    const { addresses, guessed = [] } = this.#options;
+    const named = addressesIn(chosen);
+    const unnamed = guessed.filter((address) => !named.includes(address));
     const seen = await this.look().catch(() => undefined);
-    if (seen !== undefined && seen.present.number >= chosen.number) return seen;
-    return seenIn(await this.#getAll([...new Set([...this.#options.addresses, ...addressesIn(chosen)])]));
+    if (seen !== undefined && !seen.isGuessed && seen.present.number >= chosen.number) return seen;
+    const again = seenIn(await this.#getAll([...new Set([...addresses, ...named])]), unnamed);
+    if (!again.isGuessed) return again;
+    throw new SynodError('UNAVAILABLE', `no member of configuration ${String(chosen.number)} answers`);
   }
 
   /** Asks one member after the other, until one answers or refuses for good. Plan and Change may be sent again. */
@@ -196,7 +206,8 @@ export class Acceptors {
     const results = await Promise.allSettled(
       addresses.map(async (address) => {
         const answer = await this.#get(address, late.signal);
-        if (answer.standing.isMember) timer ??= setTimeout(() => late.abort(), STRAGGLER_MS);
+        if (answer.standing.isMember && this.#options.guessed?.includes(address) !== true)
+          timer ??= setTimeout(() => late.abort(), STRAGGLER_MS);
         return answer;
       }),
     );
@@ -263,26 +274,32 @@ function membersIn({ answers, present }: Seen): Seen['answers'][number][] {
 }
 
 /** A disk of an earlier cluster with the same id may know a higher number, so the origin counts that most answers have. */
-function seenIn(answers: readonly Answer[]): Seen {
+function seenIn(given: readonly Answer[], guessed: readonly string[] = []): Seen {
+  const knowing = given.filter(({ history }) => history.length > 0);
+  const answers = believed(knowing, ({ address, history }) => ({
+    address,
+    isGuessed: guessed.includes(address),
+    names: history.slice(-1).flatMap(addressesIn),
+  }));
   const originOf = ({ history }: Answer): string | undefined => history.at(-1)?.origin;
   const support = (answer: Answer): number => answers.filter((each) => originOf(each) === originOf(answer)).length;
-  const [best] = answers
-    .filter(({ history }) => history.length > 0)
-    .sort(
-      (a, b) => support(b) - support(a) || b.standing.number - a.standing.number || b.history.length - a.history.length,
-    );
+  const [best] = [...answers].sort(
+    (a, b) => support(b) - support(a) || b.standing.number - a.standing.number || b.history.length - a.history.length,
+  );
   const present = best?.history.at(-1);
   if (best === undefined || present === undefined)
     throw new SynodError(
       'UNAVAILABLE',
-      `no acceptor that answers knows a configuration: ${answers.map(({ standing }) => standing.trouble).join('; ')}`,
+      `no acceptor that answers knows a configuration: ${given.map(({ standing }) => standing.trouble).join('; ')}`,
     );
-  const all = [...answers.flatMap(({ others }) => others), ...answers.map(({ standing }) => standing)];
+  const heard = given.filter((each) => answers.includes(each) || !guessed.includes(each.address));
+  const all = [...heard.flatMap(({ others }) => others), ...heard.map(({ standing }) => standing)];
   return {
     history: best.history,
     present,
     standings: [...new Map(all.map((standing) => [standing.disk, standing])).values()],
     proposed: answers.find(({ proposed }) => proposed?.previous === present.id)?.proposed,
-    answers,
+    answers: given,
+    isGuessed: answers.every(({ address }) => guessed.includes(address)),
   };
 }

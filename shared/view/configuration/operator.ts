@@ -4,6 +4,7 @@ import { idsOf } from '../../paxos/membership/configuration.ts';
 import { gridsOf } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../paxos/quorum/setting.ts';
+import { guessedAmong } from '../endpoints.ts';
 import type { Reach } from '../reach.ts';
 import { Acceptors } from './acceptors.ts';
 import type { Wish } from './acceptors.ts';
@@ -12,7 +13,15 @@ import type { Secret } from './secret.ts';
 /** Throws as `Endpoints.reachable` does. Without TLS and without the secret, the result can only look. */
 export function acceptorsOf({ endpoints, tls, timeoutMs }: Reach, signal: AbortSignal, secret?: Secret): Acceptors {
   const addresses = endpoints.reachable('acceptor');
-  return new Acceptors({ addresses, tls, secret: secret?.text, secretTo: secret?.to, timeoutMs, signal });
+  return new Acceptors({
+    addresses,
+    guessed: guessedAmong(endpoints.places),
+    tls,
+    secret: secret?.text,
+    secretTo: secret?.to,
+    timeoutMs,
+    signal,
+  });
 }
 
 /** In a local cluster, the id says where a further acceptor listens. The first ones are in the settings. */

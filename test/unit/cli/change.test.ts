@@ -2,8 +2,11 @@
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, test } from '@jest/globals';
+import { Server, ServerCredentials } from '@grpc/grpc-js';
+import type { sendUnaryData } from '@grpc/grpc-js';
+import { afterEach, describe, expect, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
+import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
 import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
@@ -12,6 +15,13 @@ import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
+import { laterOf } from '../../../shared/view/later.ts';
+import type { Said } from '../../../shared/view/member.ts';
+import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
+import { writeStanding } from '../../../shared/wire/codec/succession.ts';
+import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { firstOf, memberOf } from '../configurations/support.ts';
 
 /** A disk such as `3b` is the second one of acceptor 3. */
 function membersOn(disks: string): Configuration['members'] {
@@ -202,4 +212,56 @@ test('the history shows what differs between configurations, and other words for
     '"add 4"',
   ]);
   expect(rowOf('1 2 3b', 'add 4', 'majority', [])).toEqual(['change not known', '"add 4"']);
+});
+
+describe('a listener at a free port of a local cluster', () => {
+  const servers: Server[] = [];
+  afterEach(() => {
+    for (const server of servers.splice(0)) server.forceShutdown();
+  });
+  const next = (present: Configuration, ...members: Configuration['members']): Configuration =>
+    successorOf(present, { ...PLAIN, members });
+  const second = next(firstOf(), memberOf(1), memberOf(2), memberOf(3, 33));
+  const forged = next(second, memberOf(7), memberOf(8), memberOf(9));
+
+  /** The address of an acceptor that says the same of all members of its newest configuration. */
+  function listen(history: Configuration[], isComplete: boolean): Promise<string> {
+    const { number, members } = history.at(-1)!;
+    const [standing, ...others] = members.map(({ acceptor, disk }) =>
+      writeStanding({
+        ...{ acceptor, disk, number, isMember: true, speaks: true, isComplete },
+        ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '' },
+      }),
+    );
+    const said = { history: history.map(writeConfiguration), standing, others };
+    const server = new Server();
+    servers.push(server);
+    const get = (_: unknown, answer: sendUnaryData<GetResponse>): void => answer(null, said);
+    server.addService({ get: ConfigurationServiceService.get }, { get });
+    return new Promise((resolve) => {
+      server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, port) => resolve(`127.0.0.1:${port}`));
+    });
+  }
+
+  test.each([
+    ['names a higher configuration', [firstOf(), second, forged]],
+    ['says that the members are complete', [firstOf(), second]],
+  ])('does not make a change done if it %s', async (_, told) => {
+    const addresses = [await listen([firstOf(), second], false), await listen(told, true)];
+    const seen = await new Acceptors({ addresses, guessed: addresses.slice(1), timeoutMs: 60_000 }).look();
+    expect([seen.present.number, progressOf(seen, second).stage]).toEqual([2, 'closed']);
+  });
+
+  test('is believed by status only if another member names its address, or no other one answers', async () => {
+    const { places } = await findEndpoints({}, { env: {}, listens: async () => true });
+    const at = (id: number, configuration: Configuration) => {
+      const status = { process: { configuration: writeConfiguration(configuration) }, links: [] };
+      return { place: places[id - 1]!, id, said: { role: 'acceptor', status } as unknown as Said };
+    };
+    const withFourth = next(firstOf(), memberOf(1), memberOf(2), { ...memberOf(4), address: '127.0.0.1:7104' });
+    const third = next(withFourth, memberOf(1), memberOf(2), memberOf(5));
+    expect(laterOf([at(1, second), at(4, forged)])?.number).toBe(2);
+    expect(laterOf([at(1, withFourth), at(4, third)])?.number).toBe(3);
+    expect(laterOf([at(4, third)])?.number).toBe(3);
+  });
 });
