@@ -6,6 +6,7 @@ import { isQuorumSetting, QUORUM_FORMS } from '../../../shared/paxos/quorum/sett
 import { parseHostPort } from '../../../shared/platform/config/values.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../shared/view/configuration/operator.ts';
 import type { Acceptors, OnProgress, Plan, Wish } from '../../../shared/view/configuration/acceptors.ts';
+import { examined } from '../../../shared/view/configuration/examined.ts';
 import { secretOf, usualDataOf } from '../../../shared/view/configuration/secret.ts';
 import type { SecretOptions } from '../../../shared/view/configuration/secret.ts';
 import {
@@ -13,6 +14,7 @@ import {
   doneLines,
   historyLines,
   lossesOf,
+  outNow,
   outThen,
   planLines,
   progressLines,
@@ -47,9 +49,10 @@ export async function change(verb: Verb, args: readonly string[], options: Chang
   const { io, json } = context;
   const wish = wishOf(verb, args, options);
   const acceptors = acceptorsOf(context, io.signal, secretOf(options, context));
-  const plan = await acceptors.plan(await withLocalAddresses(wish, acceptors, context)).catch((error: unknown) => {
+  const planned = await acceptors.plan(await withLocalAddresses(wish, acceptors, context)).catch((error: unknown) => {
     throw withSecretAdvice(error, context);
   });
+  const plan = 'successor' in planned ? await examined(planned, context) : planned;
   if (json) io.out(JSON.stringify('successor' in plan ? plannedJson(plan) : { stage: 'found', configuration: plan }));
   else for (const line of 'successor' in plan ? planLines(plan) : foundLines(plan, wish)) io.out(showLine(line));
   if (options.dryRun === true) return OK;
@@ -121,10 +124,10 @@ function withSecretAdvice(error: unknown, { tls, endpoints }: Context): unknown 
 }
 
 function plannedJson(plan: Plan): object {
-  const { present, successor, silentNow } = plan;
+  const { present, successor } = plan;
   const survives = {
     before: lossesOf(present),
-    beforeNow: lossesOf(present, silentNow),
+    beforeNow: lossesOf(present, outNow(plan)),
     after: lossesOf(successor),
     afterNow: lossesOf(successor, outThen(plan)),
   };

@@ -52,6 +52,8 @@ export interface Plan {
   readonly fullThen: readonly number[];
   /** None is connected to the acceptor that made the plan. */
   readonly noLearner: boolean;
+  /** From `examined`: present members that answer and cannot vote, because no proposer reaches them for example. */
+  readonly cutOff?: readonly number[];
 }
 
 interface Answer {

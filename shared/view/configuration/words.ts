@@ -20,13 +20,26 @@ export function lossesOf(configuration: Configuration, silent: readonly number[]
   return Math.min(...fatal.map(bitCount)) - 1;
 }
 
+/** The present members that do not vote. */
+export function outNow({ present, silentNow, cutOff = [] }: Plan): number[] {
+  return idsOf(present).filter((id) => silentNow.includes(id) || cutOff.includes(id));
+}
+
 /** The members of the successor that would not vote in it. */
-export function outThen({ successor, silentThen, fullThen }: Plan): number[] {
-  return idsOf(successor).filter((id) => silentThen.includes(id) || fullThen.includes(id));
+export function outThen(plan: Plan): number[] {
+  const out = [...plan.silentThen, ...plan.fullThen, ...cutOffThen(plan)];
+  return idsOf(plan.successor).filter((id) => out.includes(id));
+}
+
+/** The members that are cut off, and stay on their disks. */
+export function cutOffThen({ present, successor, cutOff = [] }: Plan): number[] {
+  return idsOf({
+    members: successor.members.filter((each) => cutOff.includes(each.acceptor) && positionIn(present, each) >= 0),
+  });
 }
 
 export function planLines(plan: Plan): string[] {
-  const { present, successor, silentNow } = plan;
+  const { present, successor } = plan;
   const row = (when: string, each: Configuration, silent: readonly number[]): string[] => [
     when,
     idsOf(each).join(', '),
@@ -40,7 +53,7 @@ export function planLines(plan: Plan): string[] {
     '',
     ...table(
       ['', 'acceptors', 'quorums', 'survives', 'right now'],
-      [row('before', present, silentNow), row('after', successor, outThen(plan))],
+      [row('before', present, outNow(plan)), row('after', successor, outThen(plan))],
     ),
     '',
     ...warningsOf(plan).map((warning) => `Warning: ${warning}`),
@@ -68,7 +81,7 @@ const RISKS = {
   noGain: 'the cluster gets more acceptors, and survives no more losses than before.',
 } as const;
 
-export type Risk = keyof typeof RISKS | 'full';
+export type Risk = keyof typeof RISKS | 'full' | 'stops';
 export type Difference = 'leaves' | 'joins' | 'disk' | 'moves' | 'quorum';
 
 /** In the order in which a change names them. */
@@ -88,10 +101,13 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
   const { present, successor, silentNow, fullThen, noLearner } = plan;
   const [before, after] = [lossesOf(present), lossesOf(successor)];
   const [now, then] = [lossesOf(present, silentNow), lossesOf(successor, outThen(plan))];
+  // Acceptors that are cut off from the proposers still agree to a change.
+  const isRefused = lossesOf(successor, outThen({ ...plan, cutOff: [] })) < 0;
+  const stops = `this change would stop the cluster: ${names(cutOffThen(plan))} cannot vote now, and the others are not a quorum afterwards.`;
   const holds: readonly (readonly [keyof typeof RISKS, boolean])[] = [
     ['noLearner', noLearner],
     ['noQuorumNow', now < 0],
-    ['noQuorumThen', then < 0],
+    ['noQuorumThen', isRefused],
     ['noReserve', then === 0],
     ['weaker', then > 0 && after < before],
     ['noGain', successor.members.length > present.members.length && after === before],
@@ -102,6 +118,7 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
       acceptor,
       text: `the disk of acceptor ${String(acceptor)} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
     })),
+    ...(then < 0 && !isRefused ? [{ kind: 'stops' as const, text: stops }] : []),
     ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
   ];
 }

@@ -10,7 +10,13 @@ import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
 import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
-import { doneLines, historyLines, lossesOf, progressLines } from '../../../shared/view/configuration/words.ts';
+import {
+  doneLines,
+  historyLines,
+  lossesOf,
+  planLines,
+  progressLines,
+} from '../../../shared/view/configuration/words.ts';
 import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
@@ -196,6 +202,14 @@ test('the secret of a data folder is for the ports of its acceptors, and for add
   } finally {
     rmSync(data, { recursive: true });
   }
+});
+
+test('the plan of synodctl does not count acceptors that are cut off from the proposers', () => {
+  const present = after(first, '1 2 3 4 5');
+  const plan = { present, successor: after(present, '2 3 4 5'), silentNow: [], silentThen: [], fullThen: [] };
+  expect(planLines({ ...plan, noLearner: false, cutOff: [2, 4] }).join('\n')).toMatch(
+    /^before .*acceptors 2, 4 are out; survives no further loss\nafter .*; no quorum\n\nWarning: this change would stop/m,
+  );
 });
 
 test('the history shows what differs between configurations, and other words for it only as a remark', () => {

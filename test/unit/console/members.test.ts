@@ -190,8 +190,9 @@ test('the preview of a change counts those out that answer, and that no proposer
       silentThen: [],
       fullThen: [],
       noLearner: false,
+      cutOff: out,
     };
-    const { before, after, risks } = previewOf(plan, { verb: 'remove', id: 1 }, out);
+    const { before, after, risks } = previewOf(plan, { verb: 'remove', id: 1 });
     return [before.survivesNow.health, after.survivesNow.health, ...risks.map(({ text }) => text.en)];
   };
   expect(previewWith([], '2', '3', '4', '5')).toEqual(['good', 'good', expect.stringContaining('fewer losses')]);

@@ -10,6 +10,7 @@ import { recordedOverview } from '../../../services/console/server/overview/reco
 import type { Traced } from '../../../shared/client/trace-merge.ts';
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { withConfigured } from '../../../shared/view/configured.ts';
+import { cutOffAmong } from '../../../shared/view/configuration/examined.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import type { RoleName } from '../../../shared/view/endpoints.ts';
@@ -89,6 +90,10 @@ function after(...worlds: World[]): Overview {
 }
 
 const titles = ({ troubles }: Overview): string[] => troubles.shown.map(({ title }) => title.en);
+
+test('a plan counts an acceptor as cut off that answers, and that no proposer hears', () => {
+  expect([/a2>p./, /a2>p1/].map((silent) => cutOffAmong(cluster({ silent })))).toEqual([[2], []]);
+});
 
 test('a healthy cluster has no trouble', () => {
   expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });

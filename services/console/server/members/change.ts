@@ -1,15 +1,17 @@
 /** Previews and makes a change of the acceptors (R17), with the code of `synodctl acceptor`. */
 import { SynodError } from '../../../../shared/base/errors.ts';
-import { idsOf, positionIn } from '../../../../shared/paxos/membership/configuration.ts';
+import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../../shared/paxos/membership/configuration.ts';
 import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuration/acceptors.ts';
+import { examined } from '../../../../shared/view/configuration/examined.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
 import { secretOf } from '../../../../shared/view/configuration/secret.ts';
 import {
   changeText,
+  cutOffThen,
   differencesOf,
   lossesOf,
-  names,
+  outNow,
   outThen,
   risksOf,
 } from '../../../../shared/view/configuration/words.ts';
@@ -17,26 +19,18 @@ import type { Difference, Remark, Risk } from '../../../../shared/view/configura
 import type { Reach } from '../../../../shared/view/reach.ts';
 import type { ChangePreview, ChangeWish, Previewed, Side } from '../../api/members.ts';
 import type { Told } from '../../api/protocol.ts';
-import { NO_ANSWER } from '../overview/words.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
 
 /** For a whole change, which may have to wait for the one before. */
 const CHANGE_MS = 120_000;
+const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', 'stops'];
 
 export async function previewChange(setting: Setting, wish: ChangeWish, signal: AbortSignal): Promise<ChangePreview> {
   const reach = await setting.reach();
   const plan = await planOf(operated(reach, setting, signal), reach, wish);
-  return previewOf(plan, wish, await outNow(setting));
-}
-
-async function outNow(setting: Setting): Promise<number[]> {
-  const { members } = await setting.overview();
-  // Of an acceptor that has not answered the overview yet, the plan knows more.
-  return members.flatMap(({ role, id, counts, word }) =>
-    role === 'acceptor' && !counts && word !== NO_ANSWER ? id : [],
-  );
+  return previewOf(await examined(plan, reach), wish);
 }
 
 /** Resolves with the number of the new configuration once it is agreed. It goes on if the page is closed. */
@@ -60,44 +54,28 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
       'ABORTED',
       'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again',
     );
-  const { risks = [] } = previewOf(plan, wish, await outNow(setting)).previewed;
+  const { risks = [] } = previewOf(await examined(plan, reach), wish).previewed;
   // "Weaker" is told only while nothing worse is.
   if (risks.some((kind) => kind !== 'weaker' && previewed.risks?.includes(kind) === false))
     throw new SynodError('ABORTED', 'the change has a risk that its preview did not show: preview it again');
   return (await acceptors.change(plan)).number;
 }
 
-/** `out`: acceptors that cannot vote now. One that is cut off from the proposers may still answer for the plan. */
-export function previewOf(plan: Plan, wish: ChangeWish, out: readonly number[]): ChangePreview {
-  const { present, successor, silentNow, silentThen } = plan;
-  const staying = successor.members
-    .filter((member) => out.includes(member.acceptor) && positionIn(present, member) >= 0)
-    .map(({ acceptor }) => acceptor);
-  const withOut = { ...plan, silentThen: [...silentThen, ...staying] };
-  const isRefused = lossesOf(successor, outThen(plan)) < 0;
-  const risks = risksOf(withOut);
+export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
+  const { present, successor } = plan;
+  const risks = risksOf(plan);
   return {
     changes: differencesOf(present, successor).map((each) =>
       text(sentence(each.text), differenceInChinese(each, plan)),
     ),
     risks: risks.map((each) =>
-      each.kind === 'noQuorumThen' && !isRefused
-        ? stopsCluster(staying)
-        : verdict(each.kind.startsWith('noQuorum') ? 'bad' : 'warn', sentence(each.text), riskInChinese(each)),
+      verdict(GRAVE.includes(each.kind) ? 'bad' : 'warn', sentence(each.text), riskInChinese(each, plan)),
     ),
-    before: sideOf(present, [...silentNow, ...out]),
-    after: sideOf(successor, outThen(withOut)),
+    before: sideOf(present, outNow(plan)),
+    after: sideOf(successor, outThen(plan)),
     command: commandOf(wish),
     previewed: { present: present.id, successor: successor.id, risks: risks.map(({ kind }) => kind) },
   };
-}
-
-function stopsCluster(out: readonly number[]): Told {
-  return verdict(
-    'bad',
-    `This change would stop the cluster: ${names(out)} cannot vote now, and the others are not a quorum afterwards.`,
-    `此变更会使集群停止：接受者 ${out.join('、')} 现在无法投票，而变更之后其余接受者不构成法定人数。`,
-  );
 }
 
 /** As a shell takes it. */
@@ -165,8 +143,9 @@ function differenceInChinese({ kind, acceptor: id = 0 }: Remark<Difference>, { p
   }[kind];
 }
 
-function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>): string {
+function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>, plan: Plan): string {
   return {
+    stops: `此变更会使集群停止：接受者 ${cutOffThen(plan).join('、')} 现在无法投票，而变更之后其余接受者不构成法定人数。`,
     full: `接受者 ${acceptor} 的磁盘已满：没有空间存放新的 journal，在腾出空间之前不会投票。请先腾出空间。`,
     noLearner: '被询问的接受者没有连着学习者。新的领导者需要学习者，所以变更之后，在有学习者运行之前日志不接收值。',
     noQuorumNow: '应答的现有接受者太少，无法就变更达成一致。见 docs/operations.md 的“Losing a majority”。',

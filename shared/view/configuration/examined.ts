@@ -1,0 +1,24 @@
+/** What the acceptor that makes a plan cannot know: how the other roles see the acceptors. */
+import { votersOf } from '../deciding.ts';
+import { gather } from '../gather.ts';
+import type { Member } from '../member.ts';
+import type { Reach } from '../reach.ts';
+import type { Plan } from './acceptors.ts';
+
+/** A member that hangs must not hold the change up that replaces it. Milliseconds. */
+const STATUS_MS = 3_000;
+
+/** The plan, with what the members say to it. Never fails. */
+export async function examined(plan: Plan, reach: Reach): Promise<Plan> {
+  const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, STATUS_MS) };
+  const members = await gather(brief, { all: false, logsMax: 0 });
+  return { ...plan, cutOff: cutOffAmong(members) };
+}
+
+/** The acceptors that answer and cannot vote. Of those that do not answer here, the plan knows more. */
+export function cutOffAmong(members: readonly Member[]): number[] {
+  const { voting } = votersOf(members);
+  return members.flatMap(({ id, said, spare }) =>
+    typeof said !== 'string' && said.role === 'acceptor' && spare === undefined && !voting.includes(id) ? id : [],
+  );
+}
