@@ -349,6 +349,8 @@ class LearnerProcess implements RunningLearner {
           return origin();
         },
       },
+      listed: this.#config.acceptors,
+      ports: this.#host,
       reads: new Reads(this.#node),
       machines: this.#machines,
       sessionTables: new SessionTables(this.#node, this.#config['call.deadline']),

@@ -2,6 +2,8 @@
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { service } from '../../shared/platform/grpc/methods.ts';
+import type { MemberPorts } from '../../shared/platform/member.ts';
+import { reachNewcomer } from '../../shared/platform/newcomer.ts';
 import { oncePerTurn } from '../../shared/platform/shared-work.ts';
 import { requireOperator } from '../../shared/platform/tls/membership.ts';
 import { isStoreLog } from '../../shared/machine/stores.ts';
@@ -34,6 +36,9 @@ export interface ServiceParts {
   readonly forgetting: Forgetting;
   readonly status: StatusPages;
   readonly metrics: LearnerMetrics;
+  /** The addresses in `--acceptors`, and what it takes to call one. */
+  readonly listed: ReadonlyMap<number, string>;
+  readonly ports: MemberPorts;
   /** Throws while this learner must tell other members nothing of its logs. */
   readonly requireWelcome: () => void;
 }
@@ -71,6 +76,7 @@ export function learnerService(parts: ServiceParts): ServedService {
       return present();
     },
     forgetLearner: (request, call) => forgetting.forget(client(request, call)),
+    reach: (request, call) => reachNewcomer(client(request, call).acceptor, parts.listed, parts.ports, call.timeoutMs),
     sessions: (request, stream, call) =>
       counted(metrics, 'sessions', sessionTables.send(proposer(request, call), stream, call.timeoutMs)),
     compare: (stream, call) => {

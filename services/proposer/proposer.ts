@@ -150,6 +150,7 @@ class ProposerProcess implements RunningProposer {
         propose: this.#propose,
         streams: this.#streams,
         status: () => this.#status(),
+        listed: this.#config.acceptors,
       }),
       // Clients and proposers use the same port. Limits for clients would also cut the long streams of proposers.
       facing: 'roles',

@@ -4,6 +4,7 @@ import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { service } from '../../shared/platform/grpc/methods.ts';
 import type { BidiHandler, ServedService, UnaryHandler } from '../../shared/platform/grpc/methods.ts';
 import type { Host } from '../../shared/platform/host.ts';
+import { reachNewcomer } from '../../shared/platform/newcomer.ts';
 import { oncePerTurn, SortedNames } from '../../shared/platform/shared-work.ts';
 import { ANY_ROLE, checkHeader, readClientHeader, readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Expected } from '../../shared/wire/codec/header.ts';
@@ -41,13 +42,15 @@ export interface ServiceParts {
   readonly propose: Propose;
   readonly streams: ProposeStreams;
   readonly status: () => StatusParts;
+  /** The addresses in `--acceptors`. */
+  readonly listed: ReadonlyMap<number, string>;
 }
 
 export function proposerServices(parts: ServiceParts): ServedService[] {
   return [proposerService(parts), peerService(parts)];
 }
 
-function proposerService({ host, node, propose, streams, status }: ServiceParts): ServedService {
+function proposerService({ host, node, propose, streams, status, listed }: ServiceParts): ServedService {
   const { header } = host;
   const names = new SortedNames();
   const present = oncePerTurn(async () => ({
@@ -69,6 +72,10 @@ function proposerService({ host, node, propose, streams, status }: ServiceParts)
     logs: decoded((request, call) => {
       checkClient(readClientHeader(request.header), header, call);
       return logsResponse(node.machine, request, names);
+    }),
+    reach: decoded((request, call) => {
+      checkHeader(readClientHeader(request.header), header, ANY_ROLE, call);
+      return reachNewcomer(request.acceptor, listed, host, call.timeoutMs);
     }),
     history: decoded((request, call) => {
       const demand = readHistoryRequest(request);

@@ -55,6 +55,7 @@ export const RIGHTS: Rights = new Map([
     status: READ,
     logs: READ,
     history: READ,
+    reach: OPERATE,
   }),
   ...rights(PeerServiceService, {
     heartbeats: ['proposer'],
@@ -70,6 +71,7 @@ export const RIGHTS: Rights = new Map([
     logs: READ,
     status: READ,
     forgetLearner: OPERATE,
+    reach: OPERATE,
     sessions: ['proposer'],
     compare: ['learner'],
     catchUp: ['learner'],
@@ -91,8 +93,16 @@ export function needsSecret(path: string): boolean {
   return isForMembers(path) || changesAcceptors(path);
 }
 
+const CHANGING: readonly string[] = [
+  ConfigurationServiceService.plan.path,
+  ConfigurationServiceService.change.path,
+  ProposerServiceService.reach.path,
+  LearnerServiceService.reach.path,
+];
+
+/** Whether a method is a step of a change, in which a member calls an address that the caller names. */
 export function changesAcceptors(path: string): boolean {
-  return path === ConfigurationServiceService.plan.path || path === ConfigurationServiceService.change.path;
+  return CHANGING.includes(path);
 }
 
 /** Whether a method changes the cluster itself: such calls are logged. */

@@ -2,7 +2,7 @@
  * What a member can do to a cluster with correct messages, because members believe one another (docs/security.md). A fuzzer that said such
  * things would find nothing else, so these messages are left out. Everything else must do no harm.
  */
-import { readAddress, readConfiguration, readHistory } from '../../shared/wire/codec/configuration.ts';
+import { readAddress, readConfiguration, readHistory, readMember } from '../../shared/wire/codec/configuration.ts';
 import { Introduction } from '../../shared/wire/gen/synod/v1/acceptor.ts';
 import { AcceptorServiceService, IntroduceRequest } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import {
@@ -13,7 +13,18 @@ import {
   PlanRequest,
 } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { FaultServiceAddRequest, FaultServiceService } from '../../shared/wire/gen/synod/v1/fault_service.ts';
+import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import {
+  ProposerServiceReachRequest,
+  ProposerServiceService,
+} from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import type { Known } from './known.ts';
+
+/** The member calls any address that an operator names. No test may call strangers. */
+function namesStranger(frame: Buffer, { members }: Known): boolean {
+  const { address } = readMember(ProposerServiceReachRequest.decode(frame).acceptor, 'acceptor');
+  return !members.some((member) => member.address === address);
+}
 
 const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> = {
   // What an acceptor says of its own start is stored, and nobody is a witness for a disk of which a later start is known (R5).
@@ -34,6 +45,8 @@ const LIES: Readonly<Record<string, (frame: Buffer, known: Known) => boolean>> =
     );
     return named.some((address) => !members.some((member) => member.address === address));
   },
+  [ProposerServiceService.reach.path]: namesStranger,
+  [LearnerServiceService.reach.path]: namesStranger,
   // An acceptor that has voted for a successor has it chosen.
   [ConfigurationServiceService.ballot.path]: (frame, { history }) => {
     const { number, previous, origin } = readConfiguration(BallotRequest.decode(frame).successor);

@@ -37,6 +37,7 @@ export interface ChangeOptions extends SecretOptions {
   readonly remove?: string;
   readonly quorum?: string;
   readonly yes?: boolean;
+  readonly force?: boolean;
   readonly dryRun?: boolean;
 }
 
@@ -48,11 +49,12 @@ const TELL_MS = 1_000;
 export async function change(verb: Verb, args: readonly string[], options: ChangeOptions, context: Context) {
   const { io, json } = context;
   const wish = wishOf(verb, args, options);
-  const acceptors = acceptorsOf(context, io.signal, secretOf(options, context));
+  const secret = secretOf(options, context);
+  const acceptors = acceptorsOf(context, io.signal, secret);
   const planned = await acceptors.plan(await withLocalAddresses(wish, acceptors, context)).catch((error: unknown) => {
     throw withSecretAdvice(error, context);
   });
-  const plan = 'successor' in planned ? await examined(planned, context) : planned;
+  const plan = 'successor' in planned ? await examined(planned, context, secret) : planned;
   if (json) io.out(JSON.stringify('successor' in plan ? plannedJson(plan) : { stage: 'found', configuration: plan }));
   else for (const line of 'successor' in plan ? planLines(plan) : foundLines(plan, wish)) io.out(showLine(line));
   if (options.dryRun === true) return OK;
@@ -146,9 +148,15 @@ function foundLines(last: Configuration, { replace = [] }: Wish): string[] {
 async function agree(
   plan: Plan,
   acceptors: Acceptors,
-  { yes }: ChangeOptions,
+  { yes, force }: ChangeOptions,
   { io }: Context,
 ): Promise<Configuration> {
+  const [unreached] = plan.unreached ?? [];
+  if (unreached !== undefined && force !== true)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${unreached.by} does not reach acceptor ${String(unreached.acceptor)}: open the network first, or give --force`,
+    );
   if (yes !== true) {
     io.err('Go on? Type yes:');
     if (!/^y(es)?$/i.test(await readLine(io)))

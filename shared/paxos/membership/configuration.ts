@@ -121,7 +121,10 @@ export function positionIn(
 }
 
 /** Where a process reaches the members, by id. `listed`: the addresses in its settings. */
-export function addressesOf({ members }: Configuration, listed: ReadonlyMap<number, string>): Map<number, string> {
+export function addressesOf(
+  { members }: Pick<Configuration, 'members'>,
+  listed: ReadonlyMap<number, string>,
+): Map<number, string> {
   return new Map(
     members.map(({ acceptor, address, isPinned }) => [
       acceptor,

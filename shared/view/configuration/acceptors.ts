@@ -54,6 +54,17 @@ export interface Plan {
   readonly noLearner: boolean;
   /** From `examined`: present members that answer and cannot vote, because no proposer reaches them for example. */
   readonly cutOff?: readonly number[];
+  readonly unreached?: readonly Unreached[];
+  /** For people: the proposers and learners that have not told whether they reach the new members, each with the reason. */
+  readonly unchecked?: readonly string[];
+}
+
+/** A proposer or a learner does not reach a new member. */
+export interface Unreached {
+  readonly acceptor: number;
+  /** `proposer 1` */
+  readonly by: string;
+  readonly why: string;
 }
 
 interface Answer {

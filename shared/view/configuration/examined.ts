@@ -4,15 +4,18 @@ import { gather } from '../gather.ts';
 import type { Member } from '../member.ts';
 import type { Reach } from '../reach.ts';
 import type { Plan } from './acceptors.ts';
+import { checkNewcomers, reachAsker } from './newcomers.ts';
+import type { Secret } from './secret.ts';
 
 /** A member that hangs must not hold the change up that replaces it. Milliseconds. */
 const STATUS_MS = 3_000;
 
 /** The plan, with what the members say to it. Never fails. */
-export async function examined(plan: Plan, reach: Reach): Promise<Plan> {
+export async function examined(plan: Plan, reach: Reach, secret: Secret | undefined): Promise<Plan> {
   const brief = { ...reach, timeoutMs: Math.min(reach.timeoutMs, STATUS_MS) };
   const members = await gather(brief, { all: false, logsMax: 0 });
-  return { ...plan, cutOff: cutOffAmong(members) };
+  const checked = await checkNewcomers(plan, members, reachAsker(reach, secret?.text));
+  return { ...plan, cutOff: cutOffAmong(members), ...checked };
 }
 
 /** The acceptors that answer and cannot vote. Of those that do not answer here, the plan knows more. */

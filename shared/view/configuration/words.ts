@@ -81,7 +81,7 @@ const RISKS = {
   noGain: 'the cluster gets more acceptors, and survives no more losses than before.',
 } as const;
 
-export type Risk = keyof typeof RISKS | 'full' | 'stops';
+export type Risk = keyof typeof RISKS | 'full' | 'stops' | 'unreached' | 'unchecked';
 export type Difference = 'leaves' | 'joins' | 'disk' | 'moves' | 'quorum';
 
 /** In the order in which a change names them. */
@@ -118,9 +118,20 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
       acceptor,
       text: `the disk of acceptor ${String(acceptor)} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
     })),
+    ...reachRisks(plan),
     ...(then < 0 && !isRefused ? [{ kind: 'stops' as const, text: stops }] : []),
     ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
   ];
+}
+
+function reachRisks({ unreached = [], unchecked = [] }: Plan): Remark<Risk>[] {
+  const risks = [...new Set(unreached.map(({ acceptor }) => acceptor))].map((acceptor): Remark<Risk> => {
+    const who = unreached.filter((each) => each.acceptor === acceptor).map(({ by, why }) => `${by} (${why})`);
+    const text = `acceptor ${String(acceptor)} is not reached by ${who.join(', ')}. A role that reaches no quorum afterwards stops working. Open the network first.`;
+    return { kind: 'unreached', acceptor, text };
+  });
+  const text = `it is not known whether these reach the new acceptors: ${unchecked.join(', ')}.`;
+  return unchecked.length === 0 ? risks : [...risks, { kind: 'unchecked', text }];
 }
 
 export function differencesOf(present: Configuration, successor: Configuration): Remark<Difference>[] {

@@ -1,9 +1,10 @@
 /** Configurations (R17) in messages and on an acceptor's disk. */
 import { BALLOT_ZERO } from '../../paxos/ballot.ts';
 import { checkMembers, HISTORY_MAX, idOf, quorumOf } from '../../paxos/membership/configuration.ts';
-import type { Configuration } from '../../paxos/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
 import type { ConfigurationState } from '../../paxos/membership/successor.ts';
 import { ConfigurationRecord } from '../gen/journal/v1/record.ts';
+import type { ConfigurationMember as WireMember } from '../gen/synod/v1/configuration.ts';
 import { Configuration as WireConfiguration } from '../gen/synod/v1/configuration.ts';
 import {
   bytesOf,
@@ -29,12 +30,22 @@ export function writeConfiguration(c: Configuration): WireConfiguration {
     id: bytesOf(c.id, INCARNATION_BYTES, 'configuration.id'),
     previous: c.previous === '' ? NOTHING : bytesOf(c.previous, INCARNATION_BYTES, 'configuration.previous'),
     origin: bytesOf(c.origin, ID_BYTES, 'configuration.origin'),
-    members: c.members.map(({ acceptor, disk, address, isPinned: pinned }) => ({
-      acceptor,
-      disk: bytesOf(disk, ID_BYTES, 'configuration.members.disk'),
-      address,
-      pinned,
-    })),
+    members: c.members.map(writeMember),
+  };
+}
+
+export function writeMember({ acceptor, disk, address, isPinned: pinned }: ConfigurationMember): WireMember {
+  return { acceptor, disk: bytesOf(disk, ID_BYTES, 'configuration.members.disk'), address, pinned };
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function readMember(wire: WireMember | undefined, field: string): ConfigurationMember {
+  const { acceptor, disk, address, pinned } = need(wire, field);
+  return {
+    acceptor: member(acceptor, `${field}.acceptor`),
+    disk: hexOf(disk, ID_BYTES, `${field}.disk`),
+    address: readAddress(address, `${field}.address`),
+    isPinned: pinned,
   };
 }
 
@@ -50,12 +61,7 @@ export function readConfiguration(wire: WireConfiguration | undefined, field = '
     id: hexOf(c.id, INCARNATION_BYTES, `${field}.id`),
     previous: number === 1 ? '' : hexOf(c.previous, INCARNATION_BYTES, `${field}.previous`),
     origin: hexOf(c.origin, ID_BYTES, `${field}.origin`),
-    members: c.members.map(({ acceptor, disk, address, pinned }) => ({
-      acceptor: member(acceptor, `${field}.members.acceptor`),
-      disk: hexOf(disk, ID_BYTES, `${field}.members.disk`),
-      address: readAddress(address, `${field}.members.address`),
-      isPinned: pinned,
-    })),
+    members: c.members.map((each) => readMember(each, `${field}.members`)),
     quorum: readText(c.quorum, `${field}.quorum`, QUORUM_MAX),
     by: readText(c.by, `${field}.by`),
     change: readText(c.change, `${field}.change`),

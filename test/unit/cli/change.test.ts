@@ -7,6 +7,7 @@ import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
 import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
+import { checkNewcomers } from '../../../shared/view/configuration/newcomers.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
 import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
@@ -22,7 +23,7 @@ import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { laterOf } from '../../../shared/view/later.ts';
-import type { Said } from '../../../shared/view/member.ts';
+import type { Member, Said } from '../../../shared/view/member.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
@@ -210,6 +211,25 @@ test('the plan of synodctl does not count acceptors that are cut off from the pr
   expect(planLines({ ...plan, noLearner: false, cutOff: [2, 4] }).join('\n')).toMatch(
     /^before .*acceptors 2, 4 are out; survives no further loss\nafter .*; no quorum\n\nWarning: this change would stop/m,
   );
+});
+
+test('proposers and learners are asked for new members only, and a guessed port only if a member names it', async () => {
+  const at = (role: 'proposer' | 'learner', id: number, ...named: string[]): Member => ({
+    place: { role, id, address: `${role}:${id}`, listening: true, isGuessed: id > 1 },
+    id,
+    said: { role, status: { links: named.map((address) => ({ address })) } } as unknown as Said,
+  });
+  const members = [at('proposer', 1, 'proposer:2'), at('proposer', 2), at('proposer', 3, 'proposer:3')];
+  const asked: string[] = [];
+  const checked = await checkNewcomers({ present: first, successor: replaced }, members, async ({ id }, { disk }) => {
+    asked.push(`${id} for ${disk}`);
+    return id === 2 ? 'no route' : '';
+  });
+  expect(asked).toEqual(['1 for 3b', '2 for 3b']);
+  expect(checked).toEqual({
+    unreached: [{ acceptor: 3, by: 'proposer 2', why: 'no route' }],
+    unchecked: ['the learners (none is named in the endpoints)', 'proposer 3 (no other member names its address)'],
+  });
 });
 
 test('the history shows what differs between configurations, and other words for it only as a remark', () => {

@@ -6,6 +6,7 @@ import type { Acceptors, Plan, Wish } from '../../../../shared/view/configuratio
 import { examined } from '../../../../shared/view/configuration/examined.ts';
 import { acceptorsOf, withLocalAddresses } from '../../../../shared/view/configuration/operator.ts';
 import { secretOf } from '../../../../shared/view/configuration/secret.ts';
+import type { Secret } from '../../../../shared/view/configuration/secret.ts';
 import {
   changeText,
   cutOffThen,
@@ -25,12 +26,12 @@ import { verdict } from './quorums.ts';
 
 /** For a whole change, which may have to wait for the one before. */
 const CHANGE_MS = 120_000;
-const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', 'stops'];
+const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', 'stops', 'unreached'];
 
 export async function previewChange(setting: Setting, wish: ChangeWish, signal: AbortSignal): Promise<ChangePreview> {
   const reach = await setting.reach();
   const plan = await planOf(operated(reach, setting, signal), reach, wish);
-  return previewOf(await examined(plan, reach), wish);
+  return previewOf(await examine(plan, reach, setting), wish);
 }
 
 /** Resolves with the number of the new configuration once it is agreed. It goes on if the page is closed. */
@@ -54,7 +55,7 @@ export async function makeChange(setting: Setting, wish: ChangeWish, previewed: 
       'ABORTED',
       'the change is no longer the one that was previewed: a disk or the configuration differs. Preview it again',
     );
-  const { risks = [] } = previewOf(await examined(plan, reach), wish).previewed;
+  const { risks = [] } = previewOf(await examine(plan, reach, setting), wish).previewed;
   // "Weaker" is told only while nothing worse is.
   if (risks.some((kind) => kind !== 'weaker' && previewed.risks?.includes(kind) === false))
     throw new SynodError('ABORTED', 'the change has a risk that its preview did not show: preview it again');
@@ -83,8 +84,17 @@ export function quoted(word: string): string {
   return /^[\w.,:=+/-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
-function operated(reach: Reach, { env, patienceMs }: Setting, signal: AbortSignal): Acceptors {
-  return acceptorsOf({ ...reach, timeoutMs: patienceMs }, signal, secretOf({}, { ...reach, io: { env } }));
+function secretIn(reach: Reach, { env }: Setting): Secret | undefined {
+  return secretOf({}, { ...reach, io: { env } });
+}
+
+/** `timeoutMs` of the console's reach is for a look, and too short for an act. */
+function examine(plan: Plan, reach: Reach, setting: Setting): Promise<Plan> {
+  return examined(plan, { ...reach, timeoutMs: setting.patienceMs }, secretIn(reach, setting));
+}
+
+function operated(reach: Reach, setting: Setting, signal: AbortSignal): Acceptors {
+  return acceptorsOf({ ...reach, timeoutMs: setting.patienceMs }, signal, secretIn(reach, setting));
 }
 
 async function planOf(acceptors: Acceptors, reach: Reach, wish: ChangeWish): Promise<Plan> {
@@ -145,6 +155,8 @@ function differenceInChinese({ kind, acceptor: id = 0 }: Remark<Difference>, { p
 
 function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>, plan: Plan): string {
   return {
+    unreached: `有提议者或学习者联系不到接受者 ${acceptor}。变更之后联系不到法定人数的角色将无法工作。请先开放网络。`,
+    unchecked: '部分提议者或学习者没有说明能否联系到新的接受者。',
     stops: `此变更会使集群停止：接受者 ${cutOffThen(plan).join('、')} 现在无法投票，而变更之后其余接受者不构成法定人数。`,
     full: `接受者 ${acceptor} 的磁盘已满：没有空间存放新的 journal，在腾出空间之前不会投票。请先腾出空间。`,
     noLearner: '被询问的接受者没有连着学习者。新的领导者需要学习者，所以变更之后，在有学习者运行之前日志不接收值。',

@@ -23,6 +23,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { Activity, Header, Link, Process, Queue, Remembered } from "./common.ts";
+import { ConfigurationMember } from "./configuration.ts";
 import {
   CatchUpBatch,
   CatchUpEnd,
@@ -294,6 +295,19 @@ export interface CatchUpResponse {
     | { $case: "end"; value: CatchUpEnd }
     | { $case: "rows"; value: CatchUpRows }
     | undefined;
+}
+
+export interface LearnerServiceReachRequest {
+  header:
+    | Header
+    | undefined;
+  /** As the planned configuration has it. */
+  acceptor: ConfigurationMember | undefined;
+}
+
+export interface LearnerServiceReachResponse {
+  /** For people: why that acceptor does not answer on its disk. Empty if it does. */
+  trouble: string;
 }
 
 function createBaseReadRequest(): ReadRequest {
@@ -2319,6 +2333,109 @@ export const CatchUpResponse: MessageFns<CatchUpResponse> = {
   },
 };
 
+function createBaseLearnerServiceReachRequest(): LearnerServiceReachRequest {
+  return { header: undefined, acceptor: undefined };
+}
+
+export const LearnerServiceReachRequest: MessageFns<LearnerServiceReachRequest> = {
+  encode(message: LearnerServiceReachRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.acceptor !== undefined) {
+      ConfigurationMember.encode(message.acceptor, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LearnerServiceReachRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLearnerServiceReachRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.acceptor = ConfigurationMember.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseLearnerServiceReachResponse(): LearnerServiceReachResponse {
+  return { trouble: "" };
+}
+
+export const LearnerServiceReachResponse: MessageFns<LearnerServiceReachResponse> = {
+  encode(message: LearnerServiceReachResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.trouble !== "") {
+      writer.uint32(10).string(message.trouble);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): LearnerServiceReachResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseLearnerServiceReachResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.trouble = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /** A learner: reads and subscriptions for clients, session tables for proposers, snapshots and digests for other learners. */
 export type LearnerServiceService = typeof LearnerServiceService;
 export const LearnerServiceService = {
@@ -2410,6 +2527,18 @@ export const LearnerServiceService = {
       Buffer.from(ForgetLearnerResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): ForgetLearnerResponse => ForgetLearnerResponse.decode(value),
   },
+  /** Before a change of the acceptors: whether this learner reaches a new one. Nothing changes. */
+  reach: {
+    path: "/synod.v1.LearnerService/Reach" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: LearnerServiceReachRequest): Buffer =>
+      Buffer.from(LearnerServiceReachRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): LearnerServiceReachRequest => LearnerServiceReachRequest.decode(value),
+    responseSerialize: (value: LearnerServiceReachResponse): Buffer =>
+      Buffer.from(LearnerServiceReachResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): LearnerServiceReachResponse => LearnerServiceReachResponse.decode(value),
+  },
   /** The session table of a log, for its leader. */
   sessions: {
     path: "/synod.v1.LearnerService/Sessions" as const,
@@ -2462,6 +2591,8 @@ export interface LearnerServiceServer extends UntypedServiceImplementation {
   status: handleUnaryCall<LearnerServiceStatusRequest, LearnerServiceStatusResponse>;
   /** Stops counting another learner's disk as a holder of values, at all acceptors. */
   forgetLearner: handleUnaryCall<ForgetLearnerRequest, ForgetLearnerResponse>;
+  /** Before a change of the acceptors: whether this learner reaches a new one. Nothing changes. */
+  reach: handleUnaryCall<LearnerServiceReachRequest, LearnerServiceReachResponse>;
   /** The session table of a log, for its leader. */
   sessions: handleServerStreamingCall<SessionsRequest, SessionsResponse>;
   /** Digests and progress, exchanged between learners for as long as both run. */
@@ -2583,6 +2714,22 @@ export interface LearnerServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: ForgetLearnerResponse) => void,
+  ): ClientUnaryCall;
+  /** Before a change of the acceptors: whether this learner reaches a new one. Nothing changes. */
+  reach(
+    request: LearnerServiceReachRequest,
+    callback: (error: ServiceError | null, response: LearnerServiceReachResponse) => void,
+  ): ClientUnaryCall;
+  reach(
+    request: LearnerServiceReachRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: LearnerServiceReachResponse) => void,
+  ): ClientUnaryCall;
+  reach(
+    request: LearnerServiceReachRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: LearnerServiceReachResponse) => void,
   ): ClientUnaryCall;
   /** The session table of a log, for its leader. */
   sessions(request: SessionsRequest, options?: Partial<CallOptions>): ClientReadableStream<SessionsResponse>;

@@ -23,6 +23,7 @@ import {
   type UntypedServiceImplementation,
 } from "@grpc/grpc-js";
 import { Activity, Ballot, Header, Link, Process, Queue } from "./common.ts";
+import { ConfigurationMember } from "./configuration.ts";
 import { ProposalCount, ProposalRecord } from "./history.ts";
 import {
   Path,
@@ -253,6 +254,19 @@ export interface HistoryResponse {
   kept: number;
   keptMax: number;
   uptimeMs: number;
+}
+
+export interface ProposerServiceReachRequest {
+  header:
+    | Header
+    | undefined;
+  /** As the planned configuration has it. */
+  acceptor: ConfigurationMember | undefined;
+}
+
+export interface ProposerServiceReachResponse {
+  /** For people: why that acceptor does not answer on its disk. Empty if it does. */
+  trouble: string;
 }
 
 function createBaseProposeRequest(): ProposeRequest {
@@ -1749,6 +1763,109 @@ export const HistoryResponse: MessageFns<HistoryResponse> = {
   },
 };
 
+function createBaseProposerServiceReachRequest(): ProposerServiceReachRequest {
+  return { header: undefined, acceptor: undefined };
+}
+
+export const ProposerServiceReachRequest: MessageFns<ProposerServiceReachRequest> = {
+  encode(message: ProposerServiceReachRequest, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(10).fork()).join();
+    }
+    if (message.acceptor !== undefined) {
+      ConfigurationMember.encode(message.acceptor, writer.uint32(18).fork()).join();
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProposerServiceReachRequest {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProposerServiceReachRequest();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
+            continue;
+          }
+          case 2: {
+            if (tag !== 18) {
+              break;
+            }
+
+            message.acceptor = ConfigurationMember.decode(reader, reader.uint32());
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseProposerServiceReachResponse(): ProposerServiceReachResponse {
+  return { trouble: "" };
+}
+
+export const ProposerServiceReachResponse: MessageFns<ProposerServiceReachResponse> = {
+  encode(message: ProposerServiceReachResponse, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.trouble !== "") {
+      writer.uint32(10).string(message.trouble);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): ProposerServiceReachResponse {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseProposerServiceReachResponse();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 10) {
+              break;
+            }
+
+            message.trouble = reader.string();
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
 /** A proposer, as seen by clients. It stores nothing durably. Every proposer accepts proposals for every log. */
 export type ProposerServiceService = typeof ProposerServiceService;
 export const ProposerServiceService = {
@@ -1839,6 +1956,18 @@ export const ProposerServiceService = {
     responseSerialize: (value: HistoryResponse): Buffer => Buffer.from(HistoryResponse.encode(value).finish()),
     responseDeserialize: (value: Buffer): HistoryResponse => HistoryResponse.decode(value),
   },
+  /** Before a change of the acceptors: whether this proposer reaches a new one. Nothing changes. */
+  reach: {
+    path: "/synod.v1.ProposerService/Reach" as const,
+    requestStream: false as const,
+    responseStream: false as const,
+    requestSerialize: (value: ProposerServiceReachRequest): Buffer =>
+      Buffer.from(ProposerServiceReachRequest.encode(value).finish()),
+    requestDeserialize: (value: Buffer): ProposerServiceReachRequest => ProposerServiceReachRequest.decode(value),
+    responseSerialize: (value: ProposerServiceReachResponse): Buffer =>
+      Buffer.from(ProposerServiceReachResponse.encode(value).finish()),
+    responseDeserialize: (value: Buffer): ProposerServiceReachResponse => ProposerServiceReachResponse.decode(value),
+  },
 } as const;
 
 export interface ProposerServiceServer extends UntypedServiceImplementation {
@@ -1858,6 +1987,8 @@ export interface ProposerServiceServer extends UntypedServiceImplementation {
   logs: handleUnaryCall<ProposerServiceLogsRequest, ProposerServiceLogsResponse>;
   /** The outcome of recent proposals, newest first, in pages. */
   history: handleUnaryCall<HistoryRequest, HistoryResponse>;
+  /** Before a change of the acceptors: whether this proposer reaches a new one. Nothing changes. */
+  reach: handleUnaryCall<ProposerServiceReachRequest, ProposerServiceReachResponse>;
 }
 
 export interface ProposerServiceClient extends Client {
@@ -1973,6 +2104,22 @@ export interface ProposerServiceClient extends Client {
     metadata: Metadata,
     options: Partial<CallOptions>,
     callback: (error: ServiceError | null, response: HistoryResponse) => void,
+  ): ClientUnaryCall;
+  /** Before a change of the acceptors: whether this proposer reaches a new one. Nothing changes. */
+  reach(
+    request: ProposerServiceReachRequest,
+    callback: (error: ServiceError | null, response: ProposerServiceReachResponse) => void,
+  ): ClientUnaryCall;
+  reach(
+    request: ProposerServiceReachRequest,
+    metadata: Metadata,
+    callback: (error: ServiceError | null, response: ProposerServiceReachResponse) => void,
+  ): ClientUnaryCall;
+  reach(
+    request: ProposerServiceReachRequest,
+    metadata: Metadata,
+    options: Partial<CallOptions>,
+    callback: (error: ServiceError | null, response: ProposerServiceReachResponse) => void,
   ): ClientUnaryCall;
 }
 

@@ -1,0 +1,82 @@
+/** Asks the proposers and the learners whether they reach the acceptors that a change brings in. */
+import { messageOf, SynodError } from '../../base/errors.ts';
+import { clientHeader } from '../../client/client.ts';
+import { errorReader } from '../../client/errors.ts';
+import { securedBy } from '../../client/tls.ts';
+import type { ConfigurationMember } from '../../paxos/membership/configuration.ts';
+import { connect } from '../../platform/grpc/connection.ts';
+import { MembershipSecret } from '../../platform/membership-secret.ts';
+import { writeMember } from '../../wire/codec/configuration.ts';
+import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
+import { ProposerServiceService } from '../../wire/gen/synod/v1/proposer_service.ts';
+import type { Member } from '../member.ts';
+import type { Reach } from '../reach.ts';
+import type { Plan, Unreached } from './acceptors.ts';
+
+const ROLES = ['proposer', 'learner'] as const;
+
+/** Why a member does not reach a newcomer; empty if it does. Rejects if the member does not tell. */
+export type AskReach = (member: Member, newcomer: ConfigurationMember) => Promise<string>;
+
+/** Never fails. */
+export async function checkNewcomers(
+  { present, successor }: Pick<Plan, 'present' | 'successor'>,
+  members: readonly Member[],
+  ask: AskReach,
+): Promise<Pick<Plan, 'unreached' | 'unchecked'>> {
+  const newcomers = successor.members.filter(
+    ({ disk, address }) => !present.members.some((old) => old.disk === disk && old.address === address),
+  );
+  if (newcomers.length === 0) return {};
+  const asked = members.filter(({ place, isOther }) => place.role !== 'acceptor' && isOther !== true);
+  const results = await Promise.all(
+    asked.map(async (member): Promise<Unreached[] | string> => {
+      const by = `${member.place.role} ${String(member.id)}`;
+      if (typeof member.said === 'string') return `${by} (it does not answer here)`;
+      if (!isVouchedFor(member, members)) return `${by} (no other member names its address)`;
+      const one = async (each: ConfigurationMember) => ({ acceptor: each.acceptor, by, why: await ask(member, each) });
+      return Promise.all(newcomers.map(one)).catch((error: unknown) => `${by} (${messageOf(error)})`);
+    }),
+  );
+  const unnamed = ROLES.filter((role) => !asked.some(({ place }) => place.role === role));
+  return {
+    unreached: results.flatMap((each) => (typeof each === 'string' ? [] : each.filter(({ why }) => why !== ''))),
+    unchecked: [
+      ...unnamed.map((role) => `the ${role}s (none is named in the endpoints)`),
+      ...results.filter((each) => typeof each === 'string'),
+    ],
+  };
+}
+
+/** The question carries the secret. So it goes to a guessed port only if a member sends the secret there anyway. */
+function isVouchedFor({ place: { address, isGuessed } }: Member, members: readonly Member[]): boolean {
+  const names = ({ place, said }: Member): boolean =>
+    place.isGuessed !== true &&
+    typeof said !== 'string' &&
+    said.role !== 'acceptor' &&
+    said.status.links.some((link) => link.address === address);
+  return isGuessed !== true || members.some(names);
+}
+
+/** Asks over the network. `secret`: the cluster's, without TLS. */
+export function reachAsker({ tls, timeoutMs }: Reach, secret: string | undefined): AskReach {
+  return async ({ place: { role, address } }, newcomer) => {
+    const connection = connect(address, {
+      fromStatus: errorReader(address, role),
+      secured: securedBy(tls),
+      ...(secret === undefined ? {} : new MembershipSecret(secret.split(',')).towards()),
+    });
+    const { reach: method } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;
+    const request = { header: clientHeader(), acceptor: writeMember(newcomer) };
+    try {
+      return (await connection.unary(method, request, { timeoutMs })).trouble;
+    } catch (error) {
+      // It has just answered as a member of this role.
+      if (error instanceof SynodError && error.code === 'UNIMPLEMENTED')
+        throw new SynodError(error.code, 'it is of an earlier version');
+      throw error;
+    } finally {
+      connection.close();
+    }
+  };
+}
