@@ -9,7 +9,7 @@ import type { Ballot } from '../../paxos/ballot.ts';
 import type { AcceptorRecord, VoteRange } from '../../paxos/messages.ts';
 import type { Journal } from '../../ports/journal.ts';
 
-export type Load = AcceptorEffect & { kind: 'load' };
+export type Load = Omit<Extract<AcceptorEffect, { kind: 'load' }>, 'bytes' | 'sender'>;
 
 export interface LoadPorts {
   /** Reads the votes for slots [from, to) of one log among journal entries of all logs: undefined for any other entry. */
@@ -46,7 +46,8 @@ class Reading {
     if (record === undefined) return;
     const from = Math.max(record.first, load.from);
     const to = Math.min(record.first + record.batch.count, load.to);
-    const batch = record.batch.slice(from - record.first, to - record.first);
+    // A view would keep all that was read with it, which no limit counts.
+    const batch = record.batch.slice(from - record.first, to - record.first).kept();
     this.#votes.set(from, to, { ballot: record.ballot, batch });
   }
 

@@ -12,8 +12,9 @@ import type { Note } from '../../paxos/notes.ts';
 import type { Journal } from '../../ports/journal.ts';
 import type { Moment } from '../../paxos/step.ts';
 import { Inbox, type InboxPorts } from '../inbox.ts';
+import { LoadQueue } from './load-queue.ts';
 import { ClosedLoads, readLoads } from './loads.ts';
-import type { Load, LoadPorts } from './loads.ts';
+import type { LoadPorts } from './loads.ts';
 import type { Outgoing } from './outgoing.ts';
 import type { AcceptorTrace } from '../trace/acceptor-trace.ts';
 
@@ -47,8 +48,7 @@ export class AcceptorNode {
   readonly #held = new Fifo<Held>();
   readonly #machine: Acceptor;
   readonly #trace: AcceptorTrace | undefined;
-  /** Of this turn. */
-  #loads: Load[] = [];
+  readonly #loads: LoadQueue;
   /** From when the configuration closes. */
   #closed: ClosedLoads | undefined;
   #synced: number;
@@ -61,6 +61,16 @@ export class AcceptorNode {
     this.#ports = ports;
     this.#trace = ports.trace;
     this.#synced = journal.synced;
+    this.#loads = new LoadQueue({
+      now: () => ports.now(),
+      read: (loads) => this.#closed?.read(loads) ?? readLoads(journal, loads, ports),
+      onLoaded: (id, votes) => {
+        this.#inbox.post({ kind: 'loaded', id, votes });
+      },
+      onFatal: (error) => {
+        ports.onFatal(error);
+      },
+    });
     this.#inbox = new Inbox(
       { step: (event, moment) => this.#step(event, moment) },
       ports,
@@ -68,7 +78,7 @@ export class AcceptorNode {
         this.#perform(effect);
       },
       () => {
-        if (this.#loads.length > 0) this.#load();
+        this.#loads.goOn();
         this.#ports.flush();
       },
     );
@@ -155,19 +165,6 @@ export class AcceptorNode {
     this.#journal.trim(below).catch((error: unknown) => {
       this.#ports.onFatal(error);
     });
-  }
-
-  #load(): void {
-    const loads = this.#loads;
-    this.#loads = [];
-    (this.#closed?.read(loads) ?? readLoads(this.#journal, loads, this.#ports)).then(
-      (found) => {
-        for (const [id, votes] of found) this.#inbox.post({ kind: 'loaded', id, votes });
-      },
-      (error: unknown) => {
-        this.#ports.onFatal(error);
-      },
-    );
   }
 }
 

@@ -430,7 +430,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     log.votes.dropBelow(log.kept);
   }
 
-  #onLoaded(id: number, votes: readonly VoteRange[]): void {
+  #onLoaded(id: number, votes: readonly VoteRange[] | undefined): void {
     const again = this.#oldVotes.onLoaded(id, votes, this.#logs);
     if (again !== undefined) this.#handle(again.event, again.loaded);
   }

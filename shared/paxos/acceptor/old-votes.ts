@@ -11,6 +11,9 @@ export interface Loaded {
   readonly votes: RangeMap<Vote>;
 }
 
+/** Stands for a load that was given up. The event is handled without old votes, and its answer ends before the first of them. */
+const UNREAD: Loaded = { from: 0, to: 0, votes: newVotes() };
+
 /** Work that waits for old votes. */
 interface PendingLoad {
   readonly log: string;
@@ -41,6 +44,7 @@ export class OldVotes {
   ): { ranges: readonly { from: number; to: number; value: Vote }[]; end: number } | undefined {
     const old = Math.min(to, log.kept);
     if (from >= old) return { ranges: from < to ? log.votes.within(from, to) : [], end: to };
+    if (loaded === UNREAD) return { ranges: [], end: from };
     if (loaded === undefined || from < loaded.from || from >= loaded.to) {
       this.#load(out, event, log, from, old, undefined);
       return undefined;
@@ -67,19 +71,25 @@ export class OldVotes {
     const end = log.index.loadEnd(from, to, event.kind === 'hand-over');
     const id = this.#loadId++;
     this.#loads.set(id, { log: log.name, from, to: end, version: log.oldVotesVersion, event, before });
-    out.push({ kind: 'load', id, log: log.name, from, to: end, pieces: log.index.find(from, end) });
+    const pieces = log.index.find(from, end);
+    const bytes = pieces.reduce((sum, piece) => sum + piece.bytes, 0);
+    const sender = event.kind === 'proposer' || event.kind === 'learner' ? event.from : event.kind;
+    out.push({ kind: 'load', id, log: log.name, from, to: end, pieces, bytes, sender });
   }
 
   /** The event that waited for these votes, and what has been read for it; undefined if none waits. */
   onLoaded(
     id: number,
-    votes: readonly VoteRange[],
+    votes: readonly VoteRange[] | undefined,
     logs: ReadonlyMap<string, LogRecord>,
   ): { readonly event: AcceptorEvent; readonly loaded: Loaded | undefined } | undefined {
     const load = this.#loads.get(id);
     if (load === undefined) return undefined;
     this.#loads.delete(id);
     const { event, before, to } = load;
+    // For proposers and heirs it is a lost message. A fetch and a rewrite must end, because each keeps others from beginning.
+    if (votes === undefined)
+      return event.kind === 'learner' || event.kind === 'rewrite' ? { event, loaded: UNREAD } : undefined;
     // The log was ended, or some of its old votes are others now, or are elsewhere in the journal.
     if (logs.get(load.log)?.oldVotesVersion !== load.version) return { event, loaded: undefined };
     const found = before?.votes ?? newVotes();

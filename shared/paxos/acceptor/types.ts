@@ -67,7 +67,8 @@ export type AcceptorEvent =
   | ({ readonly kind: 'learner-confirmed' } & Returned)
   | { readonly kind: 'question'; readonly from: string; readonly message: TipQuestion }
   | { readonly kind: 'forget'; readonly from: string; readonly disk: string; readonly force: boolean }
-  | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] }
+  /** Without votes: the load has waited too long, and nothing was read (R14). */
+  | { readonly kind: 'loaded'; readonly id: number; readonly votes: readonly VoteRange[] | undefined }
   /** Whether the journal accepts new slots, and the largest entry that it accepts at all, in bytes. */
   | { readonly kind: 'room'; readonly hasRoom: boolean; readonly bytes: number }
   /** The journal wants to drop everything below this position: the votes that are still needed there are written again; of large logs, up to `bytes`. */
@@ -107,6 +108,10 @@ export type AcceptorEffect =
       readonly from: number;
       readonly to: number;
       readonly pieces: readonly Piece[];
+      /** Of the values in these pieces. */
+      readonly bytes: number;
+      /** The stream or call that asked; `hand-over` for all heirs, `rewrite` for the acceptor itself. */
+      readonly sender: string;
     }
   /** Journal entries below the position are no longer needed. */
   | { readonly kind: 'trim'; readonly below: number }

@@ -2,6 +2,7 @@
 // test holds. A script of events is cut after every sync and every send; the acceptor that starts from what was durable then
 // must still stand by every message that had left. The control is a journal that says synced before it is.
 import { describe, expect, test } from '@jest/globals';
+import { Batch } from '../../../shared/base/batch.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Prepare, ToAcceptor } from '../../../shared/paxos/messages.ts';
@@ -291,5 +292,70 @@ describe('a disk that is full for good', () => {
       await settled();
     }
     expect(rig.fatal).toEqual([expect.objectContaining({ code: 'RESOURCE_EXHAUSTED' })]);
+  });
+});
+
+describe('R14: old votes are read a few at a time', () => {
+  /** An acceptor with an old vote of 1 MiB, and reads of the journal that end when the test says so. */
+  async function slowToRead() {
+    const rig = await NodeRig.start();
+    const large = Batch.of([new Uint8Array(2 ** 20)]);
+    await rig.handle(from(1, { ...accept(classic(1), 0, 'x', 1), batch: large }));
+    await rig.handle(from(1, prepare(classic(2))));
+    rig.journal.sync();
+    rig.sent.length = 0;
+    const read = rig.journal.read.bind(rig.journal);
+    const ends: (() => void)[] = [];
+    rig.journal.read = (...args) => new Promise<void>((end) => ends.push(end)).then(() => read(...args));
+    const endReads = async (): Promise<void> => {
+      for (const end of ends.splice(0)) end();
+      await rig.settle();
+    };
+    const ask = async (count: number, event: AcceptorEvent): Promise<void> => {
+      for (let i = 0; i < count; i++) rig.node.post(event);
+      await rig.settle();
+    };
+    const pass = async (ms: number): Promise<void> => {
+      rig.now += ms;
+      rig.node.tick();
+      await rig.settle();
+    };
+    const count = (kind: string): number => rig.kinds().filter((each) => each === kind).length;
+    return { rig, ask, endReads, pass, count };
+  }
+  const asked = from(1, prepare(classic(2)));
+
+  test('the others wait, and a sender that asks for much keeps no other one waiting behind all of it', async () => {
+    const { ask, endReads, count } = await slowToRead();
+    await ask(100, asked);
+    await ask(1, fetch);
+    await endReads();
+    expect([count('promised'), count('fetched')]).toEqual([32, 0]);
+    await endReads();
+    expect([count('promised'), count('fetched')]).toEqual([63, 1]);
+    for (let i = 0; i < 2; i++) await endReads();
+    expect(count('promised')).toBe(100);
+  });
+
+  test('nothing is read for a sender that has given up, and no answer claims that there are no votes (R10)', async () => {
+    const { rig, ask, endReads, pass, count } = await slowToRead();
+    await ask(100, asked);
+    await ask(1, fetch);
+    await pass(2_000);
+    // A learner has only so many requests in progress, so it is told that this one is over.
+    expect(rig.sent).toMatchObject([{ message: { message: { kind: 'fetched', from: 0, until: 0 } } }]);
+    for (let i = 0; i < 4; i++) await endReads();
+    expect([count('promised'), count('votes')]).toEqual([32, 0]);
+  });
+
+  test.each([
+    [9_000, 40],
+    [10_000, 32],
+  ])('an heir waits longer: after %i ms, %i of its 40 requests are answered', async (ms, answered) => {
+    const { ask, endReads, pass, count } = await slowToRead();
+    await ask(40, { kind: 'hand-over', from: 'u1', log: LOG, slot: 0 });
+    await pass(ms);
+    for (let i = 0; i < 2; i++) await endReads();
+    expect(count('promised')).toBe(answered);
   });
 });
