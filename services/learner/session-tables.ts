@@ -16,6 +16,8 @@ const CHUNK_BYTES = 256 * 1024;
  * them. Small ones have places of their own, because a client can make proposers ask for large ones again and again.
  */
 const TABLES_MAX = 8;
+/** A large table that is asked for so soon after its last turn gets one of only half of those places. Milliseconds. */
+const AGAIN_MS = 60_000;
 const SEND_MS_MAX = 10_000;
 
 interface Table {
@@ -30,6 +32,9 @@ export class SessionTables {
   /** A table near the limits has some 80 MB. */
   readonly #slices = new Slices();
   readonly #turns = new Turns(2 * TABLES_MAX);
+  readonly #again = new Turns(TABLES_MAX);
+  /** When large tables had their last turn, by log, the earliest first. */
+  readonly #hadTurn = new Map<string, number>();
 
   /**
    * `deadlineMs`: for calls without a deadline. `sendMsMax`: limit for the time that a table takes to leave, because whoever does not read
@@ -49,10 +54,10 @@ export class SessionTables {
   ): Promise<void> {
     const log = logName(request.log);
     const atLeast = whole(request.atLeast, 'at_least');
-    const { barrier, stopped, store } = this.#node;
+    const { barrier, stopped } = this.#node;
     stopped.require(log);
     await barrier.applied(log, atLeast, Math.min(timeoutMs, this.#deadlineMs));
-    await this.#turns.run(store.hasSmallSessions(log) ? 'small' : 'large', async () => {
+    await this.#inTurn(log, async () => {
       stopped.require(log);
       const table = stream.cancelled ? undefined : await this.#export(log, atLeast, request.sums);
       stopped.require(log);
@@ -63,6 +68,21 @@ export class SessionTables {
         );
       stream.end();
     });
+  }
+
+  #inTurn(log: string, work: () => Promise<void>): Promise<void> {
+    if (this.#node.store.hasSmallSessions(log)) return this.#turns.run('small', work);
+    for (const [each, at] of this.#hadTurn) {
+      if (performance.now() - at < AGAIN_MS) break;
+      this.#hadTurn.delete(each);
+    }
+    const asLarge = (): Promise<void> =>
+      this.#turns.run('large', () => {
+        this.#hadTurn.delete(log);
+        this.#hadTurn.set(log, performance.now());
+        return work();
+      });
+    return this.#hadTurn.has(log) ? this.#again.run('large', asLarge) : asLarge();
   }
 
   async #export(log: string, atLeast: number, sums: boolean): Promise<Table> {

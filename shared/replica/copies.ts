@@ -92,7 +92,10 @@ export interface CopyInPorts {
   readonly own: (kind: number, key: Uint8Array) => Uint8Array | undefined;
   /** Puts the log in the place of the one that is here. Rejects if its digest is not that of the header. */
   readonly adopt: (entry: LogEntry) => Promise<void>;
-  readonly onClosed: () => void;
+  /** Loads the session table of the copy, with pauses. */
+  readonly load: (entry: LogEntry) => Generator<void, void>;
+  /** `entry`: of the copy, if all of it came. */
+  readonly onClosed: (entry: LogEntry | undefined) => void;
 }
 
 /** A copy that is being taken. Until `finish`, none of it can be read. Close it in any case. */
@@ -101,6 +104,7 @@ export class CopyIn {
   readonly #number: number;
   readonly #ports: CopyInPorts;
   #state: Uint8Array | undefined;
+  #entry: LogEntry | undefined;
   readonly #contents = new Contents();
   /** Of the value that is arriving. */
   #pieces: Uint8Array[] = [];
@@ -133,8 +137,17 @@ export class CopyIn {
     await this.#ports.rows.commit(changes);
   }
 
+  /** Call it after the last rows. It pauses while a large session table is loaded, which `finish` would do at once. Errors as `finish`. */
+  *load(): Generator<void, void> {
+    yield* this.#ports.load((this.#entry ??= this.#whole()));
+  }
+
   /** Makes the whole copy the log. If it is not complete and right, it is dropped, and this rejects with DATA_LOSS. */
   async finish(): Promise<void> {
+    await this.#ports.adopt((this.#entry ??= this.#whole()));
+  }
+
+  #whole(): LogEntry {
     const { next } = this.#header;
     const entry = readState(this.#number, this.#state ?? new Uint8Array(0));
     const isTheLog = entry?.name === this.#header.log && entry.next === next && entry.saved <= next;
@@ -144,12 +157,12 @@ export class CopyIn {
     if (missing !== undefined) throw this.#fault(missing);
     // A learner of an older version does not count them, and one that is removing dropped entries sends some of those.
     entry.bytes = this.#contents.bytes;
-    await this.#ports.adopt(entry);
+    return entry;
   }
 
   /** Without `finish` before, the rows that came are removed. */
   close(): void {
-    this.#ports.onClosed();
+    this.#ports.onClosed(this.#entry);
   }
 
   /**

@@ -18,6 +18,8 @@ export interface DroppingPorts {
   readonly unswept: Set<LogEntry>;
   /** Writes the session rows of a log as of its end. Throws `Damage`. */
   readonly saveSessions: (entry: LogEntry) => void;
+  /** Whether its session table is in memory, or quick to load. */
+  readonly isAtHand: (entry: LogEntry) => boolean;
   /** Whether the log is still in the store, and has rows of a state machine, which say all that its entries said. */
   readonly hasRows: (entry: LogEntry) => boolean;
   /** Damage took the entries below this slot. */
@@ -32,16 +34,18 @@ export class Dropping {
   }
 
   /** See `LearnerStore.keep`. Throws `Damage`. */
-  keep(entry: LogEntry, { below, slots = Infinity, bytes = Infinity }: Retention, from: number): void {
-    const { rows, unswept } = this.#ports;
+  keep(entry: LogEntry, { below, slots = Infinity, bytes = Infinity }: Retention, from: number): boolean {
+    const { rows, unswept, isAtHand } = this.#ports;
     const firstMax = this.#firstMax(entry);
-    if (Math.min(firstMax, from) <= entry.first) return;
+    if (Math.min(firstMax, from) <= entry.first) return true;
     let first = Math.max(below, entry.next - slots);
     // While dropped entries are still being removed, their bytes are not gone yet.
     if (entry.bytes > bytes && !unswept.has(entry))
       first = Math.max(first, slotAfter(rows, entry, entry.bytes - bytes));
     first = Math.min(first, firstMax, from);
-    if (first > entry.first) this.#drop(entry, first);
+    const possible = first <= entry.saved || isAtHand(entry) ? first : entry.saved;
+    if (possible > entry.first) this.#drop(entry, possible);
+    return possible === first;
   }
 
   /**

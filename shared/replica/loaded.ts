@@ -32,8 +32,10 @@ interface Loaded {
 
 type Loading = Generator<void, LogState>;
 
-/** A small table does not wait for a large one. It is that of a log with no more slots, or one that had no more bytes when it was dropped. */
+/** A small table does not wait for a large one. It is that of a log with no more slots, or one that takes no more bytes of memory. */
 const SMALL = { slots: 10_000, bytes: 1024 * 1024 };
+/** About what a session takes of memory: for itself, and for each byte of its row. */
+const MEMORY = { session: 400, rowByte: 4 };
 /** Bytes of stored entries that are read again between two pauses. */
 const STEP_BYTES = 2 * 1024 * 1024;
 /** Session rows that are read from the store at a time. */
@@ -52,7 +54,8 @@ export class LoadedLogs {
   #large: LogEntry | undefined;
   /** The last large one, until it is used: its caller may still pause, because another one did the last step. */
   #fresh: LogEntry | undefined;
-  readonly #wereSmall = new WeakSet<LogEntry>();
+  /** Whether tables that are not in memory are small. They do not change until they are loaded. */
+  readonly #areSmall = new WeakMap<LogEntry, boolean>();
 
   constructor(options: LoadedLogsOptions) {
     this.#options = options;
@@ -71,7 +74,16 @@ export class LoadedLogs {
   /** Whether the session table of a log is known to be small. It is not loaded for this. */
   isSmall(entry: LogEntry): boolean {
     const bytes = this.peek(entry)?.sessions.bytes;
-    return bytes === undefined ? entry.next <= SMALL.slots || this.#wereSmall.has(entry) : bytes <= SMALL.bytes;
+    if (bytes !== undefined) return bytes <= SMALL.bytes;
+    if (entry.next <= SMALL.slots) return true;
+    const isSmall = this.#areSmall.get(entry) ?? hasFewSessionRows(this.#options.rows, entry);
+    this.#areSmall.set(entry, isSmall);
+    return isSmall;
+  }
+
+  /** Whether `of` is quick without `prepare`. */
+  isAtHand(entry: LogEntry): boolean {
+    return this.#logs.has(entry) || (entry.bytes <= STEP_BYTES && this.isSmall(entry));
   }
 
   /**
@@ -79,8 +91,8 @@ export class LoadedLogs {
    * or the end of the log meanwhile, because that takes `of` or `drop`, which end this. `isWanted`: the entry is still that of a log.
    */
   *prepare(entry: LogEntry, isWanted: () => boolean): Generator<void, void> {
+    if (this.isAtHand(entry)) return;
     const isSmall = this.isSmall(entry);
-    if (isSmall && entry.bytes <= STEP_BYTES) return;
     let own: Loading | undefined;
     const isOver = (): boolean => own !== undefined && own !== this.#loading.get(entry);
     while (isWanted() && !this.#logs.has(entry) && !isOver()) {
@@ -124,7 +136,6 @@ export class LoadedLogs {
 
   #add(entry: LogEntry, state: LogState): LogState {
     this.#logs.set(entry, { state, bytes: 0 });
-    this.#wereSmall.delete(entry);
     this.fit(entry);
     return state;
   }
@@ -137,7 +148,7 @@ export class LoadedLogs {
   drop(entry: LogEntry): void {
     this.#endLoading(entry);
     const dropped = this.#logs.get(entry);
-    if (dropped !== undefined && dropped.bytes <= SMALL.bytes) this.#wereSmall.add(entry);
+    if (dropped !== undefined) this.#areSmall.set(entry, dropped.bytes <= SMALL.bytes);
     this.#bytes -= dropped?.bytes ?? 0;
     this.#logs.delete(entry);
     if (dropped === this.#largest) this.#largest = undefined;
@@ -204,6 +215,19 @@ function* readInSteps(
       if (bytes >= STEP_BYTES) break;
     }
   }
+}
+
+/** Whether the rows of a log make a small session table. It reads no more of them than such a table has. */
+function hasFewSessionRows(rows: RowBuffer, { number, next, saved }: LogEntry): boolean {
+  let bytes = 0;
+  try {
+    for (const row of sessionRows(rows, number))
+      if ((bytes += MEMORY.session + MEMORY.rowByte * row.length) > SMALL.bytes) return false;
+  } catch {
+    // The damage is reported to whoever needs the table.
+    return false;
+  }
+  return next - saved <= SMALL.slots;
 }
 
 /** Page by page, so that no cursor of the store stays open during a pause. */

@@ -146,6 +146,7 @@ export class LearnerStore {
       saveSessions: (entry) => {
         this.#saveSessions(entry, this.#loaded.of(entry));
       },
+      isAtHand: (entry) => this.#loaded.isAtHand(entry),
       // A restore knows no state machines.
       hasRows: (entry) =>
         this.#logs.get(entry.name) === entry &&
@@ -391,7 +392,7 @@ export class LearnerStore {
     return entry === undefined ? undefined : this.#loaded.peek(entry)?.sessions.size;
   }
 
-  /** False also for a long log whose table has not been in memory since the start. */
+  /** The table is not loaded for this: one that is not in memory is judged by its rows. */
   hasSmallSessions(log: string): boolean {
     const entry = this.#logs.get(log);
     return entry === undefined || this.#loaded.isSmall(entry);
@@ -471,7 +472,11 @@ export class LearnerStore {
       block: this.checkpointSlots,
       own: (kind, key) => this.#buffer.get(keys.content(kind, here.number, key)),
       adopt: (entry) => this.#adopt(header, here, entry),
-      onClosed: () => this.#arriving.delete(number),
+      load: (entry) => this.#loaded.prepare(entry, () => !this.#saver.hasFailed),
+      onClosed: (entry) => {
+        this.#arriving.delete(number);
+        if (entry !== undefined && entry !== this.#logs.get(entry.name)) this.#loaded.drop(entry);
+      },
     });
   }
 
@@ -513,13 +518,23 @@ export class LearnerStore {
    * Drops the oldest entries of a log until only these are left: the slots from `below` on, and of these the latest so many slots and bytes.
    * The last few hundred slots always stay, because the learner needs them to load the log. The rows are removed later, by `sweep`. Throws
    * FAILED_PRECONDITION if the log turns out to be damaged, which stops it. `from`: the slots from here on stay in any case.
+   * Returns false if more could go after `saveSessions`, which a large session table would take too long for here.
    */
-  keep(log: string, limits: Retention, from = Infinity): void {
+  keep(log: string, limits: Retention, from = Infinity): boolean {
+    this.#saver.assertSound();
+    const entry = this.#logs.get(log);
+    if (entry === undefined || entry.stopped !== undefined || entry.isBusy) return true;
+    return this.#of(entry, () => this.#dropping.keep(entry, limits, from));
+  }
+
+  /** Writes the session rows of a log as of its end, so that the table no longer needs its entries. It pauses as `load`. Errors as `keep`. */
+  *saveSessions(log: string): Generator<void, void> {
+    yield* this.load(log);
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     if (entry === undefined || entry.stopped !== undefined || entry.isBusy) return;
     this.#of(entry, () => {
-      this.#dropping.keep(entry, limits, from);
+      this.#saveSessions(entry, this.#loaded.of(entry));
     });
   }
 

@@ -69,6 +69,8 @@ export interface CopyingPorts {
   readonly learners: () => readonly number[];
   /** Asks a learner for a log from slot `from` on, or for the whole log because the data here is damaged. */
   readonly open: (learner: number, log: string, from: number, whole: boolean) => Copy;
+  /** Runs the callback once, in a later turn. */
+  readonly soon: (callback: () => void) => void;
   readonly onDone: (outcome: 'chosen' | 'snapshot' | 'failed') => void;
 }
 
@@ -220,6 +222,7 @@ export class Copying {
         if (isBesideOwn && ++taken > SMALL_PARTS && store.isNearlyFull) throw noSpaceError(log);
         await copy.add(rows);
       }
+      for (const steps = copy.load(); steps.next().done !== true;) await new Promise<void>(this.#ports.soon);
       requireMendable();
       await copy.finish();
       requireMendable();
@@ -326,11 +329,19 @@ export class CopySource {
   readonly #newHash: () => Hash;
   readonly #limits: CopyLimits;
   readonly #clock: Clock;
+  readonly #soon: CopyingPorts['soon'];
   /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
   readonly #needed = new Map<{ readonly log: string; readonly slot: number }, number>();
   #served = 0;
 
-  constructor(store: LearnerStore, stopped: StoppedLogs, newHash: () => Hash, limits: CopyLimits, clock: Clock) {
+  constructor(
+    store: LearnerStore,
+    stopped: StoppedLogs,
+    newHash: () => Hash,
+    limits: CopyLimits,
+    { clock, soon }: { readonly clock: Clock } & Pick<CopyingPorts, 'soon'>,
+  ) {
+    this.#soon = soon;
     this.#clock = clock;
     this.#store = store;
     this.#stopped = stopped;
@@ -388,11 +399,14 @@ export class CopySource {
     }
   }
 
-  /** The same, but rows wait for the end of a long command: in the middle of one, there is no state to give. */
+  /** The same, but rows wait for the end of a long command: in the middle of one, there is no state to give. A large session table is loaded in steps. */
   async *partsInTurn(request: CopyRequest, applier: Applier): AsyncGenerator<CopyPart, void, undefined> {
     const parts = this.parts(request);
     const begin = (): IteratorResult<CopyPart, void> => parts.next();
     try {
+      if (this.#areRowsBetter(request))
+        for (const steps = this.#store.load(request.log); steps.next().done !== true;)
+          await new Promise<void>(this.#soon);
       const first = this.#areRowsBetter(request)
         ? await applier.betweenCommands(request.log, STALL_MS, begin)
         : begin();

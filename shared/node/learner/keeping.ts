@@ -1,4 +1,5 @@
 /** Drops the old entries of logs: of those with a state machine, and of those for which people have set limits. */
+import { SynodError } from '../../base/errors.ts';
 import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { RETENTION_LOG } from '../../machine/machines.ts';
 import { changeOf, endedBy, hasLimits } from '../../machine/retention.ts';
@@ -24,6 +25,8 @@ export interface KeepingOptions {
   readonly nearSlots: number;
   /** Default: `KEPT_BYTES_MAX`. */
   readonly keptBytesMax?: number | undefined;
+  /** Runs the callback once, in a later turn. */
+  readonly soon: (callback: () => void) => void;
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -36,6 +39,8 @@ export class Keeping {
   readonly #options: KeepingOptions;
   /** What is kept of logs, by name. Undefined: to be read, which takes long where there are very many. */
   #retention: Map<string, Retention> | undefined;
+  /** Logs whose session tables are to be loaded, one after the other. Their entries go the next time. */
+  readonly #unloaded = new Set<string>();
   #isStopped = false;
 
   constructor(parts: KeepingParts, options: KeepingOptions) {
@@ -91,8 +96,25 @@ export class Keeping {
 
   #keep(log: string, limits: Retention, from?: number): void {
     this.#unlessStopped(log, () => {
-      this.#parts.store.keep(log, limits, from);
+      if (this.#parts.store.keep(log, limits, from) || this.#unloaded.has(log)) return;
+      if (this.#unloaded.add(log).size === 1) this.#saveSessions().catch(this.#options.onFatal);
     });
+  }
+
+  async #saveSessions(): Promise<void> {
+    const { store, stopped } = this.#parts;
+    for (const log of this.#unloaded) {
+      try {
+        const steps = store.saveSessions(log);
+        do await new Promise<void>(this.#options.soon);
+        while (!this.#isStopped && steps.next().done !== true);
+      } catch (error) {
+        // Damage has stopped the log, or has cost it old entries (R11).
+        if (stopped.of(log) === undefined && !(error instanceof SynodError && error.code === 'UNAVAILABLE'))
+          throw error;
+      }
+      this.#unloaded.delete(log);
+    }
   }
 
   /** What finds a log damaged stops that log, and is no reason to end (R11). */

@@ -159,7 +159,7 @@ export class LearnerNode {
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();
     this.#held = new HeldReports(store, this.agreement, this.acceptors, this.stopped);
-    this.copies = new CopySource(store, this.stopped, newHash, this.#limits, clock);
+    this.copies = new CopySource(store, this.stopped, newHash, this.#limits, ports);
     this.#copying = new Copying({
       store,
       newHash,
@@ -170,6 +170,7 @@ export class LearnerNode {
       learners: ports.learners,
       open: ports.copy,
       stopped: this.stopped,
+      soon: ports.soon,
       onDone: ports.onCopied,
     });
     this.barrier = new Barrier({
@@ -181,7 +182,12 @@ export class LearnerNode {
       waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
     });
     const { keptBytesMax } = options;
-    this.#keeping = new Keeping(this, { nearSlots: this.#limits.nearSlots, keptBytesMax, onFatal: ports.onFatal });
+    this.#keeping = new Keeping(this, {
+      nearSlots: this.#limits.nearSlots,
+      keptBytesMax,
+      soon: ports.soon,
+      onFatal: ports.onFatal,
+    });
     this.#listen();
   }
 

@@ -3,20 +3,25 @@
  * state. Method: a learner without others, on a store in memory and a clock that the test moves.
  */
 import { createHash } from 'node:crypto';
-import { expect, jest, test } from '@jest/globals';
+import { afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { counters } from '../../../shared/machine/counters.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
+import { Session } from '../../../shared/machine/session.ts';
+import { Copying } from '../../../shared/node/learner/copying.ts';
+import type { CopyingPorts, CopyPart } from '../../../shared/node/learner/copying.ts';
+import { Keeping } from '../../../shared/node/learner/keeping.ts';
 import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { LearnerNodePorts } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { LogProgress } from '../../../shared/replica/types.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { batchesOf, clientOf, IDENTITY, open } from '../learner-store/support.ts';
+import { batchesOf, clientOf, command, IDENTITY, open } from '../learner-store/support.ts';
 
 const KEPT_BYTES = 400_000;
 
@@ -141,4 +146,83 @@ test('a limit that a copy lifts drops nothing while the copy is being saved', as
   given.close();
   await node.stop();
   expect(store.progress('x')).toMatchObject({ first: 0 });
+});
+
+describe('a session table that is not in memory', () => {
+  const CLIENTS = 40;
+  const disk = new MemoryDisk();
+  const started = (on = disk): Promise<LearnerStore> => openMemoryStore(on, { identity: IDENTITY });
+
+  beforeAll(async () => {
+    const clients = Array.from({ length: CLIENTS }, (_, i) => i);
+    const large = clients.map(open);
+    for (let sequence = 1; sequence <= 1_000; sequence++) large.push(...clients.map((i) => command(i, i, sequence)));
+    const long = [open(0), ...Array.from({ length: 10_001 }, (_, i) => command(0, 0, i + 1, i))];
+    const store = await started();
+    // The last batch of each is not in its session rows.
+    await applyAll(store, [...batchesOf('large', large, () => 9_500), ...batchesOf('long', long, () => 9_000)]);
+    await store.close();
+  });
+  afterEach(() => jest.restoreAllMocks());
+
+  /** How many sessions were read in each turn that read any, until the work is done. */
+  async function sessionsByTurn(work: () => Promise<unknown>): Promise<number[]> {
+    const read = jest.spyOn(Session, 'read').mockClear();
+    const counts: number[] = [];
+    const state = { isDone: false };
+    const done = work().finally(() => (state.isDone = true));
+    do {
+      await new Promise(setImmediate);
+      counts.push(read.mock.calls.length);
+      read.mockClear();
+    } while (!state.isDone);
+    await done;
+    return counts.filter((count) => count > 0);
+  }
+
+  test('is known to be small by its rows, also if the log is long', async () => {
+    const store = await started();
+    expect(['long', 'large'].map((log) => store.hasSmallSessions(log))).toEqual([true, false]);
+    expect(store.sessionCount('long')).toBeUndefined();
+    await store.close();
+  });
+
+  test('is loaded in several turns to drop entries, which then go', async () => {
+    const store = await started();
+    const node = nodeOn(store, new ManualClock());
+    const next = store.progress('large')?.next ?? 0;
+    const keeping = new Keeping(node, { nearSlots: 1, soon: setImmediate, onFatal: () => undefined });
+    jest.spyOn(store, 'hasMachine').mockImplementation((log) => log === 'large');
+    jest.spyOn(node.agreement, 'secured').mockReturnValue(next);
+    const turns = await sessionsByTurn(async () => {
+      for (keeping.dropEntries(); store.sessionCount('large') === undefined;) await new Promise(setImmediate);
+    });
+    expect(turns.length).toBeGreaterThan(1);
+    keeping.dropEntries();
+    expect(store.progress('large')?.first).toBe(next - (next % store.checkpointSlots));
+    await store.close();
+  });
+
+  test('is loaded in several turns for a copy, where that is given and where it is taken', async () => {
+    const [store, other] = [await started(), await started(new MemoryDisk())];
+    const node = nodeOn(store, new ManualClock());
+    const parts = node.copies.partsInTurn({ log: 'large', from: 0, layout: COPY_LAYOUT, whole: true }, node.applier);
+    const all: CopyPart[] = [];
+    const given = await sessionsByTurn(async () => {
+      for await (const part of parts) all.push(part);
+    });
+    const taken = await sessionsByTurn(
+      () =>
+        new Promise((onCopied) => {
+          const next = () => Promise.resolve({ value: all.shift() });
+          const copy = () => ({ from: 'learner 2', parts: { next }, close: () => undefined });
+          const { applier, stopped } = nodeOn(other, new ManualClock());
+          const ports = { store: other, applier, stopped, open: copy, onDone: onCopied, learners: () => [2] };
+          const rest = { newHash: () => createHash('sha256'), log: silentLog, soon: setImmediate };
+          new Copying({ ...ports, ...rest } as unknown as CopyingPorts).ask('large');
+        }),
+    );
+    expect([given.length > 1, taken.length > 1, other.sessionCount('large')]).toEqual([true, true, CLIENTS]);
+    await store.close();
+  });
 });

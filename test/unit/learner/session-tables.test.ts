@@ -50,7 +50,8 @@ test('a table that is not read gives its place back, and the next caller gets it
   expect(reader.written).toMatchObject([{ applied: 7, bytes: 10 }]);
 });
 
-test('a small table passes large ones, of which eight are on their way at a time', async () => {
+/** Asks for the tables of these logs and reads none. Returns the positions of those that are on their way. */
+async function servedAmong(logs: readonly string[]): Promise<number[]> {
   const node = {
     barrier: { applied: () => Promise.resolve() },
     stopped: { require: () => undefined },
@@ -61,16 +62,23 @@ test('a small table passes large ones, of which eight are on their way at a time
   } as unknown as LearnerNode;
   const clock = jest.spyOn(performance, 'now').mockReturnValue(0);
   const tables = new SessionTables(node, 1_000);
-  const callers = Array.from({ length: 21 }, () => caller(false));
-  const sent = callers.map(({ stream }, at) =>
-    tables.send({ ...REQUEST, log: at < 20 ? 'x' : 'small' }, stream, 1_000),
-  );
+  const callers = logs.map((log) => ({ log, ...caller(false) }));
+  const sent = callers.map(({ stream, log }) => tables.send({ ...REQUEST, log }, stream, 1_000));
   await new Promise(setImmediate);
   const served = callers.flatMap(({ written }, at) => (written.length > 0 ? at : []));
   clock.mockRestore();
   for (const { stream } of callers) Object.assign(stream, { cancelled: true }).emit('cancelled');
   await Promise.all(sent);
-  expect(served).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 20]);
+  return served;
+}
+
+test('a small table passes large ones, of which eight are on their way at a time', async () => {
+  const large = Array.from({ length: 20 }, (_, at) => `x${String(at)}`);
+  expect(await servedAmong([...large, 'small'])).toEqual([0, 1, 2, 3, 4, 5, 6, 7, 20]);
+});
+
+test('large tables that are asked for again and again take half of the places, and another large one passes them', async () => {
+  expect(await servedAmong([...new Array<string>(20).fill('x'), 'y'])).toEqual([0, 1, 2, 3, 4, 20]);
 });
 
 test.each([
