@@ -11,7 +11,8 @@ import { isWithin } from '../../store/reading.ts';
 import type { Bounds } from '../../store/reading.ts';
 import { KIND, placeIn, readEvent, rowKeys } from '../../store/rows.ts';
 import type { Event } from '../../store/rows.ts';
-import { ByBounds } from './by-bounds.ts';
+import { ByWishes } from './by-wishes.ts';
+import type { Wishes } from './by-wishes.ts';
 
 export interface WatchPorts {
   /** Runs the callback once, after what is being handled. */
@@ -21,12 +22,9 @@ export interface WatchPorts {
 }
 
 /** Who watches. */
-export interface Watcher {
+export interface Watcher extends Wishes {
   /** Callers whose watches are behind take turns, however many each has. */
   readonly caller?: string;
-  readonly bounds: Bounds;
-  /** Events that it wants; all others are left out. */
-  readonly wants: (event: Event) => boolean;
   /** Whether it can take more. If not, `resume` is called once it can. */
   readonly hasRoom: () => boolean;
   /** Takes all events up to `revision` that it has not had; never a part of a revision. */
@@ -52,7 +50,7 @@ interface Read {
   readonly from: number;
   readonly upTo: number;
   readonly count: number;
-  readonly keys: () => Uint8Array[];
+  readonly events: readonly Event[];
   readonly eventsIn: (bounds: Bounds) => Found;
 }
 
@@ -79,7 +77,7 @@ export class Watches {
   readonly #ports: WatchPorts;
   readonly #watches = new Map<Watcher, Watch>();
   /** Those that have had everything up to `#revision`. */
-  readonly #synced = new ByBounds<Watch>(({ watcher }) => watcher.bounds);
+  readonly #synced = new ByWishes<Watch>(({ watcher }) => watcher);
   /** Those that are behind and have room, by caller. Callers and their watches stand in the order of their turns, so a turn need not look at all. */
   readonly #reading = new Map<string, Set<Watch>>();
   #revision: number | undefined;
@@ -190,8 +188,8 @@ export class Watches {
     const isAll = step.upTo === revision || step.count >= SEARCHED_MAX;
     const all = isAll ? step : eventsFrom(rows, from, revision, SEARCHED_MAX, size);
     let given = 0;
-    // This runs for every command, so it must not look at watches of other keys.
-    for (const watch of all.upTo === revision ? this.#synced.containing(all.keys()) : this.#synced.all()) {
+    // This runs for every command, so it must not look at watches of other keys, nor at those whose filters leave its events out.
+    for (const watch of all.upTo === revision ? this.#synced.wanting(all.events) : this.#synced.all()) {
       watch.next = Math.max(watch.next, from);
       if (watch.next > revision) continue;
       if (all.eventsIn(watch.watcher.bounds).count === 0) watch.next = Math.max(watch.next, all.upTo + 1);
@@ -350,7 +348,7 @@ function eventsFrom(rows: ReadableRows, from: number, to: number, eventsMax: num
     from,
     upTo,
     count: events.length,
-    keys: () => events.map(({ key }) => key),
+    events,
     eventsIn: finder(events, watches),
   });
   let bytes = 0;

@@ -224,9 +224,14 @@ function mostInOneTurn(keys: number, watcher: (count: () => void) => Partial<Wat
   return most;
 }
 
+/** It is looked at for every change in its range, like one that wants some of the events, and takes none. */
+const filtered = (count: () => void): Partial<Watcher> => ({ wants: (event) => !('key' in event) || (count(), false) });
+
 test('watches that want none of many events, or have no room for them, take turns too', () => {
-  const filtered = (count: () => void): Partial<Watcher> => ({ wants: () => (count(), false) });
-  const full = (count: () => void): Partial<Watcher> => ({ wants: () => (count(), true), hasRoom: () => false });
+  const full = (count: () => void): Partial<Watcher> => ({
+    wants: (event) => !('key' in event) || (count(), true),
+    hasRoom: () => false,
+  });
   expect(mostInOneTurn(500, filtered)).toBeLessThan(500_000);
   expect(mostInOneTurn(500, full)).toBeLessThan(500_000);
   // The control: with one event for them, all are served at once.
@@ -234,7 +239,6 @@ test('watches that want none of many events, or have no room for them, take turn
 });
 
 test('watches with long keys count for more, and 2,000 ordinary ones get an event in one turn', () => {
-  const filtered = (count: () => void): Partial<Watcher> => ({ wants: () => (count(), false) });
   expect(mostInOneTurn(20, filtered, 'k'.repeat(1_800))).toBeLessThan(19 * 1_000);
   expect(mostInOneTurn(2, (count) => ({ take: count }))).toBe(2_000);
 });
@@ -323,7 +327,7 @@ test('a change does not look at watches of other keys, and they go on from it wh
   const { heard, watcher } = world.watch(0, { bounds: boundsOf(utf8('b'), new Uint8Array(0)), hasRoom: () => hasRoom });
   for (let i = 0; i < 500; i++) {
     const bounds = boundsOf(utf8(`k${String(i)}`), utf8('l'));
-    const idle = { ...watcher, wants: () => false };
+    const idle = { ...watcher };
     world.watches.add(Object.defineProperty(idle, 'bounds', { get: () => (looked++, bounds) }), 0);
   }
   looked = 0;
@@ -340,6 +344,26 @@ test('a change does not look at watches of other keys, and they go on from it wh
   world.store.put('kz', '');
   world.watches.advance();
   expect(looked).toBeGreaterThanOrEqual(500);
+});
+
+test('a change does not look at watches whose filters leave it out, and they stay up to date', () => {
+  const world = new World();
+  let looked = 0;
+  const watching = (isWanted: (version: number) => boolean) =>
+    world.watch(0, { wants: ({ version }) => (looked++, isWanted(version)) });
+  const [deletions, nothing] = [watching((version) => version === 0), watching(() => false)];
+  looked = 0;
+  for (let i = 0; i < 3; i++) world.put('');
+  expect([looked, world.watches.syncedAt(deletions.watcher), world.watches.syncedAt(nothing.watcher)]).toEqual([
+    0, 4, 4,
+  ]);
+  const puts = watching((version) => version > 0);
+  looked = 0;
+  world.store.delete('a', 'b');
+  world.watches.advance();
+  expect(looked).toBe(1);
+  world.put('');
+  expect([deletions.heard, puts.heard, nothing.heard, world.watches.behind]).toEqual([[5], [6], [], 0]);
 });
 
 test('the search by bounds finds what a look at each would find, in the same order', () => {
