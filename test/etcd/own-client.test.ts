@@ -12,7 +12,7 @@ import { WATCHES_MAX } from '../../shared/client/store/watching.ts';
 import { streamOf } from '../../shared/client/streams.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
-import { AuthService, KVService, LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { AuthService, KVService, LeaseService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
@@ -218,6 +218,26 @@ test('a client that meets another store at its address says so, and sends nothin
   await expect(next(synod.watch('k', { from: revision }))).rejects.toThrow('another store answers at');
   await expect(synod.store.put('k', 'new')).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', outcome: 'none' });
   expect((await client().store.get('k'))?.text).toBe('old');
+});
+
+test('a client that has met another store goes on when its own is back', async () => {
+  await synod.store.put('k', 'old');
+  const { cluster } = store.served.identity;
+  Object.assign(store.served.identity, { cluster: 17n });
+  await expect(synod.store.get('k')).rejects.toThrow('another store answers at');
+  Object.assign(store.served.identity, { cluster });
+  expect((await synod.store.get('k'))?.text).toBe('old');
+});
+
+test('a client asks which store it is before it writes on a new connection', async () => {
+  await raw.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k'), value: utf8('old') }), { effect: 'once' });
+  (await raw.connection()).renew();
+  Object.assign(store.served.identity, { cluster: 17n });
+  const put = raw.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k'), value: utf8('new') }), {
+    effect: 'once',
+  });
+  await expect(put).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', outcome: 'none' });
+  expect((await synod.store.get('k'))?.text).toBe('old');
 });
 
 test('a stream of proposals ends by its signal and by disposal', async () => {

@@ -93,8 +93,8 @@ export class StoreClient {
   readonly #answered = new Set<string>();
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
-  /** The store behind each address, as its answers name it. */
-  readonly #stores = new Map<string, bigint>();
+  /** The addresses at which the first store has answered on the present connection. */
+  readonly #verified = new Set<string>();
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
   constructor(place: StorePlace) {
@@ -299,6 +299,8 @@ export class StoreClient {
         metadata: () => this.#metadata(),
       });
     this.#connections.set(address, connection);
+    // A name or a port may lead elsewhere with the next connection.
+    if (!connection.isUp) this.#verified.delete(address);
     const ms = Math.min(CONNECT_MS, timeoutMs);
     if (!(await connection.connectsOnceFound(ms, timeoutMs))) {
       const why = connection.whyNotConnected(ms);
@@ -306,8 +308,8 @@ export class StoreClient {
     }
     if (connection.isClosed) throw closedError('none');
     this.#token ??= await this.#logIn(connection);
-    if (addresses.length > 1 && !this.#stores.has(address)) await this.#requireSame(address, connection);
-    this.#requireFirst(address);
+    const mayDiffer = addresses.length > 1 || this.#first !== undefined;
+    if (mayDiffer && !this.#verified.has(address)) await this.#requireSame(address, connection);
     return connection;
   }
 
@@ -348,14 +350,11 @@ export class StoreClient {
   heard(address: string, answer: unknown, outcome: Outcome = 'none'): void {
     const store = (answer as { readonly header?: ResponseHeader }).header?.clusterId;
     if (store === undefined) return;
-    this.#first ??= { address, store };
-    this.#stores.set(address, store);
-    this.#requireFirst(address, outcome);
-  }
-
-  #requireFirst(address: string, outcome: Outcome = 'none'): void {
-    const first = this.#first;
-    if (first === undefined || (this.#stores.get(address) ?? first.store) === first.store) return;
+    const first = (this.#first ??= { address, store });
+    if (store === first.store) return void this.#verified.add(address);
+    // The next call tries another address, and asks this one again before it sends anything there.
+    this.#verified.delete(address);
+    if (address === this.#addresses[this.#at]) this.skip();
     const why =
       first.address === address
         ? `another store answers at ${address} than before, with other revisions and tokens: if the cluster was made anew, connect again`
