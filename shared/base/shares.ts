@@ -96,11 +96,17 @@ export class FairQueue<T> {
   }
 }
 
+interface Waiter {
+  readonly begin: () => void;
+  readonly fail: (error: Error) => void;
+  readonly whyAbandoned: (() => Error | undefined) | undefined;
+}
+
 /** Lets so many pieces of work run at a time, half of them of one caller. Callers whose work waits have their turns one after the other. */
 export class Turns {
   readonly #running: Shares;
   /** What waits of each caller, the one first whose turn is next. */
-  readonly #waiting = new Map<string, Fifo<() => void>>();
+  readonly #waiting = new Map<string, Fifo<Waiter>>();
 
   constructor(max: number) {
     this.#running = new Shares(max);
@@ -111,11 +117,29 @@ export class Turns {
     return this.#waiting.has(caller);
   }
 
-  async run<T>(caller: string, work: () => Promise<T>): Promise<T> {
+  /** Whether work of any other caller waits. */
+  hasOthersWaiting(caller: string): boolean {
+    return this.#waiting.size > Number(this.hasWaiting(caller));
+  }
+
+  /** Takes abandoned work out of the line. Its `run` rejects with the reason. */
+  sweep(): void {
+    for (const [caller, waiting] of this.#waiting) {
+      waiting.drop(({ whyAbandoned, fail }) => {
+        const error = whyAbandoned?.();
+        if (error !== undefined) fail(error);
+        return error !== undefined;
+      });
+      if (waiting.length === 0) this.#waiting.delete(caller);
+    }
+  }
+
+  /** `whyAbandoned`: asked by `sweep` while the work waits. */
+  async run<T>(caller: string, work: () => Promise<T>, whyAbandoned?: () => Error | undefined): Promise<T> {
     if (!this.#running.take(caller))
-      await new Promise<void>((resolve) => {
+      await new Promise<void>((begin, fail) => {
         const waiting = this.#waiting.get(caller) ?? new Fifo();
-        waiting.push(resolve);
+        waiting.push({ begin, fail, whyAbandoned });
         this.#waiting.set(caller, waiting);
       });
     try {
@@ -130,9 +154,9 @@ export class Turns {
     for (const [caller, waiting] of this.#waiting) {
       if (!this.#running.take(caller)) continue;
       this.#waiting.delete(caller);
-      const begin = waiting.shift();
+      const first = waiting.shift();
       if (waiting.length > 0) this.#waiting.set(caller, waiting);
-      begin?.();
+      first?.begin();
       return;
     }
   }

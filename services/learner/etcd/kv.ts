@@ -125,9 +125,15 @@ async function deleteInParts(
 async function readTxn(store: ServedStore, request: TxnRequest, call: CallContext): Promise<TxnResponse> {
   const ranges = [...request.success, ...request.failure].map(({ request: op }) => op?.value as RangeRequest);
   const serializable = ranges.length > 0 && ranges.every((each) => each.serializable);
-  const response = await store.read(call, serializable, (rows, head, permits) => {
-    permits.txn(request);
-    return txn(store.answerable(rows), head, request, undefined);
-  });
+  const isDivisible = request.compare.length + ranges.length > 1;
+  const response = await store.read(
+    call,
+    serializable,
+    (rows, head, permits) => {
+      permits.txn(request);
+      return txn(store.answerable(rows), head, request, undefined);
+    },
+    isDivisible,
+  );
   return { ...response, header: store.header(response.header?.revision) };
 }

@@ -130,15 +130,17 @@ export class ServedStore {
     return token !== undefined && !this.#caughtUp.has(call) && isNewer(token, this.node.view(readRights));
   }
 
-  /** Reads as the caller; `work` asks `permits` what it may see. */
+  /** Reads as the caller; `work` asks `permits` what it may see. `isDivisible`: see `Sharing`. */
   async read<T>(
     call: CallContext,
     serializable: boolean,
     work: (rows: ReadableRows, head: Head, permits: Permits) => Steps<T>,
+    isDivisible = false,
   ): Promise<T> {
+    const sharing = { ...this.#sharing, isDivisible, whyAbandoned: () => whyAbandoned(call) };
     const steps = (rows: ReadableRows, head: Head): Steps<T> =>
       whileWanted(call, work(rows, head, this.permitsOf(rows, call)));
-    return this.node.read(serializable && !this.#isBehind(call), timeoutOf(call), steps, call.source, this.#sharing);
+    return this.node.read(serializable && !this.#isBehind(call), timeoutOf(call), steps, call.source, sharing);
   }
 
   /** The same for what takes no time. */
@@ -276,9 +278,14 @@ function* whileWanted<T>(call: CallContext, steps: Steps<T>): Steps<T> {
   for (;;) {
     const step = steps.next();
     if (step.done === true) return step.value;
-    if (call.isCancelled) throw new SynodError('CANCELLED', 'the caller has left');
+    const error = whyAbandoned(call);
+    if (error !== undefined) throw error;
     yield;
   }
+}
+
+function whyAbandoned({ isCancelled }: CallContext): SynodError | undefined {
+  return isCancelled ? new SynodError('CANCELLED', 'the caller has left') : undefined;
 }
 
 /** Bytes by which a request makes the store larger. As in etcd, what it replaces counts as well; unlike there, so do inner transactions. */

@@ -49,6 +49,10 @@ export interface Sharing {
   readonly inTurn: <T>(caller: string, work: () => T) => T | Promise<T>;
   /** Whether the read of these rows holds so much memory that only one such may go on at a time. */
   readonly isLarge: (rows: ReadableRows) => boolean;
+  /** An error once the caller has left. */
+  readonly whyAbandoned?: () => Error | undefined;
+  /** The read has many ranges, each of which may be as large as the store, and the caller could ask for them one by one. */
+  readonly isDivisible?: boolean;
 }
 
 const ALONE: Sharing = { inTurn: (_caller, work) => work(), isLarge: () => false };
@@ -69,6 +73,10 @@ export const LONG_READS_MAX = 32;
 /** Reads that begin at a time while long ones of their callers wait: each may turn out to be long, too. */
 const BEGINNINGS_MAX = 16;
 const ROUND_MS = 500;
+/** A divisible large read is refused once it has kept those of other callers waiting for so long. */
+const LARGE_MS_MAX = 5_000;
+/** The turns of the one large read. Others wait for it, so it must not wait behind all other reads of its caller. */
+const LARGE = 'the large read';
 
 /** The snapshots of all stores of a learner. LMDB has 126 readers, and fails without a free one; copies and checks need some, too. */
 const ALL_SNAPSHOTS_MAX = 64;
@@ -257,19 +265,33 @@ export class StoreNode {
     const { rows, failed, close } = learner.store.snapshotOf(this.log);
     try {
       const run = work(rows, readHead(rows));
-      const goOn = async (mayBeLarge: boolean): Promise<T> => {
-        for (;;) {
-          const step = run.next();
-          if (step.done === true) return step.value;
-          await this.#pause(caller);
-          if (!mayBeLarge && sharing.isLarge(rows)) return this.#large.run(caller, () => goOn(true));
-        }
-      };
-      return await goOn(false);
+      for (;;) {
+        const step = run.next();
+        if (step.done === true) return step.value;
+        await this.#pause(caller);
+        if (sharing.isLarge(rows))
+          return await this.#large.run(caller, () => this.#readLarge(run, caller, sharing), sharing.whyAbandoned);
+      }
     } catch (error) {
       throw failed(error);
     } finally {
       close();
+    }
+  }
+
+  async #readLarge<T>(run: Steps<T>, caller: string, { isDivisible = false }: Sharing): Promise<T> {
+    const { clock } = this.#ports;
+    for (let aloneAt = clock.now(); ; await this.#pause(LARGE)) {
+      const step = run.next();
+      if (step.done === true) return step.value;
+      // Each one that waits holds a snapshot.
+      this.#large.sweep();
+      if (!this.#large.hasOthersWaiting(caller)) aloneAt = clock.now();
+      else if (isDivisible && clock.now() - aloneAt > LARGE_MS_MAX)
+        throw new SynodError(
+          'RESOURCE_EXHAUSTED',
+          `this transaction has kept large reads of other callers waiting for ${String(LARGE_MS_MAX)} ms, which is the limit: read its ranges one by one, at one revision`,
+        );
     }
   }
 

@@ -1,5 +1,5 @@
 /** Goal: what many ask of a store at once is shared among them. Method: a store on a log in memory, whose snapshots are counted. */
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
 import { storeStatusOf } from '../../../services/learner/etcd/status.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -11,6 +11,7 @@ import type { BarrierPorts } from '../../../shared/node/learner/barrier.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
+import type { Sharing } from '../../../shared/node/store/node.ts';
 import { Damage } from '../../../shared/replica/damage.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import { range } from '../../../shared/store/range.ts';
@@ -311,4 +312,45 @@ test.each([
   await expect(read).rejects.toThrow(error.message);
   expect([...store.stopped()]).toHaveLength(stopped);
   node.stop();
+});
+
+describe('a large read', () => {
+  /** Reads on a store whose clock moves by a second with each step of a read. */
+  async function rig() {
+    const learner = await new StoreLog(realClock).join(1);
+    const state = { now: 0, open: 0 };
+    learner.store.snapshotOf = () => {
+      state.open++;
+      return { rows: new TestStore().rows, failed: (error) => error, close: () => state.open-- };
+    };
+    const clock = { now: () => state.now, after: realClock.after.bind(realClock) };
+    const ports = { version: () => 1, others: () => [], propose: () => Promise.resolve({ slot: 0 }) };
+    const node = new StoreNode(storeLog(1), 1, { ...ports, learner, clock, soon: setImmediate });
+    const read = (caller: string, steps: number, more: Partial<Sharing> = {}): Promise<string> => {
+      function* work(): Generator<void, string> {
+        for (let step = 0; step < steps; step++, state.now += 1_000) yield;
+        return 'answered';
+      }
+      const sharing = { inTurn: <T>(_: string, run: () => T) => run(), isLarge: () => true, ...more };
+      return node.read(true, 1_000, work, caller, sharing).catch((error: unknown) => (error as SynodError).code);
+    };
+    return { state, read };
+  }
+
+  test.each([
+    ['is refused if it is divisible and keeps another caller waiting', true, 'other', 'RESOURCE_EXHAUSTED'],
+    ['goes on if only its own caller waits', true, 'greedy', 'answered'],
+    ['goes on if it is one range', false, 'other', 'answered'],
+  ])('%s', async (_, isDivisible, waiter, end) => {
+    const { read } = await rig();
+    expect(await Promise.all([read('greedy', 50, { isDivisible }), read(waiter, 5)])).toEqual([end, 'answered']);
+  });
+
+  test('whose caller has left gives its snapshot back while it waits', async () => {
+    const { state, read } = await rig();
+    const first = read('greedy', 50);
+    expect(await read('other', 5, { whyAbandoned: () => new SynodError('CANCELLED', 'gone') })).toBe('CANCELLED');
+    expect(state.open).toBe(1);
+    await first;
+  });
 });
