@@ -272,6 +272,43 @@ describe('a log that no learner holds', () => {
   });
 });
 
+describe('logs that learners held at first, and hold no more', () => {
+  const JOURNAL = 1024 * MIB;
+  const [LARGE, SMALL] = [MIB, 100].map((bytes) => Batch.of([Buffer.alloc(bytes)])) as [Batch, Batch];
+
+  /** How many of these batches the log takes from a slot on, up to `most`. */
+  function taken(a: AcceptorRig, log: string, from: number, batch: Batch, most = 1_000): number {
+    for (let first = from; first < from + most; first++) {
+      const answer = a.answer({ kind: 'accept', log, ballot: classic(1), first, batch, watermark: first + 1 });
+      if (answer.kind !== 'accepted') return first - from;
+    }
+    return most;
+  }
+
+  /** So many of them have taken all that they get. Learners have held the first slot of "sound", too. */
+  function crowded(count: number): { readonly a: AcceptorRig; readonly kept: number } {
+    const a = new AcceptorRig({ journalBytes: JOURNAL });
+    const logs = Array.from({ length: count }, (_, i) => `log ${i}`);
+    for (const log of ['sound', ...logs]) {
+      taken(a, log, 0, LARGE, 1);
+      for (const disk of ['d1', 'd2'])
+        a.step({ kind: 'learner', from: 'l', disk, message: { kind: 'held', log, held: 1, agreed: 1 } });
+    }
+    tick(a);
+    return { a, kept: logs.reduce((sum, log) => sum + taken(a, log, 1, LARGE), 0) * MIB };
+  }
+
+  test('leave another log hundreds of small batches at a time, if they are dozens', () => {
+    expect(taken(crowded(90).a, 'sound', 1, SMALL)).toBeGreaterThan(500);
+  });
+
+  test('leave a quarter of the journal, where small values go on, if they are hundreds', () => {
+    const { a, kept } = crowded(400);
+    expect(kept).toBeLessThanOrEqual(0.75 * JOURNAL + MIB);
+    expect(taken(a, 'sound', 1, SMALL)).toBeGreaterThan(20);
+  });
+});
+
 describe('moving votes when little space is left on the disk', () => {
   /** The log has so many values that must stay, and behind them much that is trimmed. Returns how many are written again. */
   function moved(values: number, room: number): number {
