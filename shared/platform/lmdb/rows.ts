@@ -16,6 +16,7 @@ import { coveredBy, sealed, unsealed } from './checksums.ts';
 import type { Covered } from './checksums.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
+import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { discarding, keys } from '../../replica/rows.ts';
@@ -50,6 +51,7 @@ export class LmdbRows implements Rows {
   /** The last transaction that waits for space; those after it wait for their turn. */
   #waiting: Promise<void> | undefined;
   #hasWritten = false;
+  #isClosed = false;
   readonly #givenUp = new GivenUp();
   /** Rows were removed for want of space, and the disk has not had its reserve since. */
   #hasMadeSpace = false;
@@ -193,6 +195,7 @@ export class LmdbRows implements Rows {
   }
 
   async close(): Promise<void> {
+    this.#isClosed = true;
     await this.#db.close();
   }
 
@@ -221,7 +224,7 @@ export class LmdbRows implements Rows {
     const next = this.#snapshots.size === 0 ? this.#givenUp.next(this) : undefined;
     if (next === undefined) return false;
     const { log, removals } = next;
-    // This may use the reserve: nothing else gives space back.
+    // This may use the reserve, and the tail of the file: nothing else gives space back.
     while (removals.length > 0 && !this.#fits(removals, 0)) removals.length >>= 1;
     if (removals.length === 0) return false;
     // LMDB uses pages again only after a later transaction is on disk, too.
@@ -235,17 +238,18 @@ export class LmdbRows implements Rows {
 
   /**
    * Whether a transaction and the reserve fit into the free bytes of the disk and the free pages of the file together. The file never
-   * shrinks, so these pages are all that a removal gives.
+   * shrinks, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too.
    */
   #fits(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
-    const { used, spare } = this.#file();
+    const { used, spare, end } = this.#file();
+    const tail = reserve === 0 ? tailOf(this.#options.folder, end) : 0;
     // However many rows it changes, no page is written twice.
     const needed = Math.min(changes.length * CHANGE_BYTES, used) + 2 * bytesOf(changes);
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
     if (free >= RESERVE_BYTES) this.#hasMadeSpace = false;
     // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free them.
     if (free < reserve && (this.#snapshots.size > 0 || !this.#hasMadeSpace)) return false;
-    return free + spare >= Math.max(SMALL_BYTES, needed) + reserve;
+    return free + spare + tail >= Math.max(SMALL_BYTES, needed) + reserve;
   }
 
   get isNearlyFull(): boolean {
@@ -253,11 +257,15 @@ export class LmdbRows implements Rows {
     return free + this.#file().spare < Math.min(LEFT_BYTES, total / LEFT_PART);
   }
 
-  /** Bytes of the pages that are in use, and of those that can be used again. Readers keep some of these from it. */
-  #file(): { readonly used: number; readonly spare: number } {
+  /** Bytes of the pages that are in use, and of those that can be used again. Readers keep some of these from it. `end`: of the last page. */
+  #file(): { readonly used: number; readonly spare: number; readonly end: number } {
     const { root, free, pageSize, lastPageNumber } = this.#db.getStats() as unknown as Stats;
     const used = pagesOf(root) + pagesOf(free);
-    return { used: used * pageSize, spare: Math.max(0, lastPageNumber - used) * (pageSize / 2) };
+    return {
+      used: used * pageSize,
+      spare: Math.max(0, lastPageNumber - used) * (pageSize / 2),
+      end: (lastPageNumber + 1) * pageSize,
+    };
   }
 
   #checked(key: Uint8Array, bytes: Uint8Array): Uint8Array {
@@ -279,6 +287,19 @@ export class LmdbRows implements Rows {
       });
     } catch (error) {
       throw new Error(diskErrorText(await reasonOf(error), this.#options.folder), { cause: error });
+    }
+    this.#keepTail();
+  }
+
+  /** Only for a store that waits for space. A small one needs none: it could not free as much as the reserve. */
+  #keepTail(): void {
+    const { folder, onFull } = this.#options;
+    if (onFull === undefined || this.#isClosed) return;
+    try {
+      const { used, end } = this.#file();
+      if (used >= RESERVE_BYTES && hasSpace(folder, 2 * TAIL_BYTES)) keepTail(folder, end);
+    } catch {
+      // The transaction is committed, and the next one tries again.
     }
   }
 }

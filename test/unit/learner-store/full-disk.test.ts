@@ -87,6 +87,30 @@ function fill(left = 256 * 1024): void {
     for (const each of [ballast, options.folder]) rmSync(each, { recursive: true });
   });
 
+  test('removes a log that was ended although others have taken the last byte, and its file has no free pages', async () => {
+    let isFull = false;
+    const options = { folder: join(folder, 'last'), identity: IDENTITY };
+    const store = await openLearnerStore({ ...options, onFull: (why) => (isFull = why !== undefined) });
+    const write = (log: string, first: number, bytes: number): Promise<void> => {
+      const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
+      return applyAll(store, [{ log, first, batch, ballot: BALLOT }]);
+    };
+    for (let slot = 0; slot < 4; slot++) await write('large', slot, 1_000_000);
+    fill(0);
+    const waiting = write('other', 0, 1_000);
+    // At once, or the store would look again only after half a second.
+    store.end('large');
+    await until(() => store.progress('other')?.held === 1);
+    await waiting;
+    expect(isFull).toBe(false);
+    await store.close();
+    const again = await openLearnerStore(options);
+    for (const _pause of again.check());
+    expect([[...again.logs()], [...again.stopped()]]).toMatchObject([[{ log: 'other', held: 1 }], []]);
+    await again.close();
+    for (const each of [ballast, options.folder]) rmSync(each, { recursive: true });
+  });
+
   test('saves a change of more rows than the disk has pages, because no page is written twice', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'many') });
     const changes = Array.from({ length: 5_000 }, (_, i) => ({
