@@ -1,7 +1,8 @@
 /**
  * Learners tell one another how far their logs are, and compare digests of their state (R11): a few times a second for logs that
- * changed, in turn for idle logs, and for all logs when a stream is new.
+ * changed, once more when they come to rest, in turn for idle logs, and for all logs when a stream is new.
  */
+import { bytesEqual } from '../../base/batch.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { LogProgress } from '../../replica/types.ts';
 import { logName, refuse, whole } from '../../wire/codec/fields.ts';
@@ -31,6 +32,8 @@ export interface ComparisonPorts {
 }
 
 const LOGS_A_TICK = 1_000;
+/** Logs that have come to rest, in one tick. With the longest names, the message still fits. The others wait for the next tick. */
+const RESTED_LOGS_A_TICK = 2_000;
 /** Idle logs that are told of in each tick: those on which the others do not agree yet keep the acceptors' journals from being trimmed. */
 const IDLE_LOGS_A_TICK = { large: 100, open: 100, agreed: 20 };
 /** Idle logs with at least so many bytes have their own turn, so that they do not wait behind small ones. */
@@ -50,6 +53,10 @@ export class Comparison {
   readonly #ports: ComparisonPorts;
   /** The learners that are connected, and the logs that each is to be told of. */
   readonly #changed = new Map<number, Set<string>>();
+  /** Logs that changed since the last tick. */
+  readonly #moving = new Set<string>();
+  /** Logs whose ends are to be compared next. The turns of idle logs are too slow for a client that makes many. */
+  readonly #rested = new Set<string>();
   /** Each kind has its own turn: a search for the few of one kind would pass over the many of the other. */
   readonly #idle = new Map<IdleKind, Iterator<LogProgress>>();
   /** Logs that do not go on here, and the watermarks that connected learners have answered since. */
@@ -83,6 +90,8 @@ export class Comparison {
   /** More of a log can be read here. */
   changed(log: string): void {
     for (const logs of this.#changed.values()) logs.add(log);
+    this.#moving.add(log);
+    this.#rested.delete(log);
   }
 
   /** These logs do not go on here. The next tick asks how far the others are, unless one has said that it has more. Call it now and then. */
@@ -109,6 +118,7 @@ export class Comparison {
   /** Call every `compare.interval`. */
   tick(): void {
     const { agreement, send } = this.#ports;
+    const rested = this.#someRested();
     const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
     for (const [learner, changed] of this.#changed) {
       const out: Gathered = { digests: [], learned: [] };
@@ -119,11 +129,12 @@ export class Comparison {
         moved.add(log);
         this.#add(out, log, this.#newest(log));
       }
-      for (const log of idle) if (!moved.has(log)) this.#add(out, log, this.#atRest(log));
+      for (const log of idle) if (!moved.has(log) && !rested.has(log)) this.#add(out, log, this.#atRest(log));
       for (const { log, slot, mine } of agreement.disputes()) {
         if (out.digests.length >= 2 * LOGS_A_TICK) break;
         out.digests.push({ log, slot, digest: mine });
       }
+      for (const log of rested) this.#add(out, log, this.#atRest(log));
       if (out.learned.length + out.digests.length > 0) send(learner, out);
     }
   }
@@ -131,8 +142,11 @@ export class Comparison {
   /** Takes in what another learner tells, and returns this learner's digests at the same slots. Throws INVALID_ARGUMENT. */
   answer(told: Comparisons): Comparisons {
     const out: Gathered = { digests: [], learned: [] };
-    for (const { log, slot } of told.digests) {
+    for (const { log, slot, digest: theirs } of told.digests) {
       const here = this.#digestAt(log, slot);
+      // Only answers count, and this learner may have asked before the other one got there. So it asks again.
+      if (here !== undefined && slot === this.#openEnd(log) && bytesEqual(here, theirs) && !this.#moving.has(log))
+        this.#rested.add(log);
       const digest = here === undefined ? this.#newest(log) : { log, slot, digest: here };
       if (digest !== undefined) out.digests.push(digest);
     }
@@ -209,10 +223,29 @@ export class Comparison {
 
   /** The digest at the end of a log that has not moved: once another learner has the same, acceptors may trim all of it. */
   #atRest(log: string): Digest | undefined {
+    const slot = this.#openEnd(log);
+    const digest = slot === undefined ? undefined : this.#digestAt(log, slot);
+    return slot === undefined || digest === undefined ? this.#newest(log) : { log, slot, digest };
+  }
+
+  /** The end of a log, unless learners agree up to there. */
+  #openEnd(log: string): number | undefined {
     const { store, agreement } = this.#ports;
-    const slot = store.progress(log)?.next ?? 0;
-    const digest = agreement.agreed(log, slot) < slot ? this.#digestAt(log, slot) : undefined;
-    return digest === undefined ? this.#newest(log) : { log, slot, digest };
+    const end = store.progress(log)?.next ?? 0;
+    return agreement.agreed(log, end) < end ? end : undefined;
+  }
+
+  /** The next logs that have come to rest. Those that changed since the last tick have done so by the next, unless they change again. */
+  #someRested(): Set<string> {
+    const out = new Set<string>();
+    for (const log of this.#rested) {
+      if (out.size >= RESTED_LOGS_A_TICK) break;
+      this.#rested.delete(log);
+      if (this.#openEnd(log) !== undefined) out.add(log);
+    }
+    for (const log of this.#moving) this.#rested.add(log);
+    this.#moving.clear();
+    return out;
   }
 
   /** The next few logs of a kind, in turn. */

@@ -340,6 +340,56 @@ test('a large idle log does not wait behind many small ones, since it keeps more
   expect(told).not.toContain('log-2999');
 });
 
+describe('a log that has come to rest', () => {
+  const digest = Buffer.alloc(32, 1);
+
+  /** A learner with logs of five slots. The turns of idle logs reach none of them. `tick` returns those whose end it asks about. */
+  function resting(): { readonly comparison: Comparison; readonly agreement: Agreement; tick(): string[] } {
+    const agreement = new Agreement(2);
+    const asked: string[] = [];
+    const comparison = new Comparison({
+      store: {
+        checkpointSlots: 256,
+        logs: () => [],
+        names: () => [],
+        progress: () => ({ next: 5, held: 5 }),
+        digestAt: () => digest,
+        load: () => [].values(),
+      },
+      stopped: { of: () => undefined },
+      agreement,
+      send: (_learner: number, { digests }: Comparisons) => asked.push(...digests.map(({ log }) => log)),
+    } as unknown as ComparisonPorts);
+    comparison.up(2);
+    const tick = (): string[] => {
+      comparison.tick();
+      return asked.splice(0);
+    };
+    return { comparison, agreement, tick };
+  }
+
+  test('is compared in the next tick, with thousands of others, and one that is still written is not', () => {
+    const learner = resting();
+    for (let i = 0; i < 3_000; i++) learner.comparison.changed(`log-${String(i)}`);
+    const counts = [1, 2, 3, 4].map(() => {
+      learner.comparison.changed('busy');
+      return learner.tick().length;
+    });
+    expect(counts).toEqual([0, 2_000, 1_000, 0]);
+  });
+
+  test('is compared again when a learner that was behind gets to the same end', () => {
+    const learner = resting();
+    learner.agreement.compare(2, 'agreed', 5, digest, digest);
+    const digests = ['equal', 'agreed'].map((log) => ({ log, slot: 5, digest }));
+    learner.comparison.answer({
+      digests: [...digests, { log: 'differs', slot: 5, digest: Buffer.alloc(32) }],
+      learned: [],
+    });
+    expect([learner.tick(), learner.tick()]).toEqual([['equal'], []]);
+  });
+});
+
 test('idle logs on which learners agree are all told of again, in turn', () => {
   const logs = Array.from({ length: 100 }, (_, i) => ({ log: `log-${String(i)}`, next: 5, held: 5, first: 0 }));
   const told = new Set<string>();
@@ -368,6 +418,7 @@ test('the digest at the end of a log is told once its session table is loaded, w
       // It never stays in memory.
       load: () => [1, 2].values(),
     },
+    agreement: new Agreement(2),
     soon: (callback: () => void) => turns.push(callback),
   } as unknown as ComparisonPorts);
   const toldFor = (slot: number): number | undefined =>
