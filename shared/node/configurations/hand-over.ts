@@ -42,7 +42,12 @@ export class HandOver {
 
   /** One page of each log, as far as they fit. All of it is durable (R3). */
   async pages(logs: readonly Wanted[]): Promise<HandedOver> {
-    const answer = { source: this.#source, pages: new Array<Promised>(), ended: new Array<string>() };
+    const answer = {
+      source: this.#source,
+      pages: new Array<Promised>(),
+      ended: new Array<string>(),
+      logs: this.#core.machine.logs,
+    };
     let bytes = 0;
     for (const some of this.#groups(logs)) {
       for (const page of await Promise.all(some.map((wanted) => this.#page(wanted)))) {

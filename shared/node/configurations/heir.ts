@@ -59,8 +59,12 @@ export class Heir {
   readonly #next = new Map<string, number>();
   /** Logs whose votes break a rule, and how. They are tried again last, so that they hold up no others. */
   readonly #broken = new Map<string, string>();
-  /** Logs of the sources' list that the machine does not have yet. Before there is a list, nobody knows how many they are. */
-  #coming = new Set<string>();
+  /** Logs of the sources' list that the machine does not have yet; undefined before there is a list. */
+  #coming: Set<string> | undefined;
+  /** Logs that this start has inherited something of, before there was a list. */
+  readonly #early = new Set<string>();
+  /** The number of coming logs that the machine was told last. */
+  #told = 0;
   #urgentRounds = 0;
   #urgentLogs = 0;
   #trouble: { readonly since: number; why: string; isLogged: boolean } | undefined;
@@ -130,11 +134,12 @@ export class Heir {
     // An earlier start may have begun logs that today's sources do not name.
     const begun = [...this.#core.machine.names];
     await this.#letWantedGoFirst();
-    await this.#copy(begun, false);
     const list = await this.#patiently(() => this.#sources.list());
     if (list === undefined) return false;
     this.logs = list.logs.length;
     this.#coming = new Set(list.logs.filter((log) => !this.#core.machine.has(log)));
+    this.#early.clear();
+    await this.#copy(begun, false);
     await this.#copy(list.logs, true);
     this.#coming.clear();
     await this.#patiently(() => this.#bury(list.tombstones));
@@ -214,8 +219,11 @@ export class Heir {
     if (this.#isStopped) return;
     if ('why' in window) return void this.#broken.set(log, window.why);
     const { records, next } = window;
-    this.#coming.delete(log);
+    if (this.#coming !== undefined) this.#coming.delete(log);
+    else if (records.length > 0) this.#early.add(log);
     if (records.length > 0) await this.#store(records);
+    // Requests for a new log pass the gate next, and it must not take the place of one that is coming.
+    else if (this.#told !== this.#comingCount) await this.#offer([]);
     if (next !== undefined) return void this.#next.set(log, next);
     const isEmpty = !this.#core.machine.has(log);
     if (!isEmpty) await this.#store([wholeRecord(log)]);
@@ -223,18 +231,29 @@ export class Heir {
     this.#gate.open(log, isEmpty);
   }
 
+  /** Until there is a list, the logs that an earlier start has inherited count twice: they look like those that were begun here. */
+  get #comingCount(): number {
+    return this.#coming?.size ?? Math.max(0, this.#sources.logs - this.#early.size);
+  }
+
   /** Resolves when the records are durable. */
   async #store(records: readonly AcceptorRecord[]): Promise<true> {
+    if (await this.#offer(records)) return true;
+    throw new SynodError('RESOURCE_EXHAUSTED', 'the journal is full (journal.bytes.max, or no space on the disk)');
+  }
+
+  /** False if the journal has no room for the records. The machine is told how many logs are coming in any case. */
+  async #offer(records: readonly AcceptorRecord[]): Promise<boolean> {
     const { learners } = this.#gate;
+    this.#told = this.#comingCount;
     const answer = await this.#core.calls.ask(CALL_MS.handOver, (from) => ({
       kind: 'inherit',
       from,
       records,
       learners,
-      coming: this.#coming.size,
+      coming: this.#told,
     }));
-    if (answer.kind === 'inherited' && answer.isStored) return true;
-    throw new SynodError('RESOURCE_EXHAUSTED', 'the journal is full (journal.bytes.max, or no space on the disk)');
+    return answer.kind === 'inherited' && answer.isStored;
   }
 
   /** Tries until it works. Undefined if this heir was stopped. */

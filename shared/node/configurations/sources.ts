@@ -31,6 +31,8 @@ export interface Broken {
 }
 
 export class Sources {
+  /** The most logs that a source had in the last answers of `windows`. */
+  logs = 0;
   readonly #previous: Configuration | undefined;
   readonly #own: Configuration;
   readonly #quorum: QuorumSystem | undefined;
@@ -59,6 +61,7 @@ export class Sources {
    */
   async windows(wanted: readonly Wanted[], bytesMax: number): Promise<Map<string, Window | Broken>> {
     const answers = await this.#ask((peer) => peer.handOver(this.#own.number, wanted));
+    this.logs = Math.max(...[...answers.values()].map(({ logs }) => logs));
     const ended = new Set([...answers.values()].flatMap((answer) => answer.ended));
     const byLog = new Map(wanted.map(({ log }) => [log, new Map<number, Promised>()]));
     for (const [position, { pages }] of answers) for (const page of pages) byLog.get(page.log)?.set(position, page);

@@ -81,6 +81,8 @@ export interface HandedOver {
   readonly source: Source;
   readonly pages: readonly Promised[];
   readonly ended: readonly string[];
+  /** How many logs the source has; 0 from earlier versions. */
+  readonly logs: number;
 }
 
 /** Logs in one request to hand over. */
@@ -159,10 +161,10 @@ export function readWanted(logs: readonly wire.WantedLog[]): Wanted[] {
   return logs.map(({ log, from }) => ({ log: logName(log), from: whole(from, 'logs.from') }));
 }
 
-export function writeHandedOver({ source, pages, ended }: HandedOver): wire.HandOverResponse {
-  return { source: writeSource(source), pages: pages.map(writePromised), ended: [...ended] };
+export function writeHandedOver({ source, pages, ended, logs }: HandedOver): wire.HandOverResponse {
+  return { source: writeSource(source), pages: pages.map(writePromised), ended: [...ended], logs };
 }
 
-export function readHandedOver({ source, pages, ended }: wire.HandOverResponse): HandedOver {
-  return { source: readSource(source), pages: pages.map(readPromised), ended };
+export function readHandedOver({ source, pages, ended, logs }: wire.HandOverResponse): HandedOver {
+  return { source: readSource(source), pages: pages.map(readPromised), ended, logs: whole(logs, 'logs') };
 }

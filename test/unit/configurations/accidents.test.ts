@@ -152,6 +152,16 @@ test('logs that are still to be inherited count towards the limit of logs', asyn
   expect(await cluster.ask(3, prepare(classic(1), { log: 'new' }))).toMatchObject({ reason: 'logs' });
 });
 
+test('logs that are still to be inherited count before the sources have named them, and none counts twice', async () => {
+  const cluster = await Cluster.formed({ machine: { logsMax: 4 } });
+  for (const log of ['a', 'b', 'c']) await cluster.vote([1, 2], 'v', log);
+  cluster.network = ({ method }, send) => (method === 'list' ? refuse() : send());
+  await cluster.replace(3);
+  const ask = (log: string) => cluster.ask(3, prepare(classic(2), { log }));
+  expect([await ask('fourth'), await ask('fifth')]).toMatchObject([{ kind: 'promised' }, { reason: 'logs' }]);
+  expect([await ask('a'), cluster.own(3).core!.machine.logs]).toMatchObject([{ kind: 'promised' }, 4]);
+});
+
 test('a member is moved only to an address at which it answers', async () => {
   const cluster = await Cluster.formed();
   const present = cluster.newest(1);

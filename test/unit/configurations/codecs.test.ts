@@ -90,7 +90,7 @@ describe('what is written is read again', () => {
 
   test('the mark of an inherited value, in pages and in the journal, but never as the ballot of a request', () => {
     const pages = [promised(BALLOT_ZERO, { votes: [vote(0, INHERITED, 'a'), vote(1, BALLOT_ZERO, 'b')] })];
-    const [page] = codec.readHandedOver(codec.writeHandedOver({ source, pages, ended: [] })).pages;
+    const [page] = codec.readHandedOver(codec.writeHandedOver({ source, pages, ended: [], logs: 1 })).pages;
     expect(page?.votes.map(({ ballot }) => ballot)).toEqual([INHERITED, BALLOT_ZERO]);
     const record = { kind: 'vote', log: LOG, ballot: INHERITED, first: 0, batch: batch('a'), watermark: 0 } as const;
     expect(decodeRecord(encodeRecord(record))).toMatchObject({ ballot: INHERITED });

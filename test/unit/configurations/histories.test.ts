@@ -121,7 +121,12 @@ describe('3: two phase-1 quorums have no acceptor in common', () => {
   /** Inherits while only these acceptors are closed. */
   function inherit(closed: number[]): Promise<unknown> {
     const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
-      const answer = { source: { disk, configuration: first.id }, pages: [closedPage(new AcceptorRig())], ended: [] };
+      const answer = {
+        source: { disk, configuration: first.id },
+        pages: [closedPage(new AcceptorRig())],
+        ended: [],
+        logs: 0,
+      };
       return { handOver: () => (closed.includes(acceptor) ? Promise.resolve(answer) : refuse()) } as unknown as Peer;
     });
     return sources.windows([{ log: LOG, from: 0 }], 1_000);

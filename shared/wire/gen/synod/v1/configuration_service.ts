@@ -205,6 +205,8 @@ export interface HandOverResponse {
   /** In the form of promises, although nothing is promised. */
   pages: Promised[];
   ended: string[];
+  /** How many logs the source has. Until the caller has their names, it counts so many towards the limit of logs. 0 from earlier versions. */
+  logs: number;
 }
 
 function createBaseStanding(): Standing {
@@ -1542,7 +1544,7 @@ export const WantedLog: MessageFns<WantedLog> = {
 };
 
 function createBaseHandOverResponse(): HandOverResponse {
-  return { source: undefined, pages: [], ended: [] };
+  return { source: undefined, pages: [], ended: [], logs: 0 };
 }
 
 export const HandOverResponse: MessageFns<HandOverResponse> = {
@@ -1555,6 +1557,9 @@ export const HandOverResponse: MessageFns<HandOverResponse> = {
     }
     for (const v of message.ended) {
       writer.uint32(26).string(v!);
+    }
+    if (message.logs !== 0) {
+      writer.uint32(32).uint64(message.logs);
     }
     return writer;
   },
@@ -1594,6 +1599,14 @@ export const HandOverResponse: MessageFns<HandOverResponse> = {
             }
 
             message.ended.push(reader.string());
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.logs = longToNumber(reader.uint64());
             continue;
           }
         }
