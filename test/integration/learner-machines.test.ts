@@ -194,7 +194,7 @@ test('a learner that is behind in the log of limits drops nothing by a limit tha
   const drop = store.keep.bind(store);
   store.keep = (log, ...rest) => {
     if (log === 'x') looks++;
-    drop(log, ...rest);
+    return drop(log, ...rest);
   };
   cluster.vote(RETENTION_LOG, 0, [open(), keep(1, { slots: 1 })]);
   await until(() => looks > 0);

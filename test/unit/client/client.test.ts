@@ -597,7 +597,7 @@ describe('a stream of proposals', () => {
 
   test('finds the new leader while other proposers are silent too', async () => {
     // Questions get no time limit, so whoever waits for a silent proposer waits for ever.
-    const { bidi } = Connection.prototype as { bidi: (this: Connection, method: unknown) => never };
+    const { bidi } = Connection.prototype as unknown as { bidi: (this: Connection, method: unknown) => never };
     const endless = jest.spyOn(Connection.prototype, 'bidi').mockImplementation(function (this: Connection, method) {
       return bidi.call(this, method);
     });

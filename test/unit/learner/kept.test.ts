@@ -163,7 +163,9 @@ describe('a session table that is not in memory', () => {
     await applyAll(store, [...batchesOf('large', large, () => 9_500), ...batchesOf('long', long, () => 9_000)]);
     await store.close();
   });
-  afterEach(() => jest.restoreAllMocks());
+  afterEach(() => {
+    jest.restoreAllMocks();
+  });
 
   /** How many sessions were read in each turn that read any, until the work is done. */
   async function sessionsByTurn(work: () => Promise<unknown>): Promise<number[]> {
