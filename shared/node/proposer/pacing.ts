@@ -35,6 +35,8 @@ export interface Paced {
 class Lane {
   bytes = 0;
   overdueBytes = 0;
+  /** The part of `bytes` whose time has ended in the machine, by caller. */
+  readonly #givenUp = new Map<string, number>();
   /** The lines whose next proposal waits for this lane, by caller. Both are in the order of their turns. */
   readonly turns = new Map<string, Set<Line>>();
 
@@ -48,15 +50,29 @@ class Lane {
     if (lines?.size === 0) this.turns.delete(line.caller);
   }
 
-  /** Takes the line whose turn it is. Its caller becomes the last. */
-  take(): Line | undefined {
-    for (const [caller, lines] of this.turns)
-      for (const line of lines) {
-        lines.delete(line);
-        this.turns.delete(caller);
-        if (lines.size > 0) this.turns.set(caller, lines);
-        return line;
-      }
+  countGivenUp(caller: string, bytes: number): void {
+    const sum = (this.#givenUp.get(caller) ?? 0) + bytes;
+    if (sum > 0) this.#givenUp.set(caller, sum);
+    else this.#givenUp.delete(caller);
+  }
+
+  /**
+   * Takes the line whose turn it is, if there is room. Its caller becomes the last. A caller chooses its own deadlines, so what it has given
+   * up takes at most half of the lane from the others.
+   */
+  take(bytesMax: number): Line | undefined {
+    const excessOf = (bytes = 0): number => Math.max(0, bytes - bytesMax / 2);
+    let counted = this.bytes;
+    for (const bytes of this.#givenUp.values()) counted -= excessOf(bytes);
+    if (counted >= bytesMax) return undefined;
+    for (const [caller, lines] of this.turns) {
+      const [line] = lines;
+      if (line === undefined || counted + excessOf(this.#givenUp.get(caller)) >= bytesMax) continue;
+      lines.delete(line);
+      this.turns.delete(caller);
+      if (lines.size > 0) this.turns.set(caller, lines);
+      return line;
+    }
     return undefined;
   }
 }
@@ -83,6 +99,7 @@ interface PacedLog {
 interface Started {
   readonly log: PacedLog;
   readonly lane: Lane;
+  readonly caller: string;
   readonly bytes: number;
   readonly at: number;
   /**
@@ -131,8 +148,10 @@ export class Pacing {
   answered(token: number, isLate: boolean): void {
     const started = this.#started.get(token);
     if (started === undefined) return;
-    if (isLate && started.state === 'open' && started.hadTime) started.state = 'given-up';
-    else this.#release(token, started);
+    if (isLate && started.state === 'open' && started.hadTime) {
+      started.state = 'given-up';
+      started.lane.countGivenUp(started.caller, started.bytes);
+    } else this.#release(token, started);
     this.#pump();
   }
 
@@ -191,8 +210,9 @@ export class Pacing {
     line.admitted = undefined;
   }
 
-  #release(token: number, { log, lane, bytes, state }: Started): void {
+  #release(token: number, { log, lane, caller, bytes, state }: Started): void {
     this.#started.delete(token);
+    if (state === 'given-up') lane.countGivenUp(caller, -bytes);
     if (state === 'overdue') lane.overdueBytes -= bytes;
     else lane.bytes -= bytes;
     log.bytes -= bytes;
@@ -224,24 +244,26 @@ export class Pacing {
   }
 
   #pump(): void {
-    for (let lane = this.#readyLane(); lane !== undefined; lane = this.#readyLane()) {
-      const line = lane.take();
-      const next = line?.waiting.peek();
-      if (line === undefined || next === undefined) return;
-      const { log } = line;
+    for (let line = this.#nextLine(); line !== undefined; line = this.#nextLine()) {
+      const next = line.waiting.peek();
+      if (next === undefined) return;
+      const { log, caller } = line;
       const { token, bytes, timeoutMs } = next.proposal;
+      const lane = this.#laneOf(next.proposal);
       const at = this.#clock.now();
       lane.bytes += bytes;
       line.admitted = undefined;
-      this.#started.set(token, { log, lane, bytes, at, hadTime: next.deadline - at >= timeoutMs / 2, state: 'open' });
+      const hadTime = next.deadline - at >= timeoutMs / 2;
+      this.#started.set(token, { log, lane, caller, bytes, at, hadTime, state: 'open' });
       this.#startNext(line);
       this.#advance(line);
     }
   }
 
-  #readyLane(): Lane | undefined {
+  #nextLine(): Line | undefined {
     const bytesMax = this.#laneBytes * (this.#isOverloaded ? OVERLOADED_PART : 1);
-    return Object.values(this.#lanes).find(({ turns, bytes }) => turns.size > 0 && bytes < bytesMax);
+    const { stores, medium, large } = this.#lanes;
+    return stores.take(bytesMax) ?? medium.take(bytesMax) ?? large.take(bytesMax);
   }
 
   #startNext(line: Line): void {

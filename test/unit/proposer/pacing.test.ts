@@ -200,6 +200,16 @@ describe('pacing', () => {
     expect(posted).toHaveLength(8);
   });
 
+  test('what one caller has given up leaves half of the lane to the others', () => {
+    const { intake, posted, burst } = rig();
+    for (const token of burst(10).slice(0, 4)) intake.settle(token, LATE);
+    expect(posted).toHaveLength(4);
+    const demand = { entry: LARGE, protocol: 'multi', retry: false, timeoutMs: DAY_MS } as const;
+    for (const log of ['a', 'b', 'c'])
+      void intake.ask({ ...demand, log, origin: { source: 'other', isCancelled: false } });
+    expect(posted.slice(4).map(({ log }) => log)).toEqual(['a', 'b']);
+  });
+
   test('a proposal whose time ends while it waits is refused and never sent, and the next of its log goes on', () => {
     const { intake, posted, answers, propose, burst, pass } = rig();
     const first = burst(4);
