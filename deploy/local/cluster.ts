@@ -19,7 +19,7 @@ import { NO_TLS, certify, exportLine, filesFor, tlsVariables } from './certifica
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
 import { table } from '../../shared/view/table.ts';
-import { claimFolder, refuseRunning } from './folder.ts';
+import { claimFolder, hasLostAll, refuseRunning } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
 import {
   CLAIMED_MEMBERS_MAX,
@@ -201,6 +201,10 @@ class LocalCluster implements Cluster {
 
   async start(): Promise<void> {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
+    if (hasLostAll(this.#place.folder, this.members))
+      this.#say(
+        `The data of all members in ${this.#options.data} is gone, so the cluster begins empty, under its old id.`,
+      );
     this.#say(`Starting ${counts.join(', ')} …`);
     for (const each of this.#processes) each.start();
     this.#options.onStarting?.(this);

@@ -16,10 +16,10 @@ import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
-import { makeFolder } from '../../shared/platform/make-folder.ts';
+import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo } from './layout.ts';
-import type { Shape } from './layout.ts';
+import type { Member, Shape } from './layout.ts';
 
 export interface ClaimedFolder {
   /** The cluster id, generated with the folder. */
@@ -96,6 +96,16 @@ export function refuseRunning(folder: string): void {
     `This cluster already runs (process ${pid}, folder ${folder}): look at it with npx synodctl status${flag}, or stop it with kill ${pid}. ` +
       `A second cluster needs a folder and ports of its own: ${START_WITH} --data data-2 --port-base 17000`,
   );
+}
+
+/** Whether members have run in this folder, and none of them has its data any more. Roles cannot tell that from a first start. */
+export function hasLostAll({ logs }: ClaimedFolder, members: readonly Member[]): boolean {
+  try {
+    return readdirSync(logs).length > 0 && !members.some(({ data }) => data !== undefined && holdsData(data));
+  } catch {
+    // A role says by itself what is wrong with its folder.
+    return false;
+  }
 }
 
 function lockOf(folder: string): string {

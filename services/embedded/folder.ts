@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { newId } from '../../shared/platform/clock.ts';
+import { holdsData } from '../../shared/platform/make-folder.ts';
 import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
 import type { ClusterOptions } from './types.ts';
@@ -61,7 +62,7 @@ export function noteRun(folder: string, found: Identity): void {
 function requireData(folder: string, { acceptors, learners }: Identity): void {
   const lostOf = (role: string, count: number): string[] =>
     Array.from({ length: count }, (_, at) => `${role}-${String(at + 1)}`).filter(
-      (name) => !existsSync(join(folder, name)) || readdirSync(join(folder, name)).length === 0,
+      (name) => !holdsData(join(folder, name)),
     );
   const [lostAcceptors, lostLearners] = [lostOf('acceptor', acceptors), lostOf('learner', learners)];
   if (lostAcceptors.length * 2 < acceptors && lostLearners.length < learners) return;

@@ -166,14 +166,13 @@ function settingsOf({ cluster, learners }: Identity, places: readonly Place[]): 
 function guarded(onLog: ClusterOptions['onLog'], onError: (error: Error) => void): Common['onLog'] {
   if (onLog === undefined) return undefined;
   let hasThrown = false;
+  const failed = (error: unknown): void => {
+    const text = `onLog has thrown, so lines of the log are lost; the cluster goes on: ${messageOf(error)}`;
+    if (!hasThrown) queueMicrotask(() => onError(new Error(text, { cause: error })));
+    hasThrown = true;
+  };
   return (line) => {
-    try {
-      onLog(line);
-    } catch (error) {
-      const text = `onLog has thrown, so lines of the log are lost; the cluster goes on: ${messageOf(error)}`;
-      if (!hasThrown) queueMicrotask(() => onError(new Error(text, { cause: error })));
-      hasThrown = true;
-    }
+    new Promise((resolve) => resolve(onLog(line))).catch(failed);
   };
 }
 

@@ -18,8 +18,8 @@ export interface ClusterOptions {
   readonly keepRevisions?: number | undefined;
   /** The path of a JavaScript module that exports your own state machines as `machines` (docs/state-machines.md). Default: none. */
   readonly machines?: string | undefined;
-  /** Gets the log of all members from level `info` up: one line of JSON each time, with its line break. If it throws, the line is lost, and `onError` hears of it once. Default: nothing is logged. */
-  readonly onLog?: ((line: string) => void) | undefined;
+  /** Gets the log of all members from level `info` up: one line of JSON each time, with its line break. If it throws, or returns a promise that rejects, the line is lost, and `onError` hears of it once. Default: nothing is logged. */
+  readonly onLog?: ((line: string) => unknown) | undefined;
   /**
    * Hears that a member has failed and is stopped, for example because its disk cannot be written. The other members and your process go
    * on. Default: a warning of the process (`process.emitWarning`).

@@ -1,6 +1,7 @@
 /** Folders that people name. */
-import { existsSync, mkdirSync, statSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, statSync } from 'node:fs';
 import { dirname, resolve } from 'node:path';
+import { isNoMatter } from '../base/no-matter.ts';
 
 /**
  * Makes a folder, after those above it that are missing, and returns what it made, uppermost first. Throws the error of the system. Node's
@@ -23,4 +24,9 @@ export function makeFolder(path: string, mode = 0o700): readonly string[] {
 
 function isFolder(path: string): boolean {
   return statSync(path, { throwIfNoEntry: false })?.isDirectory() === true;
+}
+
+/** Whether the folder of a member is there, and holds more than a lock and what systems leave in folders. Throws the errors of the system. */
+export function holdsData(folder: string): boolean {
+  return existsSync(folder) && readdirSync(folder).some((name) => !isNoMatter(name) && !name.startsWith('lock.'));
 }

@@ -167,7 +167,10 @@ describe('on disk', () => {
   test('an acceptor whose folder is lost is replaced at the next start, and a log function that throws stops nobody', async () => {
     const data = newFolder();
     const errors: Error[] = [];
-    const onLog = (): void => {
+    let lines = 0;
+    // It fails in both ways: at once, and as a function that writes in the background.
+    const onLog = (): unknown => {
+      if (lines++ % 2 === 0) return Promise.reject(new Error('the log is full'));
       throw new Error('the log is full');
     };
     const first = await start({ data, ...SMALL, onLog, onError: (error) => errors.push(error) });
@@ -200,9 +203,10 @@ describe('on disk', () => {
       ['learner-1'],
     ]) {
       for (const name of lost) renameSync(join(data, name), join(aside, name));
-      // An empty folder is as lost as a missing one.
-      mkdirSync(join(data, lost[0]!));
+      // A fresh volume is as lost as a missing folder.
+      mkdirSync(join(data, lost[0]!, 'lost+found'), { recursive: true });
       await expect(start({ data, ...SMALL })).rejects.toThrow(`has lost the data of ${lost.join(', ')}:`);
+      rmSync(join(data, lost[0]!), { recursive: true });
       for (const name of lost) renameSync(join(aside, name), join(data, name));
     }
     const later = await start({ data, ...SMALL });

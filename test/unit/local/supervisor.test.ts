@@ -1,10 +1,11 @@
 /** Goal: what a role outlives does not end its supervisor, which would take all roles with it. */
 import { EventEmitter } from 'node:events';
-import { mkdtempSync, rmSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { acceptorsIn } from '../../../deploy/local/acceptors.ts';
+import { claimFolder, hasLostAll } from '../../../deploy/local/folder.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
@@ -54,4 +55,19 @@ test('authorities that cannot be read are the reason why a role is not known to 
 
 test('a folder that cannot be listed is an error, not a folder without acceptors', async () => {
   await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'))).rejects.toMatchObject({ code: 'ENOENT' });
+});
+
+test('a cluster has lost all if members have run, and their folders hold nothing', () => {
+  const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
+  const folder = claimFolder(data, { acceptors: 3, proposers: 1, learners: 1 }, 7000);
+  const members = [memberOf('acceptor', 1, 7000, data)];
+  const seen = [hasLostAll(folder, members)];
+  writeFileSync(join(folder.logs, 'acceptor-1.log'), '');
+  mkdirSync(join(data, 'acceptor-1'));
+  for (const name of ['.DS_Store', 'roster']) {
+    writeFileSync(join(data, 'acceptor-1', name), '');
+    seen.push(hasLostAll(folder, members));
+  }
+  rmSync(data, { recursive: true });
+  expect(seen).toEqual([false, true, false]);
 });
