@@ -12,6 +12,7 @@ import type { Configuration } from '../../shared/paxos/membership/configuration.
 import { readFolder } from '../../shared/platform/disk.ts';
 import { DEFAULT_PORT_BASE, memberOf } from './layout.ts';
 import type { Member } from './layout.ts';
+import { shellText } from '../../shared/view/text.ts';
 
 export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [] };
 
@@ -63,7 +64,7 @@ export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, ad
   const { data, portBase, first, replaceAfter } = advice;
   const flags =
     (portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${String(portBase)}`) +
-    (data === 'data' ? '' : ` --data ${data}`);
+    (data === 'data' ? '' : ` --data ${shellText(data)}`);
   const command = (verb: string): string => `npx synodctl acceptor ${verb} ${String(id)}${flags}`;
   if (!isLost)
     return (

@@ -18,6 +18,7 @@ import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
+import { shellText } from '../../shared/view/text.ts';
 import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo } from './layout.ts';
 import type { Member, Shape } from './layout.ts';
 
@@ -149,7 +150,7 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   if (keptQuorum !== quorum)
     refuse(
       `is that of a cluster with the quorum system ${keptQuorum}, not ${quorum}: two systems in one cluster could choose two values. ` +
-        `Start it with --quorum ${keptQuorum} or choose another with --data. That is the first system: synodctl quorum set changes it while the cluster runs.`,
+        `Start it with --quorum ${shellText(keptQuorum)} or choose another with --data. That is the first system: synodctl quorum set changes it while the cluster runs.`,
     );
   return kept.cluster;
 }

@@ -18,6 +18,11 @@ export function showLine(line: string): string {
   return line.replaceAll(CONTROL, escaped);
 }
 
+/** One word of a command that people paste into a shell: as it is, or in quotes within which the shell runs and expands nothing. */
+export function shellText(word: string): string {
+  return /^(?!=)[\w.,:=+/@%-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
+}
+
 function escaped(character: string): string {
   return `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`;
 }

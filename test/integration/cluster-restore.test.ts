@@ -421,7 +421,7 @@ describe('a restore', () => {
     const file = join(source, 'data.mdb');
     writeFileSync(file, readFileSync(file, 'latin1').replaceAll('"last":2', '"last":3'), 'latin1');
     expect((await restore([source, '--dry-run'])).out).toContain(`DAMAGED: ${list}`);
-    expect((await restore(whole())).err).toContain(`leave this log out: --without "${list}"`);
+    expect((await restore(whole())).err).toContain(`leave this log out: --without ${list}`);
   });
 
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {
@@ -457,7 +457,7 @@ describe('a restore', () => {
     });
     expect(await restore(whole())).toMatchObject({
       code: 1,
-      err: expect.stringContaining('--without "orders"') as unknown,
+      err: expect.stringContaining('--without orders') as unknown,
     });
     expect(await restore([...whole(), '--without', 'orders'])).toMatchObject({ code: 0 });
     const store = await readLearnerStore(join(into, 'learner-2'));

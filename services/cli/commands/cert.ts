@@ -22,7 +22,7 @@ import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { ROLES } from '../../../shared/client/local-ports.ts';
 import { table } from '../../../shared/view/table.ts';
-import { showLine } from '../../../shared/view/text.ts';
+import { shellText, showLine } from '../../../shared/view/text.ts';
 
 export interface CertOptions {
   readonly dir?: string;
@@ -164,10 +164,6 @@ function nextSteps(dir: string, names: readonly string[]): string[] {
     `${fileOf(dir, AUTHORITY, 'key')} signs certificates for the whole cluster. Members do not need it: keep it`,
     'away from them, in a safe place. synodctl cert issue needs it to renew certificates.',
   ].map(showLine);
-}
-
-function shellText(path: string): string {
-  return /^[\w./:@%+,-]+$/.test(path) ? path : `'${path.replaceAll("'", `'\\''`)}'`;
 }
 
 /** Shows the certificates of files. Exit code 1 if there is a warning about one. */

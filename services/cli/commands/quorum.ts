@@ -18,7 +18,7 @@ import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { legalSystems } from '../../../shared/view/configuration/operator.ts';
 import { table } from '../../../shared/view/table.ts';
-import { showLine } from '../../../shared/view/text.ts';
+import { shellText, showLine } from '../../../shared/view/text.ts';
 
 export interface QuorumOptions {
   readonly acceptors?: string;
@@ -193,6 +193,6 @@ function showOne(asked: string, ids: readonly number[], json: boolean, io: Io): 
   });
   for (const line of table(['', 'acceptors', 'survives', 'quorums', 'such as'], lines)) io.out(line);
   io.out('');
-  for (const line of isSixByMajority(row) ? SIX : [`Give every role: --quorum ${row.system}`]) io.out(line);
+  for (const line of isSixByMajority(row) ? SIX : [`Give every role: --quorum ${shellText(row.system)}`]) io.out(line);
   return EXIT.ok;
 }

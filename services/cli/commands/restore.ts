@@ -19,7 +19,7 @@ import { openSource } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
 import { isLocal, writeCluster } from '../restore/write.ts';
 import { table } from '../../../shared/view/table.ts';
-import { showName } from '../../../shared/view/text.ts';
+import { shellText, showName } from '../../../shared/view/text.ts';
 
 /** Logs that are listed for a person; `--json` lists all. */
 const LOGS_SHOWN = 40;
@@ -89,7 +89,7 @@ function refuseUnlisted(source: Source): void {
   const last = lastListed(source);
   const unlisted = [...source.ends.keys()].filter((log) => (storeNumber(log) ?? 0) > last);
   if (unlisted.length === 0) return;
-  const flags = unlisted.map((log) => `--without ${log}`).join(' ');
+  const flags = unlisted.map((log) => `--without ${shellText(log)}`).join(' ');
   const cause = source.ends.has(STORES_LOG)
     ? `log "${STORES_LOG}" ends here before the stores above number ${String(last)} were created, so their keys`
     : `without log "${STORES_LOG}", the keys of all stores but the default one`;
@@ -165,10 +165,10 @@ function next(plan: Plan, learner: number): string[] {
   const learners = learner > USUAL.learner ? ` --learners ${String(learner)}` : '';
   const start = isLocal(plan)
     ? [
-        `${START_WITH} --data ${into} --acceptors ${String(acceptors.length)}${learners}${quorum === 'majority' ? '' : ` --quorum ${quorum}`}`,
+        `${START_WITH} --data ${shellText(into)} --acceptors ${String(acceptors.length)}${learners}${quorum === 'majority' ? '' : ` --quorum ${shellText(quorum)}`}`,
       ]
     : [
-        `start each acceptor and learner ${String(learner)} with --cluster ${cluster}, --quorum ${quorum} and its folder here`,
+        `start each acceptor and learner ${String(learner)} with --cluster ${shellText(cluster)}, --quorum ${shellText(quorum)} and its folder here`,
       ];
   return [
     `${into} holds the data of cluster ${cluster}: acceptors ${acceptors.join(', ')} and learner ${String(learner)}.`,
@@ -177,7 +177,7 @@ function next(plan: Plan, learner: number): string[] {
     'take everything from this one: it is the only copy until they have.',
     isLocal(plan)
       ? 'If the old cluster used TLS, add --tls, and give clients the new certificates: the old ones name the old cluster.'
-      : `If the old cluster used TLS, all members and clients need new certificates: synodctl cert init --cluster ${cluster}`,
+      : `If the old cluster used TLS, all members and clients need new certificates: synodctl cert init --cluster ${shellText(cluster)}`,
   ];
 }
 

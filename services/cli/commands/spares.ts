@@ -4,6 +4,7 @@ import type { Context } from '../context.ts';
 import type { EndpointOptions } from '../../../shared/view/endpoints.ts';
 import { DEFAULT_PORT_BASE, START } from '../../../shared/client/local-ports.ts';
 import type { Member } from '../../../shared/view/member.ts';
+import { shellText } from '../../../shared/view/text.ts';
 
 /** For its row. `--json` has the acceptor's own words, with the ids of the disks. */
 export function spareNote({ spare }: Member): string {
@@ -26,8 +27,8 @@ export function spareAdvice(
   const command = [
     isLocal && 'npx',
     `synodctl acceptor ${spare === 'lost' ? 'replace' : 'add'} ${String(id)}`,
-    spare !== 'lost' && !isLocal && !isByName && `--address ${place.address}`,
-    options.endpoints !== undefined && `--endpoints ${options.endpoints}`,
+    spare !== 'lost' && !isLocal && !isByName && `--address ${shellText(place.address)}`,
+    options.endpoints !== undefined && `--endpoints ${shellText(options.endpoints)}`,
     isLocal && (portBase !== DEFAULT_PORT_BASE || options.portBase !== undefined) && `--port-base ${String(portBase)}`,
     needsData && '--data FOLDER',
   ].filter((part) => part !== false);

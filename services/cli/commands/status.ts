@@ -13,7 +13,7 @@ import type { CommonOptions, Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { Sheet } from '../sheet.ts';
 import type { Row } from '../sheet.ts';
-import { ageText, bytesText, showLine, showName } from '../../../shared/view/text.ts';
+import { ageText, bytesText, shellText, showLine, showName } from '../../../shared/view/text.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
@@ -326,7 +326,7 @@ function notesOf(said: Said, all: boolean): string[] {
       return [
         names.length === 0
           ? ''
-          : `STOPPED here: ${names.join(', ')}${more} (synodctl status --log ${names[0] ?? ''} says why)`,
+          : `STOPPED here: ${names.join(', ')}${more} (synodctl status --log ${showLine(shellText(stopped[0]?.log ?? ''))} says why)`,
         subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
         ...unheard,
       ];

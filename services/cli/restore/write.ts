@@ -36,6 +36,7 @@ import { foldersOf, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
 import { endsAfterSkipping, skipRevisions } from './revisions.ts';
 import type { Source } from './source.ts';
+import { shellText } from '../../../shared/view/text.ts';
 
 /** What a supervisor of a local cluster can start: ids from 1 on, and a cluster's id as it draws them. */
 const LOCAL_ID = /^[0-9a-f]{32}$/;
@@ -109,7 +110,7 @@ async function writeLearner(
       try {
         await copyLog(source, store, log, end);
       } catch (error) {
-        const way = `Restore from another learner, or leave this log out: --without ${JSON.stringify(log)}`;
+        const way = `Restore from another learner, or leave this log out: --without ${shellText(log)}`;
         throw new SynodError(
           'DATA_LOSS',
           `log "${log}" cannot be restored: ${messageOf(error)}. ${way}`,

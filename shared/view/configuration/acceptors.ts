@@ -22,6 +22,7 @@ import { ConfigurationServiceService as Service } from '../../wire/gen/synod/v1/
 import { believed } from '../believed.ts';
 import { isLastChange, isSettling, progressOf } from './progress.ts';
 import type { Progress, View } from './progress.ts';
+import { shellText } from '../text.ts';
 
 export type { Wish } from '../../node/configurations/plan.ts';
 
@@ -208,7 +209,7 @@ export class Acceptors {
       'UNAVAILABLE',
       addresses.length === 0
         ? `no member of configuration ${String(number)} answers: ${endpoints}`
-        : `no member of configuration ${String(number)} answers at the given addresses, and the secret is sent to no others. If these are your acceptors, give --endpoints ${endpoints}`,
+        : `no member of configuration ${String(number)} answers at the given addresses, and the secret is sent to no others. If these are your acceptors, give --endpoints ${shellText(endpoints)}`,
     );
   }
 

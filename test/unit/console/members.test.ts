@@ -2,7 +2,7 @@
 import { expect, test } from '@jest/globals';
 import type { Trouble } from '../../../services/console/api/overview.ts';
 import { expiryOf } from '../../../services/console/server/members/certificates.ts';
-import { previewOf, quoted } from '../../../services/console/server/members/change.ts';
+import { previewOf } from '../../../services/console/server/members/change.ts';
 import { moveOf } from '../../../services/console/server/members/move.ts';
 import { memberIn, pictureOf, standingOf } from '../../../services/console/server/members/picture.ts';
 import type { Look } from '../../../services/console/server/members/picture.ts';
@@ -19,6 +19,7 @@ import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { Leading, ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { shellText } from '../../../shared/view/text.ts';
 
 function standing(setting: string, size: number, out: number[] = [], full: number[] = []): Standing {
   const ids = Array.from({ length: size }, (_, at) => at + 1);
@@ -245,5 +246,5 @@ test('a certificate warns in its last 14 days', () => {
 });
 
 test('the name of a log cannot break out of the command that is shown', () => {
-  expect(quoted("a'; rm $x")).toBe(String.raw`'a'\''; rm $x'`);
+  expect(shellText("a'; rm $x")).toBe(String.raw`'a'\''; rm $x'`);
 });

@@ -23,6 +23,7 @@ import type { Told } from '../../api/protocol.ts';
 import { text } from '../route.ts';
 import type { Setting } from '../route.ts';
 import { verdict } from './quorums.ts';
+import { shellText } from '../../../../shared/view/text.ts';
 
 /** For a whole change, which may have to wait for the one before. */
 const CHANGE_MS = 120_000;
@@ -79,11 +80,6 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
   };
 }
 
-/** As a shell takes it. */
-export function quoted(word: string): string {
-  return /^[\w.,:=+/-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
-}
-
 function secretIn(reach: Reach, { env }: Setting): Secret | undefined {
   return secretOf({}, { ...reach, io: { env } });
 }
@@ -120,8 +116,8 @@ function wishOf({ verb, id = 0, address, quorum }: ChangeWish): Wish {
 }
 
 function commandOf({ verb, id = 0, address, quorum }: ChangeWish): string {
-  if (verb === 'quorum') return `synodctl quorum set ${quoted(quorum ?? '')}`;
-  const flag = (name: string, value?: string): string => (value === undefined ? '' : ` --${name} ${quoted(value)}`);
+  if (verb === 'quorum') return `synodctl quorum set ${shellText(quorum ?? '')}`;
+  const flag = (name: string, value?: string): string => (value === undefined ? '' : ` --${name} ${shellText(value)}`);
   return `synodctl acceptor ${verb} ${id}${flag('address', address)}${flag('quorum', quorum)}`;
 }
 
