@@ -252,7 +252,7 @@ export class StoreNode {
     });
     if (done !== undefined) return done.value;
     return this.#snapshots.run(caller, () =>
-      snapshotsOf(learner.store).run(this.log, () => this.#readSnapshot(work, caller, sharing)),
+      snapshotsOf(learner.store).run(caller, () => this.#readSnapshot(work, caller, sharing)),
     );
   }
 

@@ -58,7 +58,10 @@ test('however many long reads there are, few have a snapshot at a time, and all 
   node.stop();
 });
 
-test('long reads of many stores together have fewer snapshots than LMDB has readers', async () => {
+test.each([
+  ['have fewer snapshots than LMDB has readers', 10, 64],
+  ['leave half of these to others if they are of one caller', 1, 32],
+])('long reads of many stores together %s', async (_, callers, expected) => {
   const learner = await new StoreLog(realClock).join(1);
   let open = 0;
   let most = 0;
@@ -78,8 +81,8 @@ test('long reads of many stores together have fewer snapshots than LMDB has read
   function* work(): Generator<void, void> {
     for (let step = 0; step < 10; step++) yield;
   }
-  await Promise.all(nodes.flatMap((node) => Array.from({ length: 20 }, () => node.read(true, 1_000, work))));
-  expect([open, most]).toEqual([0, 64]);
+  await Promise.all(nodes.flatMap((node) => Array.from({ length: 20 }, (_, i) => node.read(true, 1_000, work, String(i % callers)))));
+  expect([open, most]).toEqual([0, expected]);
 });
 
 test('whoever asks for many long reads does not keep others waiting for theirs', async () => {
