@@ -259,6 +259,8 @@ class LearnerProcess implements RunningLearner {
   }
 
   async stop(graceMs: number): Promise<void> {
+    const { clock } = this.#host;
+    const savesAt = clock.now() + graceMs - STORE_MS;
     await this.#host.stop({
       callsMs: Math.max(0, graceMs - STORE_MS),
       close: async () => {
@@ -269,8 +271,8 @@ class LearnerProcess implements RunningLearner {
         this.#peers.close();
         this.#finishing.close();
         this.#client.close();
-        // What waits for space on a full disk is learned again by the next start.
-        if (this.#data.full === undefined) await this.#node.stop();
+        // What waits for space on a full disk, or is not applied in time, is learned again by the next start.
+        if (this.#data.full === undefined) await this.#node.stop(savesAt - clock.now());
       },
     });
     await this.#data.close();

@@ -103,8 +103,11 @@ export class Lifecycle {
     this.#stoppingSince = performance.now();
     this.#log.info({ reason, graceMs: this.#graceMs }, 'stopping');
     const end = performance.now() + this.#graceMs;
-    for (const step of this.#steps) await this.#run(step, Math.max(0, end - performance.now()));
-    this.#log.info({ code }, 'stopped');
+    const unfinished: string[] = [];
+    for (const step of this.#steps)
+      if (!(await this.#run(step, Math.max(0, end - performance.now())))) unfinished.push(step.name);
+    if (unfinished.length === 0) this.#log.info({ code }, 'stopped');
+    else this.#log.warn({ code, unfinished }, 'ending before the stop is complete: the rest is left as after kill -9');
     this.#exit(code);
   }
 
@@ -140,13 +143,15 @@ export class Lifecycle {
     this.#log.error({ error: error.message }, 'no connection can be taken: too many files and connections are open');
   }
 
-  async #run(step: Step, ms: number): Promise<void> {
+  /** Whether the step has ended in time, and without an error. */
+  async #run(step: Step, ms: number): Promise<boolean> {
     try {
-      if (!(await within(realClock, ms, Promise.resolve(step.run()))))
-        this.#log.warn({ step: step.name }, 'a step of the stop did not end within stop.grace');
+      if (await within(realClock, ms, Promise.resolve(step.run()))) return true;
+      this.#log.warn({ step: step.name }, 'a step of the stop did not end within stop.grace');
     } catch (error) {
       this.#log.error({ step: step.name, error: messageOf(error) }, 'a step of the stop failed');
     }
+    return false;
   }
 
   /** A supervisor holds the other end of standard input: when it is gone, however it went, so are its processes. */

@@ -272,10 +272,12 @@ export class Applier {
     });
   }
 
-  /** Stops handling events. Resolves when everything that was learned is applied. */
-  async stop(): Promise<void> {
+  /** Stops handling events. Resolves when everything that was learned is applied, or after `msMax`: a command may never end. */
+  async stop(msMax = Infinity): Promise<void> {
+    const { clock } = this.#options;
+    const end = clock.now() + msMax;
     this.#inbox.stop();
-    await this.#until(() => this.#work.size === 0);
+    await this.#until(() => this.#work.size === 0 || clock.now() >= end);
     this.#isStopped = true;
   }
 

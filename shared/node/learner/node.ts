@@ -397,10 +397,10 @@ export class LearnerNode {
     this.#copying.stop();
   }
 
-  /** Stops learning. Resolves when everything that was learned is applied. Closing the store saves it. */
-  async stop(): Promise<void> {
+  /** Stops learning. Resolves when everything that was learned is applied, or after `msMax`. Closing the store saves it. */
+  async stop(msMax = Infinity): Promise<void> {
     this.silence();
-    await this.applier.stop();
+    await this.applier.stop(msMax);
   }
 
   /** R9, R11: a fault in one log stops only that log at this learner. */

@@ -375,3 +375,21 @@ test('the commands that end logs are still learned when values that cannot be sa
   }
   expect([applier.isFull, applier.dropped, [...fetched]]).toEqual([true, 2, [RETENTION_LOG]]);
 });
+
+test('a stop gives up a command that does not end, and what was applied before it is saved', async () => {
+  const machine: StateMachine = {
+    ...counters(1),
+    *apply(command) {
+      while (command.length > 2) yield;
+      return new Uint8Array(0);
+    },
+  };
+  const { applier, store, run } = await rigOf(100, 1e9, machine);
+  applier.post(chosen('slow', [{}, { never: 'ends' }]));
+  run(10);
+  const stopped = applier.stop(1_000).then(() => 'stopped');
+  run(100);
+  expect(await Promise.race([stopped, new Promise(setImmediate)])).toBe('stopped');
+  await store.close();
+  expect([store.progress('slow')?.next, store.unsavedBytes]).toEqual([2, 0]);
+});

@@ -49,6 +49,8 @@ describe('a process', () => {
     await until(() => codes.length > 0);
     expect(last).toBe(true);
     expect(lines).toContain('a step of the stop did not end within stop.grace');
+    expect(lines).not.toContain('stopped');
+    expect(lines.at(-1)).toMatch(/^ending before the stop is complete/);
     expect(codes).toEqual([0]);
   });
 
