@@ -22,13 +22,13 @@ export function stoppedUnseen(rows: readonly LogRow[], members: readonly Member[
   return `${STOPPED}: ${showName(first)}${more}, not shown here; see --all, --limit or --log`;
 }
 
-/** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these. */
+/** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these, and nothing is said of those. */
 export function logsSummary(rows: readonly LogRow[], isCut = false): string {
   const all = `${countText(rows.length, 'log')}${isCut ? ' shown' : ''}`;
   const stopped = rows.filter(({ notes }) => notes.some((note) => note.startsWith(STOPPED)));
   const [first] = stopped;
   if (first === undefined)
-    return `${all}: ${String(rows.filter(({ state }) => state === 'led').length)} with a leader, none stopped`;
+    return `${all}: ${String(rows.filter(({ state }) => state === 'led').length)} with a leader, none ${isCut ? 'of these ' : ''}stopped`;
   const more = stopped.length > 1 ? ' and others' : '';
   return `${STOPPED}: ${String(stopped.length)} of ${all} (${showName(first.log)}${more}); the notes say why`;
 }

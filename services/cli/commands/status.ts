@@ -100,13 +100,13 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
   const rows = logRows(members).slice(0, logsMax);
   const isCut = rows.length === logsMax;
+  const unseen = stoppedUnseen(rows, members);
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
   else {
     const sheet = new Sheet(context.io);
     // Logs still show their leaders while nothing can be chosen.
     const { canDecide, summary } = decidingOf(members, context.endpoints.notFound);
     if (canDecide === false) sheet.say(summary);
-    const unseen = stoppedUnseen(rows, members);
     if (unseen !== undefined) sheet.say(unseen);
     else if (rows.length === 0) sheet.say(noLogs(undefined));
     if (rows.length > 0) {
@@ -115,7 +115,8 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
       printLogs(sheet, rows);
     }
   }
-  if (isCut && !context.json) context.io.err(`… the first ${String(logsMax)}; more with --limit N`);
+  if (unseen !== undefined && context.json) context.io.err(unseen);
+  if (isCut) context.io.err(`… the first ${String(logsMax)}; more with --limit N`);
   for (const { place, said, spare } of members)
     if (typeof said === 'string' && spare === undefined)
       context.io.err(showLine(`without ${place.role} ${String(place.id)}: ${said}`));
@@ -184,9 +185,11 @@ function memberRow({ place, id, said, absent }: Member, all: boolean): MemberRow
           ? said.status.storeBytes
           : null,
     bytesMax: said.role === 'acceptor' ? (said.status.journal?.bytesMax ?? null) : null,
-    notes: [...missing, ...faultNotes(process), ...notesOf(said, all)].filter(
-      (note, at, every) => note !== '' && every.indexOf(note) === at,
-    ),
+    notes: [
+      ...missing.filter((why) => !repeatsSilence(said, why)),
+      ...faultNotes(process),
+      ...notesOf(said, all),
+    ].filter((note, at, every) => note !== '' && every.indexOf(note) === at),
   };
 }
 
@@ -287,6 +290,12 @@ function faultNotes(process: Process | undefined): string[] {
 
 function isSilent(said: Said): boolean {
   return said.role === 'acceptor' && !said.status.speaks;
+}
+
+/** A check of readiness, `NAME: WHY` and perhaps cut short, that gives the same reason as an acceptor gives for its silence. */
+function repeatsSilence(said: Said, check: string): boolean {
+  const why = check.replace(/^[\w-]+: |…$/g, '');
+  return said.role === 'acceptor' && said.status.silentBecause.startsWith(why);
 }
 
 function queuesOf(said: Said): { name: string; length: number; limit: number }[] {

@@ -29,6 +29,7 @@ import { openFolder } from '../../../shared/platform/disk.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
 import { VERSION } from '../../../shared/platform/version.ts';
+import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../client/fakes.ts';
@@ -648,6 +649,14 @@ describe('operating', () => {
     const acceptor = await fakeAcceptor('', { bytes, hasRoom: false });
     cleanups.push(acceptor.stop);
     expect((await synodctl(['status', '--endpoints', `acceptor=${acceptor.address}`])).out.join()).toContain(why);
+  });
+
+  test('status says once why an acceptor is silent, and still what else is not ready', async () => {
+    const process = Process.fromPartial({ notReady: ['disk: a sync hangs', 'event-loop: 900 ms late'] });
+    const acceptor = await fakeAcceptor('', undefined, { process, speaks: false, silentBecause: 'a sync hangs' });
+    cleanups.push(acceptor.stop);
+    const { out } = await synodctl(['status', '--json', '--endpoints', `acceptor=${acceptor.address}`]);
+    expect(JSON.parse(out.join())).toMatchObject({ members: [{ notes: ['event-loop: 900 ms late', 'a sync hangs'] }] });
   });
 
   test('status says who is down, and works as long as anybody answers', async () => {

@@ -362,6 +362,7 @@ function told(sequence: number): Progress[] {
 export async function fakeAcceptor(
   keptBecause: string,
   room: { readonly bytes: number; readonly hasRoom: boolean } = { bytes: 1, hasRoom: true },
+  more: Partial<AcceptorServiceStatusResponse> = {},
 ): Promise<Fake> {
   const server = new Server();
   const { status, logs } = AcceptorServiceService;
@@ -371,7 +372,7 @@ export async function fakeAcceptor(
     {
       status: (_call: unknown, answer: sendUnaryData<AcceptorServiceStatusResponse>) => {
         const said = { process: undefined, introduction: undefined, speaks: true, silentBecause: '', journal, logs: 0 };
-        answer(null, { ...said, queues: [], links: [], header: undefined, activity: undefined });
+        answer(null, { ...said, queues: [], links: [], header: undefined, activity: undefined, ...more });
       },
       logs: (_call: unknown, answer: sendUnaryData<AcceptorServiceLogsResponse>) => {
         answer(null, { logs: [], more: false, total: 0 });
