@@ -290,6 +290,16 @@ describe('what is held', () => {
     expect(await untilSaid('kv', ...args, '--ttl', '600')).toMatchObject({ code: 0, err: [] });
   });
 
+  test('Ctrl-C before the store has answered blames no other holder', async () => {
+    const abort = new AbortController();
+    store.served.change = () => {
+      abort.abort();
+      return Promise.reject(new SynodError('UNAVAILABLE', 'no leader'));
+    };
+    const { err } = await synodctl(['kv', 'lock', 'l'], { signal: abort.signal });
+    expect(err).toEqual([expect.stringContaining('interrupted while it waited for the lock l')]);
+  });
+
   test('a lock that somebody else has is waited for no longer than asked', async () => {
     const abort = new AbortController();
     // On a busy machine, the time may be over before it has its lease and waits.

@@ -34,7 +34,12 @@ export async function lock(
   context: StoreContext,
 ): Promise<number> {
   const { io, json } = context;
-  const wish = { name: requireKey(name), value: new Uint8Array(0), why: `somebody else holds the lock ${name}` };
+  const wish = {
+    name: requireKey(name),
+    value: new Uint8Array(0),
+    what: `the lock ${name}`,
+    why: `somebody else holds the lock ${name}`,
+  };
   return holding(wish, options, context, async ({ lease: held, key, revision }) => {
     const [program, ...args] = command;
     if (program !== undefined) {
@@ -76,16 +81,25 @@ export async function elect(
     return kv === undefined ? EXIT.refused : OK;
   }
   const value = readBytes(text, form);
-  const wish = { name: election, value, why: `somebody else leads ${name}` };
+  const wish = { name: election, value, what: `the lead of ${name}`, why: `somebody else leads ${name}` };
   return holding(wish, options, context, ({ lease, key }) => {
     say(key, value, ', until Ctrl-C');
     return untilEnd(lease, io);
   });
 }
 
-/** Waits for one's turn, and does something with it. `why`: what is said if it does not come. Ctrl-C waits until others may go on. */
+interface Wanted {
+  readonly name: Uint8Array;
+  readonly value: Uint8Array;
+  /** Said at Ctrl-C, which may come before any store has answered. */
+  readonly what: string;
+  /** Said if the time is over while somebody is ahead. */
+  readonly why: string;
+}
+
+/** Waits for one's turn, and does something with it. Ctrl-C waits until others may go on. */
 async function holding(
-  { name, value, why }: { readonly name: Uint8Array; readonly value: Uint8Array; readonly why: string },
+  { name, value, what, why }: Wanted,
   options: HoldOptions,
   { io, place }: StoreContext,
   run: (turn: Turn) => Promise<number>,
@@ -99,7 +113,7 @@ async function holding(
     return await withStore(place, async (client) => {
       const turn = await takeTurn(client, { name, value, ttl, taken }, limits).catch((error: unknown) => {
         // Not exit code 0: what follows in a script counts on being alone.
-        throw signal.aborted ? new PartialError(`interrupted: ${why}`, EXIT.interrupted) : error;
+        throw signal.aborted ? new PartialError(`interrupted while it waited for ${what}`, EXIT.interrupted) : error;
       });
       return run(turn).finally(() => turn.lease.release());
     });
