@@ -1,13 +1,28 @@
 /** Whether each acknowledged put took effect once: the version of a key counts its puts. */
+import { SynodError } from '../../shared/base/errors.ts';
 import { KVService, RangeRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { at, CALL } from './sides.ts';
+
+const TRIES = 20;
+
+/** A member gives a read up after some seconds, however patient its caller is. */
+async function read(address: string, request: RangeRequest): Promise<RangeResponse> {
+  for (let tries = 1; ; tries++)
+    try {
+      return await at(address, (store) => store.unary(KVService.range, request, CALL));
+    } catch (error) {
+      const mayPass = error instanceof SynodError && ['UNAVAILABLE', 'DEADLINE_EXCEEDED'].includes(error.code);
+      if (!mayPass || tries === TRIES) throw error;
+    }
+}
 
 /** How often each of the keys was put, by one linearizable read from the least to the greatest. 0 for a key that is not there. */
 export async function versionsAt(address: string, keys: readonly string[]): Promise<number[]> {
   const sorted = keys.toSorted();
   const range = { key: Buffer.from(sorted[0] ?? ''), rangeEnd: Buffer.from(`${sorted.at(-1) ?? ''}\0`) };
   const request = RangeRequest.fromPartial({ ...range, keysOnly: true });
-  const { kvs } = await at(address, (store) => store.unary(KVService.range, request, CALL));
+  const { kvs } = await read(address, request);
   const versions = new Map(kvs.map(({ key, version }) => [Buffer.from(key).toString(), Number(version)]));
   return keys.map((key) => versions.get(key) ?? 0);
 }

@@ -16,7 +16,7 @@ import { StoreClient } from '../../shared/client/store/client.ts';
 import { HeldLease } from '../../shared/client/store/held.ts';
 import { spanFor } from '../../shared/client/store/requests.ts';
 import { nextChange } from '../../shared/client/store/watching.ts';
-import { realRandom } from '../../shared/platform/clock.ts';
+import { realClock, realRandom } from '../../shared/platform/clock.ts';
 import { Connection } from '../../shared/platform/grpc/connection.ts';
 import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { ClusterService, KVService, WatchService } from '../../shared/wire/gen-store/etcd/rpc.ts';
@@ -237,15 +237,38 @@ test(
   LONG_MS,
 );
 
+/** A lease that outlasts any test. `renew` ends the wait for its first renewal, which is a third of its time. */
+async function renewedByHand(store: StoreClient): Promise<{ lease: HeldLease; renew: () => void }> {
+  const after = jest.spyOn(realClock, 'after');
+  try {
+    const lease = await HeldLease.take(store, 36_000);
+    const [, renew] = after.mock.calls.findLast(([ms]) => ms > 11_000_000 && ms <= 12_000_000)!;
+    return { lease, renew };
+  } finally {
+    after.mockRestore();
+  }
+}
+
+/** A lock with a lease of two seconds, or of more if this machine needs more to take it. */
+async function briefLock(synod: SynodClient, name: string, ttlMs = 2_000): ReturnType<SynodClient['lock']> {
+  try {
+    return await synod.lock(name, { ttlMs, timeoutMs: ttlMs });
+  } catch (error) {
+    if (ttlMs > LONG_MS / 4) throw error;
+    return briefLock(synod, name, 2 * ttlMs);
+  }
+}
+
 test(
   'a lease is renewed at another learner, and a holder that knows no other hears of its loss before the next one has the lock',
   async () => {
     const store = new StoreClient({ ...PATIENT, addresses: cluster.stores, tls: undefined, user: undefined });
     try {
-      const lease = await HeldLease.take(store, 30);
-      const stranded = await onlyLearner1().lock('c', { ttlMs: 2_000 });
+      const { lease, renew } = await renewedByHand(store);
+      const stranded = await briefLock(onlyLearner1(), 'c');
       await killBoth();
       const { endsAt } = lease;
+      renew();
       const successor = await client().lock('c', HOLD);
       expect(stranded.signal.reason).toMatchObject({ code: 'ABORTED' });
       expect(successor.token).toBeGreaterThan(stranded.token);

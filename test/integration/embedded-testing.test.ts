@@ -7,6 +7,7 @@ import type { SynodClient } from '../../shared/client/index.ts';
 import { renewOn } from '../../shared/client/store/client.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import { LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { untilKnown } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
 
 jest.setTimeout(180_000);
@@ -48,16 +49,16 @@ describe('kills', () => {
     expect(await cluster.leader('led', PATIENT)).not.toBe(killed);
 
     await cluster.restart();
-    await synod.store.put('led', 'before');
+    await untilKnown(() => synod.store.put('led', 'before'));
     const leader = await cluster.killLeader(undefined, PATIENT);
-    await synod.store.put('led', 'after');
+    await untilKnown(() => synod.store.put('led', 'after'));
     expect(await cluster.leader(undefined, PATIENT)).not.toBe(leader);
     await expect(cluster.leader('unused', { timeoutMs: 1 })).rejects.toThrow('no proposer has led the log "unused"');
   });
 
   test('one dead acceptor stops nothing, two stop everything, and all members come back with what they had', async () => {
     await cluster.kill('acceptor-1');
-    await synod.store.put('kept', 'yes');
+    await untilKnown(() => synod.store.put('kept', 'yes'));
     await cluster.kill('acceptor-2');
     expect(await isDecided('kills', BRIEF)).toBe(false);
     let complaint = '';
@@ -98,10 +99,10 @@ describe('the network', () => {
 describe('the virtual clock', () => {
   test('a lease lives for its time and ends within a quarter more, with a learner cut off and after a new leader', async () => {
     const [short, long] = [await synod.lease({ ttlMs: HOUR }), await synod.lease({ ttlMs: 24 * HOUR })];
-    await synod.store.put('short', 'here', { lease: short });
-    await synod.store.put('long', 'here', { lease: long });
+    await untilKnown(() => synod.store.put('short', 'here', { lease: short }));
+    await untilKnown(() => synod.store.put('long', 'here', { lease: long }));
     await cluster.killLeader(undefined, PATIENT);
-    await synod.store.put('led', 'again');
+    await untilKnown(() => synod.store.put('led', 'again'));
     await Promise.all([cluster.clock.advance(HOUR / 2), cluster.clock.advance(HOUR / 2 - 1)]);
     expect(await valueOf('short')).toBe('here');
 
@@ -125,7 +126,7 @@ describe('the virtual clock', () => {
 
   test('no renewal falls between the steps of an advance, at either learner', async () => {
     const lease = await unrenewed(cluster, HOUR / 1_000);
-    await synod.store.put('renewed', 'here', { lease });
+    await untilKnown(() => synod.store.put('renewed', 'here', { lease }));
     const connections = cluster.stores.map((address) => connect(address));
     const renew = (at: number): Promise<number[]> => renewOn(connections[at % 2]!, [BigInt(`0x${lease}`)], PATIENT);
     let [count, isOver] = [0, false];
@@ -155,7 +156,7 @@ describe('the virtual clock', () => {
     try {
       await expect(real.clock.advance(1)).rejects.toThrow("start it with startTestCluster({ clock: 'virtual' })");
       const virtualLease = await unrenewed(cluster, 2);
-      await synod.store.put('unrenewed', 'here', { lease: virtualLease });
+      await untilKnown(() => synod.store.put('unrenewed', 'here', { lease: virtualLease }));
       const control = real.connect(PATIENT);
       const lease = await unrenewed(real, 4);
       // On a slow machine the lease has ended before the put, which shows the same.

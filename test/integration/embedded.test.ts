@@ -19,6 +19,7 @@ import type { Cluster, ClusterOptions } from '../../services/embedded/index.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { connect } from '../../shared/client/index.ts';
 import { defaultPlaces } from '../../shared/client/places.ts';
+import { untilKnown } from '../support/refusal.ts';
 import { ROOT } from '../tidy/source.ts';
 
 jest.setTimeout(180_000);
@@ -60,7 +61,7 @@ describe('in memory', () => {
   test('two clusters run at once, share nothing, and are found by their endpoints', async () => {
     const lines: string[] = [];
     const [one, other] = await Promise.all([start(SMALL), start({ ...SMALL, onLog: (line) => lines.push(line) })]);
-    await one.connect(PATIENT).store.put('colour', 'blue');
+    await untilKnown(() => one.connect(PATIENT).store.put('colour', 'blue'));
     expect(await other.connect(PATIENT).store.get('colour')).toBeUndefined();
     expect(lines.map((line) => JSON.parse(line) as unknown)).toContainEqual(
       expect.objectContaining({ role: 'acceptor', id: 3, msg: 'the acceptor serves' }),
@@ -95,7 +96,8 @@ describe('in memory', () => {
       own('synod/embedded');
       own('synod/testing').startTestCluster().then(async (cluster) => {
         const synod = cluster.connect({ timeoutMs: 60000 });
-        await synod.store.put('colour', 'blue');
+        const put = () => synod.store.put('colour', 'blue').catch((error) => (error.outcome === 'unknown' ? put() : Promise.reject(error)));
+        await put();
         // Calls of members that cannot end are in progress at the close.
         await cluster.delay(['acceptor-1', 'learner-2'], 60000);
         await cluster.partition(['acceptor-2']);
@@ -137,7 +139,7 @@ describe('on disk', () => {
     const data = join(newFolder(), 'not', 'there');
     const first = await start({ data, acceptors: 4, proposers: 1 });
     const before = first.connect(PATIENT);
-    await before.store.put('colour', 'blue');
+    await untilKnown(() => before.store.put('colour', 'blue'));
     await before.propose('orders', 'tea');
     await before.lock('printer', { ttlMs: 3_600_000 });
     await expect(startCluster({ data })).rejects.toThrow(`uses the data folder ${data}`);
@@ -174,14 +176,14 @@ describe('on disk', () => {
       throw new Error('the log is full');
     };
     const first = await start({ data, ...SMALL, onLog, onError: (error) => errors.push(error) });
-    await first.connect(PATIENT).store.put('colour', 'blue');
+    await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
     await first.close();
     expect(errors.map(({ message }) => message)).toEqual([expect.stringMatching(/^onLog has thrown.*the log is full/)]);
     for (const lost of ['acceptor-3', 'acceptor-1']) {
       rmSync(join(data, lost), { recursive: true });
       const later = await start({ data, ...SMALL });
       const synod = later.connect(PATIENT);
-      await synod.store.put(lost, '');
+      await untilKnown(() => synod.store.put(lost, ''));
       expect((await synod.store.get('colour'))?.text).toBe('blue');
       await later.close();
     }
@@ -195,7 +197,7 @@ describe('on disk', () => {
     for (const name of readdirSync(data).filter((each) => /-\d$/.test(each)))
       rmSync(join(data, name), { recursive: true });
     const first = await start({ data, ...SMALL });
-    await first.connect(PATIENT).store.put('colour', 'blue');
+    await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
     await first.close();
     for (const lost of [
       ['acceptor-1', 'acceptor-2', 'acceptor-3', 'learner-1'],

@@ -14,7 +14,7 @@ import type {
   ProposeStreamResponse,
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { CLIENT, TestCluster } from '../support/proposer.ts';
-import { cutShort, refusal } from '../support/refusal.ts';
+import { cutShort, refusal, refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
 
 const BASIC = 1;
@@ -313,7 +313,9 @@ describe('leadership', () => {
     await cluster.stopAcceptor(2);
     await until(() => cluster.proposers.get(1)?.links.acceptors.troubles().length === 2);
     const request = { header: undefined, log: 'nosuch', to: 1 };
-    const error = await failure(cluster.client(1).unary(Service.moveLeader, request, { timeoutMs: 5_000 }));
+    const error = await refusalSaying(/too few acceptors answer/, (timeoutMs) =>
+      cluster.client(1).unary(Service.moveLeader, request, { timeoutMs }),
+    );
     expect(error).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
   });
 

@@ -42,6 +42,19 @@ export async function refusalSaying(words: RegExp, ask: (timeoutMs: number) => P
   }
 }
 
+/**
+ * Repeats a call that may take effect twice, while its outcome is unknown: a learner gives a command up after some seconds, however
+ * patient its client is.
+ */
+export async function untilKnown<T>(ask: () => Promise<T>): Promise<T> {
+  for (let tries = 1; ; tries++)
+    try {
+      return await ask();
+    } catch (error) {
+      if ((error as Partial<SynodError>).outcome !== 'unknown' || tries === TRIES) throw error;
+    }
+}
+
 function rejection(call: Promise<unknown>): Promise<SynodError> {
   return call.then(
     (value) => {

@@ -5,7 +5,7 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { ByteReader, ByteWriter } from '../../../shared/machine/bytes.ts';
 import { counters } from '../../../shared/machine/counters.ts';
@@ -386,18 +386,21 @@ test('changes have the order of their keys, whenever somebody asks for it', () =
   }
 });
 
-test('changes that are put and read by turns take little longer than others, and whoever reads has the earlier ones', () => {
+test('changes that are put and read by turns are not all put in order each time, and whoever reads has the earlier ones', () => {
   const changes = new Changes();
-  const key = (i: number): Buffer => Buffer.from(String((i * 7_919) % 40_000).padStart(5, '0'));
-  const began = process.cpuUsage();
+  const key = (i: number): Buffer => Buffer.from(String((i * 7_919) % 4_000).padStart(5, '0'));
+  const sort = jest.spyOn(Array.prototype, 'sort');
   let found = 0;
-  for (let i = 0; i < 40_000; i++) {
+  for (let i = 0; i < 4_000; i++) {
     changes.put(key(i), Buffer.from('first'));
     found += changes.within(key(i), Buffer.concat([key(i), Buffer.of(0)])).length;
   }
-  expect(found).toBe(40_000);
-  // If each time all of them were put in order, it would be more than five seconds. Other work on the machine does not count.
-  expect(process.cpuUsage(began).user).toBeLessThan(2_000_000);
+  const sorted = sort.mock.contexts.reduce((sum: number, list) => sum + (list as unknown[]).length, 0);
+  sort.mockRestore();
+  expect(found).toBe(4_000);
+  // If each time all of them were put in order, it would be 2,000 for each change.
+  expect(sorted / found).toBeGreaterThanOrEqual(1);
+  expect(sorted / found).toBeLessThan(50);
   const values = [];
   for (const { key: name, value } of changes.over([], key(0), Buffer.from('00003'))) {
     values.push(`${name.toString()} ${value.toString()}`);

@@ -608,17 +608,26 @@ describe('a transaction that would harm others', () => {
     }
   });
 
-  test('with long keys that differ in their last letters only is checked as fast as any other', () => {
-    const wide = 'k'.repeat(15_000);
-    const list = (from: number): RequestOp[] =>
-      Array.from({ length: 100 }, (_, at) => putOp(`${wide}${String(from + at).padStart(4, '0')}`, ''));
-    const lists = Array.from({ length: 9 }, (_, at) => txnOp({ success: list(at * 100) }));
-    const began = process.cpuUsage();
+  test('with long keys that differ in their last letters only is checked without comparing each with each', () => {
+    const wide = 'k'.repeat(200);
+    let reads = 0;
+    const counted = (at: number): RequestOp => {
+      const key = new Proxy(utf8(`${wide}${String(at).padStart(4, '0')}`), {
+        get(bytes, property): unknown {
+          reads++;
+          return Reflect.get(bytes, property);
+        },
+      });
+      return { request: { $case: 'requestPut', value: PutRequest.fromPartial({ key }) } };
+    };
+    const list = (from: number): RequestOp[] => Array.from({ length: 10 }, (_, at) => counted(from + at));
+    const lists = Array.from({ length: 9 }, (_, at) => txnOp({ success: list(at * 10) }));
     checkTxn(TxnRequest.fromPartial({ success: lists }), 128);
-    // Each with each and byte by byte, it would be more than ten seconds. Other work on the machine does not count.
-    expect(process.cpuUsage(began).user).toBeLessThan(2_000_000);
+    // Each with each and byte by byte, every byte would be read 89 times.
+    expect(reads / (90 * wide.length)).toBeGreaterThanOrEqual(1);
+    expect(reads / (90 * wide.length)).toBeLessThan(5);
     expect(() => {
-      checkTxn(TxnRequest.fromPartial({ success: [...lists, putOp(`${wide}0899`, '')] }), 128);
+      checkTxn(TxnRequest.fromPartial({ success: [...lists, putOp(`${wide}0089`, '')] }), 128);
     }).toThrow('duplicate key');
   });
 });
