@@ -652,7 +652,10 @@ describe('operating', () => {
   });
 
   test('status says once why an acceptor is silent, and still what else is not ready', async () => {
-    const process = Process.fromPartial({ notReady: ['disk: a sync hangs', 'event-loop: 900 ms late'] });
+    const process = {
+      ...Process.decode(new Uint8Array(0)),
+      notReady: ['disk: a sync hangs', 'event-loop: 900 ms late'],
+    };
     const acceptor = await fakeAcceptor('', undefined, { process, speaks: false, silentBecause: 'a sync hangs' });
     cleanups.push(acceptor.stop);
     const { out } = await synodctl(['status', '--json', '--endpoints', `acceptor=${acceptor.address}`]);
