@@ -11,9 +11,6 @@ import { checkLog } from './broken-log.ts';
 import type { Promised } from './messages.ts';
 import { bitCount, type QuorumSystem } from './quorum/quorum.ts';
 
-/** A promise takes no further page once its values have so many bytes (R14). */
-export const PROMISE_BYTES_MAX = 32 * 1024 * 1024;
-
 interface Vote {
   readonly ballot: Ballot;
   readonly batch: Batch;
@@ -36,8 +33,6 @@ interface Report {
   readonly from: number;
   next: number;
   complete: boolean;
-  /** Of the values in `votes`. */
-  bytes: number;
   readonly votes: { readonly first: number; readonly vote: Vote }[];
 }
 
@@ -63,7 +58,6 @@ export class Phase1 {
   readonly #quorum: QuorumSystem;
   readonly #from: number;
   readonly #fromWatermark: boolean;
-  readonly #bytesMax: number;
   #to: number;
   readonly #reports = new Map<number, Report>();
   #complete = 0;
@@ -72,28 +66,20 @@ export class Phase1 {
   watermark = 0;
   floor = 0;
 
-  /** `from`, `fromWatermark` and `to` as in the Prepare. `bytesMax`: a promise with so many bytes of values is full. */
-  constructor(
-    ballot: Ballot,
-    quorum: QuorumSystem,
-    from: number,
-    fromWatermark: boolean,
-    to = Infinity,
-    bytesMax = PROMISE_BYTES_MAX,
-  ) {
+  /** `from`, `fromWatermark` and `to` as in the Prepare. */
+  constructor(ballot: Ballot, quorum: QuorumSystem, from: number, fromWatermark: boolean, to = Infinity) {
     this.ballot = ballot;
     this.#quorum = quorum;
     this.#from = from;
     this.#fromWatermark = fromWatermark;
     this.#to = to;
-    this.#bytesMax = bytesMax;
   }
 
-  /** Where the acceptor at this position must continue its report, undefined if it is complete or full. */
+  /** Where the acceptor at this position must continue its report, undefined if it is complete. */
   nextFrom(acceptor: number): number | undefined {
     const report = this.#reports.get(acceptor);
     if (report === undefined) return this.#from;
-    return report.complete || report.bytes >= this.#bytesMax ? undefined : report.next;
+    return report.complete ? undefined : report.next;
   }
 
   /** True before the first page of this acceptor: only that one may begin at the acceptor's own watermark. */
@@ -107,15 +93,14 @@ export class Phase1 {
     if (page.highest >= Math.max(page.watermark, page.floor) + LIMITS.slotsAheadMax) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
     const start = known?.next ?? (this.#fromWatermark ? Math.max(this.#from, page.watermark) : this.#from);
-    // A repeated page, or one for another question at this ballot, is not the next one. A full promise has no next one.
-    if (this.nextFrom(acceptor) === undefined || page.from !== Math.max(start, page.floor)) return { kind: 'ignored' };
-    const report = known ?? { from: page.from, next: page.from, complete: false, bytes: 0, votes: [] };
+    // A repeated page, or one for another question at this ballot, is not the next one.
+    if (known?.complete === true || page.from !== Math.max(start, page.floor)) return { kind: 'ignored' };
+    const report = known ?? { from: page.from, next: page.from, complete: false, votes: [] };
     // R14: no acceptor has more votes above its watermark, and nobody asks for so many below it.
     if (report.votes.length + page.votes.length > LIMITS.slotsAheadMax) return { kind: 'ignored' };
     for (const { first, ballot, batch } of page.votes) {
       if (compareBallots(ballot, this.ballot) > 0) return { kind: 'higher', ballot };
-      report.votes.push({ first, vote: { ballot, batch: batch.kept() } });
-      report.bytes += batch.bytes.length;
+      report.votes.push({ first, vote: { ballot, batch } });
     }
     this.#reports.set(acceptor, report);
     this.highest = Math.max(this.highest, page.highest);
@@ -133,27 +118,10 @@ export class Phase1 {
 
   /** Ends the question where this acceptor's report has got to, once that has so many bytes. Returns the end. */
   shorten(acceptor: number, bytesMax: number): number {
-    const { bytes = 0, next = this.#to } = this.#reports.get(acceptor) ?? {};
-    return bytes < bytesMax || next <= this.#from ? this.#to : this.#endAt(next);
-  }
-
-  /**
-   * Ends the question at the greatest slot up to which a phase-1 quorum of complete and full promises has reported, and returns that slot.
-   * Undefined while these are no quorum, and if the complete ones alone are.
-   */
-  shortenToFull(): number | undefined {
-    if (this.reached) return undefined;
-    const full = [...this.#reports].filter(([, { complete, bytes }]) => !complete && bytes >= this.#bytesMax);
-    let quorum = this.#complete;
-    for (const [position, { next }] of full.sort(([, a], [, b]) => b.next - a.next)) {
-      quorum |= 1 << position;
-      if (this.#quorum.isPhase1(quorum)) return this.#endAt(next);
-    }
-    return undefined;
-  }
-
-  #endAt(slot: number): number {
-    this.#to = Math.min(this.#to, slot);
+    const { votes = [], next = this.#to } = this.#reports.get(acceptor) ?? {};
+    const bytes = votes.reduce((sum, { vote }) => sum + vote.batch.bytes.length, 0);
+    if (bytes < bytesMax || next <= this.#from) return this.#to;
+    this.#to = Math.min(this.#to, next);
     for (const [position, report] of this.#reports) {
       report.complete ||= report.next >= this.#to;
       if (report.complete) this.#complete |= 1 << position;

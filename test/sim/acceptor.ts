@@ -207,7 +207,7 @@ export class SimAcceptor extends SimNode {
         segmentBytes,
         bytesMax: segments * segmentBytes,
         reserveBytes: 8 * segmentBytes,
-        machine: { holders: world.holders, trimMs: 300, pageBytes: world.setup.hasSmallPromises === true ? 60 : 800 },
+        machine: { holders: world.holders, trimMs: 300, pageBytes: 800 },
       },
       {
         newId: () => hex(this.prng, 32),

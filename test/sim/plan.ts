@@ -38,8 +38,6 @@ export interface Setup {
   readonly barely: boolean;
   /** A faulty proposer sends false watermarks. Leaders keep only the last values that they finished, and many of those get lost. */
   readonly isMisled?: boolean;
-  /** Candidates keep only one page of a promise, so what is open is chosen part by part. */
-  readonly hasSmallPromises?: boolean;
   /** Undefined: nobody uses the store. */
   readonly store: StoreSetup | undefined;
   /** Undefined: the first configuration stays. */
@@ -179,7 +177,6 @@ function drawPlain(seed: number): Plan {
     ...drawSetup(prng),
     // A gap is filled only while all acceptors run (R10).
     ...(misled.chance(0.15) ? { isMisled: true as const, barely: false } : {}),
-    ...(seed % 10 === 7 ? { hasSmallPromises: true } : {}),
     ...drawQuorums(new Prng(seed ^ QUORUM_STREAM)),
     store: store.chance(0.25) ? drawStoreSetup(store) : undefined,
   };

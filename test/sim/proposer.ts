@@ -47,10 +47,7 @@ export class SimProposer extends SimNode {
     this.#later = undefined;
     this.#links = { number: 1, acceptors: world.membersOf(undefined) };
     const now = (): number => this.now();
-    const forgetful = {
-      ...(world.setup.isMisled === true && { finishedBytesMax: 0 }),
-      ...(world.setup.hasSmallPromises === true && { promiseBytesMax: 1 }),
-    };
+    const forgetful = world.setup.isMisled === true ? { finishedBytesMax: 0 } : {};
     const node = new ProposerNode(
       {
         self: this.#owner,

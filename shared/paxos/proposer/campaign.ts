@@ -6,16 +6,13 @@ import { Patience } from './patience.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import { checkLog, roundsUsedUp } from '../broken-log.ts';
-import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
+import type { Prepare, Promised, Rejected } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
-import { CampaignPart } from './campaign-part.ts';
 import type { HeardRounds } from './rounds.ts';
 import { isReachable, note, sendTo, type Context } from './types.ts';
 
 export type CampaignResult =
   | { readonly kind: 'elected'; readonly phase1: Phase1 }
-  /** The promises were too large, and a part of their slots is chosen now. The rest takes a new ballot (R2). */
-  | { readonly kind: 'partly' }
   | {
       readonly kind: 'failed';
       readonly outcome: 'rejected' | 'timeout';
@@ -34,7 +31,6 @@ export class Campaign {
   readonly #heardRounds: HeardRounds;
   /** Undefined while it asks whether a quorum would promise. */
   #phase1: Phase1 | undefined;
-  #part: CampaignPart | undefined;
   #since: number;
   #patience: Patience;
   #willing = 0;
@@ -79,10 +75,10 @@ export class Campaign {
 
   onWouldPromise(acceptor: number): void {
     if (this.#phase1 !== undefined) return;
-    const { now, quorum, options } = this.#ctx;
+    const { now, quorum } = this.#ctx;
     this.#willing |= 1 << acceptor;
     if (!quorum.isPhase1(this.#willing)) return;
-    this.#phase1 = new Phase1(this.ballot, quorum, 0, true, Infinity, options.promiseBytesMax);
+    this.#phase1 = new Phase1(this.ballot, quorum, 0, true);
     this.#since = now;
     this.#patience = new Patience(this.#ctx);
     this.#refused = 0;
@@ -92,11 +88,11 @@ export class Campaign {
 
   /** True when the acceptor promised everything with this page. */
   onPromised(acceptor: number, page: Promised): boolean {
-    if (this.#phase1 === undefined || this.#part !== undefined) return false;
+    if (this.#phase1 === undefined) return false;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.sentAt });
     const heard = this.#phase1.onPromised(acceptor, page);
     if (heard.kind === 'more' || heard.kind === 'counted') this.#patience.onProgress();
-    if (heard.kind === 'more' && this.#phase1.nextFrom(acceptor) !== undefined) {
+    if (heard.kind === 'more') {
       const from = { from: heard.from, fromWatermark: false };
       sendTo(this.#ctx, acceptor, leadPrepare(this.#log, this.ballot, from));
     } else if (heard.kind === 'higher') {
@@ -108,67 +104,33 @@ export class Campaign {
     return heard.kind === 'counted';
   }
 
-  onAccepted(acceptor: number, message: Accepted): void {
-    if (this.#part?.onAccepted(acceptor, message) !== true) return;
-    sendTo(this.#ctx, undefined, { kind: 'tell', log: this.#log, watermark: this.#part.end });
-    this.#result = { kind: 'partly' };
-  }
-
   onRejected(acceptor: number, { reason }: Rejected): void {
-    // The Accept is sent again.
-    if (reason === 'busy') return;
     checkLog(reason !== 'round' || this.ballot.round <= LIMITS.roundMax, 'R1', roundsUsedUp);
     if (reason === 'space') this.#full |= 1 << acceptor;
     this.#onRefused(acceptor, reason);
   }
 
-  get #phase(): 1 | 2 {
-    return this.#part === undefined ? 1 : 2;
-  }
-
   #onRefused(acceptor: number, reason: Rejected['reason'] | undefined): void {
     this.#refused |= 1 << acceptor;
-    if (!isReachable(this.#ctx.quorum, this.#phase, this.#refused)) this.#fail('rejected', reason);
+    if (!isReachable(this.#ctx.quorum, 1, this.#refused)) this.#fail('rejected', reason);
   }
 
   #fail(outcome: 'rejected' | 'timeout', reason: Rejected['reason'] | undefined): void {
-    const isFull = !isReachable(this.#ctx.quorum, this.#phase, this.#full);
+    const isFull = !isReachable(this.#ctx.quorum, 1, this.#full);
     this.#result = { kind: 'failed', outcome, reason, isFull };
   }
 
   onTick(): void {
     const { now, options } = this.#ctx;
-    if (this.#part !== undefined) {
-      if (!this.#part.onTick()) this.#fail('timeout', undefined);
-      return;
-    }
-    // Not at once: the other acceptors may be a quorum without the full promises.
-    const end = now - this.#since >= options.resendMs ? this.#phase1?.shortenToFull() : undefined;
-    if (this.#phase1 !== undefined && end !== undefined) return this.#beginPart(this.#phase1, end);
     const isOver = this.#phase1 === undefined ? now - this.#since >= options.timeoutMs : this.#patience.isOver;
     if (isOver) this.#fail('timeout', undefined);
     else if (this.#phase1 !== undefined && this.#patience.isDue) this.#prepareAgain(this.#phase1);
   }
 
-  /** A phase-1 quorum has reported the slots below `reported`, and some of its promises are full. */
-  #beginPart(phase1: Phase1, reported: number): void {
-    const { watermark, highest } = phase1;
-    const end = Math.min(reported, highest + 1, LIMITS.slotsMax);
-    this.#refused = 0;
-    this.#full = 0;
-    if (end > watermark) {
-      this.#part = new CampaignPart(this.#ctx, this.#log, phase1, end);
-      return;
-    }
-    // A promise is full of slots that another acceptor knows to be chosen. The next campaign is not sent these.
-    sendTo(this.#ctx, undefined, { kind: 'tell', log: this.#log, watermark });
-    this.#fail('timeout', undefined);
-  }
-
   /** The acceptor has a new stream: whatever it was sent before may be lost. */
   onAcceptorUp(acceptor: number): void {
     if (this.#phase1 === undefined) this.#ask(acceptor);
-    else if (this.#part === undefined) this.#prepareAgain(this.#phase1);
+    else this.#prepareAgain(this.#phase1);
   }
 
   #ask(to: number | undefined): void {

@@ -4,7 +4,6 @@ import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Accepted } from '../messages.ts';
-import type { Found } from '../phase1.ts';
 import { note, type Admission, type Context, type Proposal } from './types.ts';
 
 export interface Flight {
@@ -55,15 +54,6 @@ export function feed(admission: Admission, flights: readonly Flight[], from: num
       slot++;
     }
   }
-}
-
-/** What a candidate proposes for what phase 1 found. A slot it found free lies below a voted one, so it takes a no-op and nothing else. */
-export function recovered(ctx: Context, log: string, found: readonly Found[]): Batch[] {
-  return found.map(({ from: first, to, batch }) => {
-    const count = to - first;
-    note(ctx, { kind: batch === undefined ? 'no-op' : 'reproposed', log, first, count });
-    return batch ?? Batch.of(new Array<Uint8Array>(count).fill(ctx.noOp));
-  });
 }
 
 /** Cuts a batch so that no part exceeds the limits of one Accept; a single value always fits. */

@@ -144,7 +144,7 @@ export class Leader {
   #endCampaign(campaign: Campaign): void {
     const { result, ballot, since } = campaign;
     if (result === undefined) return;
-    const outcome = result.kind === 'failed' ? result.outcome : 'reached';
+    const outcome = result.kind === 'elected' ? 'reached' : result.outcome;
     const ms = this.#ctx.now - since;
     note(this.#ctx, { kind: 'quorum', phase: 'prepare', protocol: 'multi', outcome, log: this.log, ballot, ms });
     if (result.kind === 'elected') {
@@ -154,7 +154,6 @@ export class Leader {
       return this.candidacy.onElected();
     }
     this.#campaign = undefined;
-    if (result.kind === 'partly') return this.campaign('a part of promises that are too large is chosen');
     const isRefusedBallot = result.outcome === 'rejected' && (result.reason ?? 'ballot') === 'ballot';
     this.candidacy.onCampaignFailed(campaign.ignoresGrace && isRefusedBallot);
     // Otherwise what waits stays in the queue, and is routed on.
@@ -213,8 +212,6 @@ export class Leader {
     switch (message.kind) {
       case 'accepted':
         this.#leadership?.onAccepted(acceptor, message);
-        this.#campaign?.onAccepted(acceptor, message);
-        if (this.#campaign !== undefined) this.#endCampaign(this.#campaign);
         return true;
       case 'promised':
         this.#onPromised(acceptor, message);

@@ -18,7 +18,6 @@ import {
   flightEnd,
   LeaderFlights,
   portions,
-  recovered,
   type Flight,
   type LeaderFlight,
   transferMs,
@@ -138,10 +137,14 @@ export class Leadership {
     return this.#waiting.size === 0 && this.#flights.all.every(({ proposals }) => proposals?.every(which) === true);
   }
 
-  /** Proposes what phase 1 found. */
+  /** Proposes what phase 1 found. A slot it found free lies below a voted one, so it takes a no-op and nothing else. */
   #recover(found: readonly Found[]): void {
-    const { options } = this.#ctx;
-    const batches = recovered(this.#ctx, this.#log, found);
+    const { options, noOp } = this.#ctx;
+    const batches = found.map(({ from: first, to, batch }) => {
+      const count = to - first;
+      note(this.#ctx, { kind: batch === undefined ? 'no-op' : 'reproposed', log: this.#log, first, count });
+      return batch ?? Batch.of(new Array<Uint8Array>(count).fill(noOp));
+    });
     for (const portion of portions(Batch.concat(batches), options.batchValuesMax, options.batchBytesMax))
       this.#recovered.push(this.#send(portion, undefined));
   }

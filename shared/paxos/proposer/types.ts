@@ -5,7 +5,6 @@ import { ballotIn, CLASSIC, ownedBy, type Ballot, type Owner } from '../ballot.t
 import type { FromAcceptor, Rejected, ToAcceptor } from '../messages.ts';
 import type { Note } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
-import { PROMISE_BYTES_MAX } from '../phase1.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 import { CallerShares } from './caller-shares.ts';
 import { Rounds, type HeardRounds } from './rounds.ts';
@@ -43,8 +42,6 @@ export interface ProposerOptions {
   readonly tableBytesMax: number;
   /** Once its leaders together keep more than this of the values that they finished, the next values replace these. */
   readonly finishedBytesMax: number;
-  /** A candidate takes no further page of a promise whose values have so many bytes. It has such values chosen part by part. */
-  readonly promiseBytesMax: number;
   /** Random, growing wait between tries of a round. Milliseconds. */
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
@@ -70,7 +67,6 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
   inFlightBytesMax: 256 * 1024 * 1024,
   tableBytesMax: 256 * 1024 * 1024,
   finishedBytesMax: 16 * 1024 * 1024,
-  promiseBytesMax: PROMISE_BYTES_MAX,
   backoffMsMin: 10,
   backoffMsMax: 1_000,
   probeMs: 10_000,

@@ -3,7 +3,6 @@
 import { describe, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
-import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { FastVotes } from '../../../shared/paxos/fast/votes.ts';
 import { Learner, type LearnerEffect, type LearnerEvent } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
@@ -12,7 +11,6 @@ import { Election } from '../../../shared/paxos/proposer/election.ts';
 import { Finished } from '../../../shared/paxos/proposer/leader-finishing.ts';
 import { createContext, type Context } from '../../../shared/paxos/proposer/types.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
-import { Acceptors, converse, ProposerRig, text } from './hearts.ts';
 import { accept, AcceptorRig, batch, classic, LOG, owner, prepare, promised, vote, votes } from './support.ts';
 
 const MIB = 2 ** 20;
@@ -81,16 +79,6 @@ describe('state that does not grow with the number of messages', () => {
     const page = promised(classic(2), { until: 0, votes: new Array(1_024).fill(vote(0, classic(1), 'x')) });
     const heard = Array.from({ length: 70 }, () => phase1.onPromised(0, page).kind);
     expect(heard.filter((kind) => kind === 'more')).toHaveLength(LIMITS.slotsAheadMax / 1_024);
-  });
-
-  test('nor more than 32 MiB of values, however few the votes are', () => {
-    const phase1 = new Phase1(classic(2), majority(3), 0, true);
-    const large = { first: 0, ballot: classic(1), batch: Batch.of([new Uint8Array(MIB)]) };
-    const heard = Array.from({ length: 70 }, () =>
-      phase1.onPromised(0, promised(classic(2), { until: 0, votes: [large] })),
-    );
-    expect(heard.filter(({ kind }) => kind === 'more')).toHaveLength(32);
-    expect(phase1.nextFrom(0)).toBeUndefined();
   });
 
   test('a proposer counts one fast vote of each acceptor in a slot', () => {
@@ -169,63 +157,5 @@ describe('state that does not grow with the number of messages', () => {
     for (const slot of slots) finished.add(ctx, slot, batch('x'));
     expect(finished.slots.size).toBeLessThanOrEqual(1_000);
     expect(slots.filter((slot) => finished.slots.rangeAt(slot) === undefined)).toEqual([]);
-  });
-});
-
-describe('a promise with more bytes than a candidate keeps', () => {
-  const VALUES = Array.from({ length: 10 }, (_, slot) => `v${String(slot)}`);
-
-  /** The voters have a vote for each of the values, and report one on a page. A candidate keeps three. */
-  function withVotesAt(...voters: number[]) {
-    const acceptors = new Acceptors(3, { pageBytes: 1, graceMs: 0 });
-    for (const a of voters)
-      for (const [slot, value] of VALUES.entries()) acceptors.give(a, owner(2), accept(classic(0, 2), slot, value));
-    const rig = new ProposerRig(owner(1), [], { promiseBytesMax: 3 * batch('v0').bytes.length });
-    const token = rig.propose('new');
-    const sent: { ballot: string; values: string[] }[] = [];
-    /** Runs until the proposal is answered. */
-    const run = (reach: (acceptor: number) => boolean) => {
-      for (let tick = 0; tick < 200; tick++) {
-        converse(rig, owner(1), acceptors, reach);
-        const answer = rig.answerTo(token);
-        for (const { ballot, batch: all } of rig.take('accept'))
-          sent.push({ ballot: formatBallot(ballot), values: all.values().map(text) });
-        if (answer !== undefined) return answer;
-        rig.tick(25);
-      }
-      return undefined;
-    };
-    return { acceptors, rig, run, sent };
-  }
-
-  test('is not needed where the others are a quorum', () => {
-    const { run, sent } = withVotesAt(0);
-    expect(run(() => true)).toMatchObject({ kind: 'chosen', slot: 10 });
-    expect(sent.flatMap(({ values }) => values)).toEqual([...VALUES.map(() => 'no-op'), 'new']);
-  });
-
-  test('has its values chosen part by part, each at another ballot, and then the log has a leader (R2, R8)', () => {
-    const { run, sent } = withVotesAt(0, 2);
-    expect(run((a) => a < 2)).toMatchObject({ kind: 'chosen', slot: 10 });
-    expect(sent.flatMap(({ values }) => values)).toEqual([...VALUES, 'new']);
-    expect(sent.map(({ values }) => values.length)).toEqual([3, 3, 3, 1, 1]);
-    expect(new Set(sent.map(({ ballot }) => ballot)).size).toBe(4);
-  });
-
-  test('keeps no log from a leader if its votes are below the watermark of another acceptor', () => {
-    const { acceptors, run, sent } = withVotesAt(0, 1);
-    acceptors.give(1, owner(2), { kind: 'tell', log: LOG, watermark: 10 });
-    expect(run((a) => a < 2)).toMatchObject({ kind: 'chosen', slot: 10 });
-    expect(sent.map(({ values }) => values)).toEqual([['new']]);
-  });
-
-  test('raises no watermark before a phase-2 quorum has voted for the part, which is sent again until then (R9)', () => {
-    const { acceptors, rig, run } = withVotesAt(0, 2);
-    converse(rig, owner(1), acceptors, (a) => a < 2);
-    rig.out.length = 0;
-    rig.tick(200);
-    converse(rig, owner(1), acceptors, (a) => a === 0);
-    expect(rig.take('tell')).toEqual([]);
-    expect(run((a) => a < 2)).toMatchObject({ kind: 'chosen', slot: 10 });
   });
 });
