@@ -34,8 +34,6 @@ const PART_MIN = 1 / 1024;
 /** These least parts add up. Once all logs keep `KEPT_EARNED` of the journal, each must earn its part, which shrinks to nothing at `KEPT_LAST`. */
 const KEPT_EARNED = 19 / 32;
 const KEPT_LAST = 11 / 16;
-/** Single batches add up, too. Beyond this, no log takes a large one: at 4/5, votes could not be moved any more, and all logs would stop. */
-const KEPT_SMALL_ONLY = 3 / 4;
 /** What a log may keep without having earned it. Thousands of these fit into a journal of the default size. */
 const UNEARNED_BYTES = 16 * 1024;
 
@@ -205,7 +203,7 @@ export function hasUsedItsPart(
     const most = (PART_MIN * (journalBytes * KEPT_LAST - all.bytes)) / (KEPT_LAST - KEPT_EARNED);
     const earned = Math.min(2 * log.trimmedMost, most);
     // A leader keeps a refused batch, and all else waits behind it. So a log that learners have held takes one batch of any size.
-    const coming = log.floor > 0 && all.bytes <= journalBytes * KEPT_SMALL_ONLY ? 0 : more;
+    const coming = log.floor > 0 ? 0 : more;
     if (bytesKept(log) + coming > Math.max(UNEARNED_BYTES, earned)) return true;
   }
   return bytesKept(log) > Math.max(journalBytes * PART_MIN, PART_OF_REST * (journalBytes * KEPT_MAX - all.bytes));

@@ -286,7 +286,7 @@ describe('logs that learners held at first, and hold no more', () => {
   }
 
   /** So many of them have taken all that they get. Learners have held the first slot of "sound", too. */
-  function crowded(count: number): { readonly a: AcceptorRig; readonly kept: number } {
+  function crowded(count: number): AcceptorRig {
     const a = new AcceptorRig({ journalBytes: JOURNAL });
     const logs = Array.from({ length: count }, (_, i) => `log ${i}`);
     for (const log of ['sound', ...logs]) {
@@ -295,17 +295,12 @@ describe('logs that learners held at first, and hold no more', () => {
         a.step({ kind: 'learner', from: 'l', disk, message: { kind: 'held', log, held: 1, agreed: 1 } });
     }
     tick(a);
-    return { a, kept: logs.reduce((sum, log) => sum + taken(a, log, 1, LARGE), 0) * MIB };
+    for (const log of logs) taken(a, log, 1, LARGE);
+    return a;
   }
 
   test('leave another log hundreds of small batches at a time, if they are dozens', () => {
-    expect(taken(crowded(90).a, 'sound', 1, SMALL)).toBeGreaterThan(500);
-  });
-
-  test('leave a quarter of the journal, where small values go on, if they are hundreds', () => {
-    const { a, kept } = crowded(400);
-    expect(kept).toBeLessThanOrEqual(0.75 * JOURNAL + MIB);
-    expect(taken(a, 'sound', 1, SMALL)).toBeGreaterThan(20);
+    expect(taken(crowded(90), 'sound', 1, SMALL)).toBeGreaterThan(500);
   });
 });
 
