@@ -19,7 +19,7 @@ import { NO_TLS, certify, exportLine, filesFor, tlsVariables } from './certifica
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
 import { table } from '../../shared/view/table.ts';
-import { claimFolder, hasLostAll, refuseRunning } from './folder.ts';
+import { claimFolder, hasLostAll, noteRun, refuseRunning } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
 import {
   CLAIMED_MEMBERS_MAX,
@@ -120,7 +120,7 @@ export interface Cluster {
    * others are enough. Throws UNAVAILABLE with what is not ready and why, or FAILED_PRECONDITION with a refusal.
    */
   ready(members?: readonly Pick<Member, 'role' | 'id'>[]): Promise<void>;
-  /** Stops proposers, then learners, then acceptors, and frees the folder. Never fails. */
+  /** Stops proposers, then learners, then acceptors, and frees the folder. Fails only if its lock cannot be removed. */
   stop(): Promise<void>;
   /** Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no quorum is left. */
   readonly refused: Promise<string>;
@@ -201,7 +201,7 @@ class LocalCluster implements Cluster {
 
   async start(): Promise<void> {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
-    if (hasLostAll(this.#place.folder, this.members))
+    if (hasLostAll(this.#options.data, this.members))
       this.#say(
         `The data of all members in ${this.#options.data} is gone, so the cluster begins empty, under its old id.`,
       );
@@ -210,6 +210,7 @@ class LocalCluster implements Cluster {
     this.#options.onStarting?.(this);
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
     this.#isStarted = true;
+    noteRun(this.#options.data);
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
     for (const each of this.#processes) if (each.refusal !== undefined) this.#say(goesOn(each, this.#processes));
     if (this.#options.watches === true) void this.#watch();
@@ -515,7 +516,9 @@ export async function main(argv: readonly string[]): Promise<void> {
   if (refusal !== undefined) standardError().write(`${refusal}\n`);
   say('Stopping …');
   await served?.stop();
-  await cluster.stop();
+  await cluster.stop().catch((error: unknown) => {
+    standardError().write(`The members are stopped, but the data folder was not released: ${messageOf(error)}\n`);
+  });
   say('Stopped. The data is kept.');
   process.exit(refusal === undefined ? EXIT.ok : EXIT.failed);
 }

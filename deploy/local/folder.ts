@@ -4,6 +4,7 @@
  *   cluster.json     the cluster's id and what must not change with it
  *   secret           what its members show one another
  *   supervisor.lock  the pid of the supervisor that runs, its start, and the port base of its cluster
+ *   has-run          empty; made when the cluster is first ready
  *   logs/            what each role printed
  *   acceptor-1/ …    one folder for each role that keeps something
  */
@@ -21,6 +22,8 @@ import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { shellText } from '../../shared/view/text.ts';
 import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo } from './layout.ts';
 import type { Member, Shape } from './layout.ts';
+
+const HAS_RUN = 'has-run';
 
 export interface ClaimedFolder {
   /** The cluster id, generated with the folder. */
@@ -99,13 +102,22 @@ export function refuseRunning(folder: string): void {
   );
 }
 
-/** Whether members have run in this folder, and none of them has its data any more. Roles cannot tell that from a first start. */
-export function hasLostAll({ logs }: ClaimedFolder, members: readonly Member[]): boolean {
+/** Whether the cluster in this folder was ready once, and no member has its data any more. Roles cannot tell that from a first start. */
+export function hasLostAll(folder: string, members: readonly Member[]): boolean {
   try {
-    return readdirSync(logs).length > 0 && !members.some(({ data }) => data !== undefined && holdsData(data));
+    return existsSync(join(folder, HAS_RUN)) && !members.some(({ data }) => data !== undefined && holdsData(data));
   } catch {
     // A role says by itself what is wrong with its folder.
     return false;
+  }
+}
+
+/** Call it when the cluster is ready. Never fails: the file only serves a warning. */
+export function noteRun(folder: string): void {
+  try {
+    writeFileSync(join(folder, HAS_RUN), '', { flag: 'wx' });
+  } catch {
+    // It is there already, or the disk is full.
   }
 }
 

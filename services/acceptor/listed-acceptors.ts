@@ -41,9 +41,9 @@ export class ListedAcceptors {
 
   /**
    * The introduction as `peer` gives it for this configuration; undefined unless the same start of the same disk answers there. Never
-   * rejects.
+   * rejects. `isRemembered`: this start is on record here already.
    */
-  async confirm(told: Introduction, peer: Member, configuration: Named): Promise<Introduction | undefined> {
+  async confirm(told: Introduction, peer: Member, configuration: Named, isRemembered: boolean): Promise<Introduction | undefined> {
     const all = this.#listed.get(peer) ?? new Map<string, Listed>();
     const listed = all.get(configuration.id) ?? { doubted: 0 };
     this.#listed.set(peer, all.set(configuration.id, listed));
@@ -54,7 +54,7 @@ export class ListedAcceptors {
       listed.doubted = 0;
       // Anybody can repeat disk and start, so the rest is taken from the address. But a new start names the position at which it began, and
       // what its journal has gained since must not hide an older disk.
-      const { position, seal } = told.position < said.position ? told : said;
+      const { position, seal } = !isRemembered && told.position < said.position ? told : said;
       return { ...said, position, seal };
     }
     // An empty disk becomes a spare at once (R17), and its start would not be stored anyway.

@@ -22,7 +22,7 @@ import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
-import { sealOf } from './seal.ts';
+import { sealOf } from '../../shared/platform/seal.ts';
 
 export interface RestoreOptions {
   readonly cluster: string;

@@ -39,7 +39,7 @@ export function changeCommands(program: Command, quorum: Command, add: Add, spea
     command
       .option('--dry-run', 'only explain what would change')
       .option('--yes', 'do not ask for confirmation')
-      .option('--force', 'go on although a proposer or a learner does not reach a new acceptor')
+      .option('--force', 'go on although some roles do not reach the acceptors that they will need')
       .option('--secret <secret>', "without TLS: the cluster's secret (better: SYNOD_SECRET, which ps does not show)")
       .option('--data <dir>', `or the folder of ${START} that holds it (default data, if that cluster is meant)`);
     speaking(command, (args, options, context) => change(verb, args, options, context));

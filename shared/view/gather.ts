@@ -68,7 +68,7 @@ export async function withPresentAcceptors<R extends Reach>(reach: R, { spares }
 
 function diskOf({ said }: Member): string | undefined {
   const disk = typeof said !== 'string' && said.role === 'acceptor' ? said.status.introduction?.disk : undefined;
-  return disk === undefined ? undefined : Buffer.from(disk).toString('hex');
+  return disk === undefined || disk.length === 0 ? undefined : Buffer.from(disk).toString('hex');
 }
 
 function isMember({ place, id, said, spare }: Member, acceptor: number): boolean {

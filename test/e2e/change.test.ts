@@ -72,6 +72,10 @@ describe('synodctl', () => {
     expect((await ctl(`status --endpoints ${named}`)).out).toContain(
       `\n  synodctl acceptor add 5 --address ${grpc} --endpoints ${named}\n`,
     );
+    await output(ctl('fault partition proposer-2 from acceptor-5'));
+    const refused = await ctl(`acceptor add 5 --quorum sizes:3,2 --yes --data ${harness.folder}`);
+    expect(refused).toMatchObject({ code: 1, err: expect.stringContaining('proposer 2 does not reach acceptor 5') });
+    await output(ctl('fault heal'));
     expect(await change('acceptor add 5 --quorum sizes:3,2')).not.toContain('No disk');
     await calmStatus();
     const found = await output(ctl(`status --endpoints acceptor=${harness.member('acceptor', 2).grpc}`));
@@ -139,7 +143,8 @@ test('with TLS an operator changes the acceptors and is named in the history, an
     const { grpc } = await harness.cluster.addAcceptor(4);
     const line = `acceptor add 4 --address ${grpc} --replace 3 --remove 1 --yes`;
     expect(await as('client/app', line)).toMatchObject({ code: 1, err: expect.stringContaining('is for operators') });
-    await output(as('operator/admin', line));
+    const { code, out, err } = await as('operator/admin', line);
+    expect({ code, said: out + err }).toEqual({ code: 0, said: expect.not.stringContaining('not known whether') });
     expect(await output(as('client/app', 'configuration history'))).toMatch(
       /^2 .*admin +replace 3, add 4, remove 1 +2, 3, 4 /m,
     );

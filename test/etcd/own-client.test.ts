@@ -229,6 +229,17 @@ test('a client that has met another store goes on when its own is back', async (
   expect((await synod.store.get('k'))?.text).toBe('old');
 });
 
+test('a client that has had answers hears at once that its store is gone', async () => {
+  const gone = await LocalStore.start();
+  const place = { addresses: [gone.address], tls: undefined, user: undefined, timeoutMs: LONG_MS, failFast: true };
+  const hasty = new StoreClient(place);
+  ends.push(() => hasty.end());
+  const put = () => hasty.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k') }), { effect: 'repeatable' });
+  await put();
+  await gone.stop();
+  await expect(put()).rejects.toMatchObject({ code: 'UNAVAILABLE', unreachable: true });
+});
+
 test('a client asks which store it is before it writes on a new connection', async () => {
   await raw.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k'), value: utf8('old') }), { effect: 'once' });
   (await raw.connection()).renew();

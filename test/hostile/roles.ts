@@ -133,7 +133,8 @@ export class Roles {
     const disk = this.#disks.get(data ?? '')?.kill() ?? new MemoryDisk();
     this.#disks.set(data ?? '', disk);
     const small = { 'journal.segment.bytes': 256 * 1024, 'journal.bytes.max': 16 * 1024 * 1024 };
-    return startAcceptor({ ...acceptorSettings.parse(given), ...small }, disk, ports);
+    // Only one of the listed learners runs.
+    return startAcceptor({ ...acceptorSettings.parse(given), ...small, 'trim.holders': 1 }, disk, ports);
   }
 
   async end(name: string): Promise<void> {

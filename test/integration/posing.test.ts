@@ -232,6 +232,7 @@ describe('an introduction', () => {
     const lies = [
       { ...present, start: 1e6 },
       { ...present, position: 1e9 },
+      { ...present, seal: 1 },
     ];
     for (const lie of lies) expect(await introduce(lie)).toEqual({ start: number, draw, position, seal });
     await second.acceptor.stop(100);

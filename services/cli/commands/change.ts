@@ -18,6 +18,7 @@ import {
   outThen,
   planLines,
   progressLines,
+  risksOf,
   warningsOf,
   whenOf,
 } from '../../../shared/view/configuration/words.ts';
@@ -157,6 +158,9 @@ async function agree(
       'FAILED_PRECONDITION',
       `${unreached.by} does not reach acceptor ${String(unreached.acceptor)}: open the network first, or give --force`,
     );
+  const stops = risksOf(plan).find(({ kind }) => kind === 'stops');
+  if (stops !== undefined && force !== true)
+    throw new SynodError('FAILED_PRECONDITION', `${stops.text} Repair that first, or give --force`);
   if (yes !== true) {
     io.err('Go on? Type yes:');
     if (!/^y(es)?$/i.test(await readLine(io)))

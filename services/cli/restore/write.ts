@@ -22,6 +22,7 @@ import { openFolder } from '../../../shared/platform/disk.ts';
 import { lockFolder } from '../../../shared/platform/journal-lock.ts';
 import type { FolderLock } from '../../../shared/platform/journal-lock.ts';
 import { makeFolder } from '../../../shared/platform/make-folder.ts';
+import { sealOf } from '../../../shared/platform/seal.ts';
 import { writeWhole } from '../../../shared/platform/whole-file.ts';
 import { reasonOf } from '../../../shared/platform/lmdb/rows.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
@@ -80,10 +81,9 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   for (const [id, folder] of folders.acceptors) {
     const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
     const disk = await openFolder(folder);
-    remembered.set(
-      id,
-      await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation, key: newId() }),
-    );
+    const key = newId();
+    const record = await writeRestored(disk, { owner, disks, ends, ended: source.ended, incarnation, key });
+    remembered.set(id, { ...record, seal: sealOf(key, 1, record) });
   }
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
   await writeLearner(folders.learner, identity, { disks, remembered }, source);

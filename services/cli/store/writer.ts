@@ -297,8 +297,8 @@ export class StoreWriter {
   async #transact(changes: readonly Change[]): Promise<TxnResponse> {
     const send = (marker?: Uint8Array): Promise<TxnResponse> =>
       this.#client.call(KVService.txn, txnOf(changes, marker));
-    // The revision of a key that is there never comes back, so one such key is enough.
-    if (changes.some(({ seen }) => seen !== 0n)) return this.#insist(send);
+    // The revision of a key that is there never comes back.
+    if (changes.every(({ seen }) => seen !== 0n)) return this.#insist(send);
     for (let tries = 1; ; tries++) {
       const marker = await this.#marker.key();
       if (marker === undefined) return this.#insistWithoutCondition('a write of new keys', send);

@@ -341,7 +341,9 @@ export class StoreClient {
         // Nothing was sent yet, so the next address may be asked.
         const isAway =
           error instanceof ClientError && (error.silent || error.code === 'UNAVAILABLE' || isOtherRole(error));
-        throw isAway ? new ClientError('UNAVAILABLE', error.message, 'none', { address, cause: error }) : error;
+        if (!isAway) throw error;
+        const { message, unreachable, silent } = error;
+        throw new ClientError('UNAVAILABLE', message, 'none', { address, unreachable, silent, cause: error });
       });
     this.heard(address, { header });
   }

@@ -79,6 +79,11 @@ export class Membership {
     return this.#keeper.present;
   }
 
+  /** Whether this start of another acceptor is on record here. */
+  remembers(told: Introduction): boolean {
+    return this.#keeper.remembers(told);
+  }
+
   /** What others should remember if this start reports `position`. */
   recordAt(position: number): Remembered {
     return this.#keeper.recordAt(position);

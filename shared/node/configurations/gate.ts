@@ -21,9 +21,9 @@ export class InheritanceGate implements Gate {
   #waitingBytes = 0;
   /** Logs in which there is nothing to inherit. They get no record, or every read of an unknown name would make a log. */
   readonly #empty = new Set<string>();
-  /** What learners hold, by log and disk. They say it once, and it is no reason to hurry. */
+  /** What learners hold, by log and `keyOf`. They say it once, and it is no reason to hurry. */
   readonly #reports = new Map<string, Map<string, AcceptorEvent>>();
-  /** The latest stream of each learner disk. */
+  /** The latest stream of each learner. */
   readonly #learners = new Map<number | string, string>();
 
   /** `onWanted`: a request waits for a log for which none did. */

@@ -61,7 +61,8 @@ export function remember(before: Remembered | undefined, told: Remembered): Reme
   const { start, draw, position, seal } = told;
   const record = { start, draw, position, seal };
   if (before === undefined) return record;
-  if (sameStart(before, told)) return position > before.position ? record : before;
+  const bringsSeal = position === before.position && seal !== undefined && seal !== before.seal;
+  if (sameStart(before, told)) return position > before.position || bringsSeal ? record : before;
   if (start <= before.start || position < before.position) return before;
   return record;
 }

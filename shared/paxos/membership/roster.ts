@@ -161,11 +161,18 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     return this.#introduction(this.#position);
   }
 
+  /** Whether this start of another acceptor is on record here. Only after `started`. */
+  remembers(told: Introduction): boolean {
+    const record = this.#state().remembered.get(told.acceptor);
+    return record !== undefined && sameStart(record, told);
+  }
+
   /** What others should remember if this start reports `position`. Only after `started`. */
   recordAt(position: number): Remembered {
     const record = { ...this.#self(), position };
-    // A sealed record also proves that the disk held the roster.
-    return this.#durable?.roster.kind === 'none' ? record : { ...record, seal: this.#own.seal?.(record) };
+    // A sealed record also proves that the disk held this start, and the roster.
+    const isStored = this.#durableVersion > 0 && this.#durable?.roster.kind !== 'none';
+    return isStored ? { ...record, seal: this.#own.seal?.(record) } : record;
   }
 
   step(event: RosterEvent, moment: Moment): RosterEffect[] {

@@ -119,7 +119,8 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
       text: `the disk of acceptor ${String(acceptor)} is full: it has no space for a new journal, and does not vote afterwards until it has. Free some space first.`,
     })),
     ...reachRisks(plan),
-    ...(then < 0 && !isRefused ? [{ kind: 'stops' as const, text: stops }] : []),
+    // A cluster that stands still already is not stopped by the change.
+    ...(then < 0 && !isRefused && lossesOf(present, outNow(plan)) >= 0 ? [{ kind: 'stops' as const, text: stops }] : []),
     ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
   ];
 }

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { acceptorsIn } from '../../../deploy/local/acceptors.ts';
-import { claimFolder, hasLostAll } from '../../../deploy/local/folder.ts';
+import { hasLostAll, noteRun } from '../../../deploy/local/folder.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
@@ -57,16 +57,15 @@ test('a folder that cannot be listed is an error, not a folder without acceptors
   await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'))).rejects.toMatchObject({ code: 'ENOENT' });
 });
 
-test('a cluster has lost all if members have run, and their folders hold nothing', () => {
+test('a cluster has lost all if it was ready once, and the folders of its members hold nothing', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
-  const folder = claimFolder(data, { acceptors: 3, proposers: 1, learners: 1 }, 7000);
   const members = [memberOf('acceptor', 1, 7000, data)];
-  const seen = [hasLostAll(folder, members)];
-  writeFileSync(join(folder.logs, 'acceptor-1.log'), '');
+  const seen = [hasLostAll(data, members)];
+  noteRun(data);
   mkdirSync(join(data, 'acceptor-1'));
   for (const name of ['.DS_Store', 'roster']) {
     writeFileSync(join(data, 'acceptor-1', name), '');
-    seen.push(hasLostAll(folder, members));
+    seen.push(hasLostAll(data, members));
   }
   rmSync(data, { recursive: true });
   expect(seen).toEqual([false, true, false]);

@@ -1,5 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
-import { sealOf } from '../../../services/acceptor/seal.ts';
+import { sealOf } from '../../../shared/platform/seal.ts';
 import type {
   Disks,
   Introduction,
@@ -404,6 +404,16 @@ describe('a record against a disk with a key', () => {
     expect(a.of('note')).toEqual([{ kind: 'note', note: { kind: 'unsealed', who: 'acceptor 2', record: LATER } }]);
     expect(a.after(OBJECTION_MS).speaks).toBe(false);
     expect(a.answer(3, COMPLETE, a.mine()).speaks).toBe(true);
+  });
+
+  test('cannot be made of a start that is not durable: its number may be used again', () => {
+    const a = new Bench(1, 'd1', [1, 2, 3], 'key').feed({ kind: 'started', state: FOLLOWED, position: 50 });
+    expect(a.keeper.present.seal).toBeUndefined();
+    expect(a.persist().keeper.present.seal).toBeDefined();
+  });
+
+  test('gets its seal when the same position is reported again', () => {
+    expect(remember(LATER, sealed(LATER))).toEqual(sealed(LATER));
   });
 
   test('cannot be made of a start without the roster, which seals nothing', () => {

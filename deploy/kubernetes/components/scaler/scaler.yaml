@@ -95,7 +95,8 @@ metadata:
     app.kubernetes.io/name: synod-scaler
 spec:
   replicas: 1
-  # No surge: two of them could each let an acceptor go at the same moment. Recreate would wait for ever for a pod on a node that is gone.
+  # Two of them could each let an acceptor go at the same moment. Without a surge, the old one has left the Service, and stops within
+  # seconds. Recreate would wait for it, and so for ever on a node that is gone.
   strategy:
     type: RollingUpdate
     rollingUpdate:

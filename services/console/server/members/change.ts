@@ -75,7 +75,7 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
     ),
     before: sideOf(present, outNow(plan)),
     after: sideOf(successor, outThen(plan)),
-    command: commandOf(wish),
+    command: commandOf(wish) + (risks.some(({ kind }) => kind === 'unreached' || kind === 'stops') ? ' --force' : ''),
     previewed: { present: present.id, successor: successor.id, risks: risks.map(({ kind }) => kind) },
   };
 }

@@ -325,8 +325,8 @@ export interface FollowHello {
     | Header
     | undefined;
   /**
-   * 16 random bytes, generated when the learner's disk was first used. Acceptors count disks, not learners, as holders of values
-   * (R10).
+   * 16 random bytes, generated when the learner's disk was first used. Acceptors count each learner once as a holder of values,
+   * with its latest disk (R10).
    */
   learnerDisk: Uint8Array;
   /** Whether live votes include their values. */

@@ -3,7 +3,7 @@
  * keep the seal with their record. The key is in the stamp of the disk, so an older copy of the disk can check what was sealed after it.
  */
 import { createHmac } from 'node:crypto';
-import type { Remembered } from '../../shared/paxos/membership/introduction.ts';
+import type { Remembered } from '../paxos/membership/introduction.ts';
 
 /** The most that a number holds in whole bytes. Each guess costs a call. */
 const SEAL_BYTES = 6;
