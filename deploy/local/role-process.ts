@@ -1,7 +1,7 @@
 /** One role as a process: starts it, asks whether it is ready, restarts it after a crash, and stops it. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { closeSync, constants, fstatSync, openSync, readSync, statSync } from 'node:fs';
+import { closeSync, constants, existsSync, fstatSync, mkdirSync, openSync, readSync, statSync } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { get } from 'node:http';
 import type { IncomingMessage } from 'node:http';
@@ -277,6 +277,7 @@ function failedChecks(body: string): string {
 export function openLog(file: string): number | undefined {
   try {
     const found = statSync(file, { throwIfNoEntry: false });
+    if (!existsSync(dirname(file))) mkdirSync(dirname(file), { mode: 0o700 });
     if (found === undefined) return openSync(file, 'a', 0o600);
     // With O_CREAT, this would wait on a frozen file system, even for a file that is there.
     return found.isFile() ? openSync(file, constants.O_WRONLY | constants.O_APPEND) : undefined;

@@ -26,6 +26,7 @@ import type {
   ExecuteRequest,
   ExecuteResponse,
 } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { ATTEMPT_MS, signalOf } from './patience.ts';
 import type { Peers } from './peers.ts';
 
 /** What is known of the state machines of the other learners. */
@@ -94,6 +95,7 @@ export class Machines {
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
     const { slot } = await this.#client.propose(log, command, {
       timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),
+      ...(timeoutMs > ATTEMPT_MS && { signal: signalOf(call) }),
     });
     try {
       await barrier.applied(log, slot + 1, leftMs(), 'command');

@@ -19,6 +19,7 @@ import { CopyStreams } from './copies.ts';
 import type { Forgetting } from './forgetting.ts';
 import type { LearnerMetrics, ReadKind } from './metrics.ts';
 import type { Machines } from './machines.ts';
+import { whileCallerWaits } from './patience.ts';
 import type { Peers } from './peers.ts';
 import type { Reads } from './reads.ts';
 import type { SessionTables } from './session-tables.ts';
@@ -61,15 +62,24 @@ export function learnerService(parts: ServiceParts): ServedService {
     read: (request, call) => {
       guardStore(request.log, call);
       const kind = request.linearizable ? 'linearizable' : 'local';
-      return counted(metrics, kind, reads.read(client(request, call), call));
+      const checked = client(request, call);
+      const read = whileCallerWaits(call, (timeoutMs) => reads.read(checked, { source: call.source, timeoutMs }));
+      return counted(metrics, kind, read);
     },
-    end: (request, call) => counted(metrics, 'end', reads.end(client(request, call), call.timeoutMs)),
+    end: (request, call) => {
+      const checked = client(request, call);
+      return counted(
+        metrics,
+        'end',
+        whileCallerWaits(call, (ms) => reads.end(checked, ms)),
+      );
+    },
     subscribe: (request, stream, call) => {
       guardStore(request.log, call);
       return subscriptions.serve(client(request, call), stream, call.source, call.metadata('hasleader') === 'true');
     },
     execute: (request, call) => machines.execute(client(request, call), call),
-    ask: (request, call) => machines.ask(client(request, call), call.timeoutMs, call.source),
+    ask: (request, call) => whileCallerWaits(call, (ms) => machines.ask(client(request, call), ms, call.source)),
     logs: (request, call) => status.logs(client(request, call)),
     status: (request, call) => {
       client(request, call);

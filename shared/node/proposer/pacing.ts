@@ -108,7 +108,12 @@ interface Started {
    */
   readonly hadTime: boolean;
   state: 'open' | 'overdue' | 'given-up';
+  /** Once it is given up: whether it is known to be on its way no more. */
+  hasPassed?: (() => boolean) | undefined;
 }
+
+/** Returns a test of whether all that is under way in a log now has been chosen; undefined if this proposer cannot tell. */
+export type WatchLog = (log: string) => (() => boolean) | undefined;
 
 export class Pacing {
   readonly #clock: Pick<Clock, 'now'>;
@@ -118,11 +123,13 @@ export class Pacing {
   readonly #lanes = { stores: new Lane(), medium: new Lane(), large: new Lane() };
   readonly #logs = new Map<string, PacedLog>();
   readonly #started = new Map<number, Started>();
+  readonly #watch: WatchLog | undefined;
   #isOverloaded = false;
 
   /** `queueBytes`: what the stream to an acceptor holds. It must also have room for what peers forward, and for what is sent again. */
-  constructor(clock: Pick<Clock, 'now'>, queueBytes: number) {
+  constructor(clock: Pick<Clock, 'now'>, queueBytes: number, watch?: WatchLog) {
     this.#clock = clock;
+    this.#watch = watch;
     this.#logBytes = queueBytes / 4;
     this.#laneBytes = 1.5 * this.#logBytes;
   }
@@ -144,12 +151,13 @@ export class Pacing {
     this.#pump();
   }
 
-  /** The machine has answered. If it only ran out of time, the value may still be on its way, and counts a little longer. */
+  /** The machine has answered. If it only ran out of time, the value may still be on its way, and counts until it has passed, or a little longer. */
   answered(token: number, isLate: boolean): void {
     const started = this.#started.get(token);
     if (started === undefined) return;
     if (isLate && started.state === 'open' && started.hadTime) {
       started.state = 'given-up';
+      started.hasPassed = this.#watch?.(started.log.name);
       started.lane.countGivenUp(started.caller, started.bytes);
     } else this.#release(token, started);
     this.#pump();
@@ -172,7 +180,8 @@ export class Pacing {
     const expired = this.#lines().flatMap((line) => this.#takeExpired(line, now));
     for (const [token, started] of this.#started) {
       const { lane, bytes, at, state } = started;
-      if (state === 'given-up' && now - at >= OVERDUE_MS) this.#release(token, started);
+      if (state === 'given-up' && (now - at >= OVERDUE_MS || started.hasPassed?.() === true))
+        this.#release(token, started);
       // The more is overdue, the likelier it is that all logs are stuck. What starts then is sent at once when they go on.
       if (state !== 'open' || now - at < OVERDUE_MS * 2 ** Math.floor(lane.overdueBytes / this.#laneBytes)) continue;
       started.state = 'overdue';

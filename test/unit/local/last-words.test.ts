@@ -1,10 +1,10 @@
 /** Goal: why a role ended is found at the end of its log, however long that has become. */
 import { execFileSync } from 'node:child_process';
-import { appendFileSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { appendFileSync, closeSync, existsSync, mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { lastWords } from '../../../deploy/local/role-process.ts';
+import { lastWords, openLog } from '../../../deploy/local/role-process.ts';
 
 const fatal = (msg: string): string => `${JSON.stringify({ level: 'fatal', msg })}\n`;
 
@@ -55,4 +55,10 @@ test('text from before a fatal error does not hide it; text after it does', () =
   expect(lastWords(file, 0)).toBe('the disk is another');
   appendFileSync(file, 'RangeError: out of memory\n');
   expect(lastWords(file, 0)).toBe('RangeError: out of memory');
+});
+
+test('a folder of logs that was deleted is made again', () => {
+  rmSync(folder, { recursive: true });
+  closeSync(openLog(file)!);
+  expect(existsSync(file)).toBe(true);
 });

@@ -3,6 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { STORE_LOG_PREFIX } from '../../../shared/machine/stores.ts';
 import { Intake } from '../../../shared/node/proposer/intake.ts';
 import { Pacing } from '../../../shared/node/proposer/pacing.ts';
+import type { WatchLog } from '../../../shared/node/proposer/pacing.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
 
 const MIB = 1024 * 1024;
@@ -11,11 +12,11 @@ const DAY_MS = 86_400_000;
 const CHOSEN: Answer = { kind: 'chosen', slot: 0, ballot: undefined, entry: undefined, leader: 1 };
 const LATE: Answer = { kind: 'refused', code: 'DEADLINE_EXCEEDED', message: '', outcome: 'unknown', leader: undefined };
 
-function rig() {
+function rig(watch?: WatchLog) {
   let now = 0;
   const posted: { token: number; log: string; timeoutMs: number }[] = [];
   const answers: Answer[] = [];
-  const pacing = new Pacing({ now: () => now }, 16 * MIB);
+  const pacing = new Pacing({ now: () => now }, 16 * MIB, watch);
   const intake = new Intake({
     post: (event) => {
       if (event.kind === 'propose') posted.push(event);
@@ -197,6 +198,17 @@ describe('pacing', () => {
     for (const token of burst(40).slice(0, 4)) intake.settle(token, LATE);
     expect(posted).toHaveLength(4);
     pass(4_000);
+    expect(posted).toHaveLength(8);
+  });
+
+  test('a value that was given up counts no more once its log has chosen all that was under way', () => {
+    let isChosen = false;
+    const { intake, posted, burst, pass } = rig(() => () => isChosen);
+    for (const token of burst(40).slice(0, 4)) intake.settle(token, LATE);
+    pass(100);
+    expect(posted).toHaveLength(4);
+    isChosen = true;
+    pass(100);
     expect(posted).toHaveLength(8);
   });
 
