@@ -13,7 +13,6 @@ import type { Membership } from '../../shared/node/acceptor/membership.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { Returned } from '../../shared/paxos/acceptor/types.ts';
-import { isFast, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
@@ -31,6 +30,7 @@ import { isLater, receiveFrames } from './frames.ts';
 import type { Claim, ListedLearners } from './listed-learners.ts';
 import { newerThan } from './sessions.ts';
 import type { StreamPorts } from './sessions.ts';
+import { withoutValues } from './without-values.ts';
 
 interface Greeted {
   readonly learner: number;
@@ -528,19 +528,6 @@ export class Followers {
     if (follower.greeted !== undefined)
       this.#ports.log.info({ learner: follower.greeted.learner }, 'a learner is gone');
   }
-}
-
-/** Votes without values. At classic ballots neighbours form one range; at fast ballots each vote keeps the identity of its value (R9). */
-export function withoutValues(votes: readonly Votes[]): Votes[] {
-  const out: Votes[] = [];
-  for (const vote of votes) {
-    const last = out[out.length - 1];
-    const isNext = last?.log === vote.log && last.first + last.count === vote.first && !isFast(vote.ballot);
-    if (isNext && sameBallot(last.ballot, vote.ballot))
-      out[out.length - 1] = { ...vote, first: last.first, count: last.count + vote.count, batch: undefined };
-    else out.push({ ...vote, batch: undefined });
-  }
-  return out;
 }
 
 function frameFor({ membership }: Follower, messages: readonly ToLearnerOrTip[], position: number): Buffer {

@@ -2,8 +2,10 @@
  * Copies of whole logs between stores: the rows of a log as they are on disk at one moment. The taking store keeps them under a number of
  * their own, where nobody reads them, until all are there and their digest is right. Then they become the log at once.
  */
+import { bytesEqual } from '../base/batch.ts';
 import { joined, partOf } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
+import { toHex } from '../machine/bytes.ts';
 import type { Row } from '../machine/state-machine.ts';
 import { Contents } from './contents.ts';
 import { readState } from './head.ts';
@@ -190,4 +192,23 @@ export class CopyIn {
     const code = this.#isMended ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
     return new SynodError(code, `the copy of log "${this.#header.log}" ${what}`);
   }
+}
+
+/** DATA_LOSS if the rows of a copy do not have the digest that its header names, if it names one. */
+export function wrongCopyError(
+  { log, next, digest: named }: CopyHeader,
+  digestOf: () => Uint8Array,
+): SynodError | undefined {
+  let digest: Uint8Array | undefined;
+  try {
+    digest = digestOf();
+  } catch {
+    // Rows that contradict one another have no digest.
+  }
+  if (digest !== undefined && (named.length === 0 || bytesEqual(digest, named))) return undefined;
+  const found = digest === undefined ? 'cannot be read' : `has ${toHex(digest.subarray(0, 8))}`;
+  return new SynodError(
+    'DATA_LOSS',
+    `the copy of log "${log}" was to have digest ${toHex(named.subarray(0, 8))} at slot ${String(next)} and ${found}. It was dropped; take it from another learner`,
+  );
 }

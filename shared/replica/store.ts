@@ -9,10 +9,8 @@
  * reading the missing part throws FAILED_PRECONDITION. After a failed write or sync the whole store has failed: all later calls throw the
  * same error, and the owner must end the process (R4).
  */
-import { bytesEqual } from '../base/batch.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
-import { toHex } from '../machine/bytes.ts';
 import type { Command } from '../machine/entry.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
@@ -20,7 +18,7 @@ import type { Retention } from '../machine/retention.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
 import { RowBuffer } from './buffer.ts';
-import { CopyIn, openCopyOut } from './copies.ts';
+import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError } from './damage.ts';
 import type { Hash } from './digest.ts';
@@ -484,20 +482,10 @@ export class LearnerStore {
   async #adopt(header: CopyHeader, old: LogEntry, entry: LogEntry): Promise<void> {
     this.#saver.assertSound();
     if (this.isEnded(entry.name)) throw endedError(entry.name);
-    let digest: Uint8Array | undefined;
-    try {
-      digest = this.#loaded.of(entry).digest();
-    } catch {
-      // Rows that contradict one another have no digest.
-    }
-    const isUnknown = header.digest.length === 0;
-    if (digest === undefined || !(isUnknown || bytesEqual(digest, header.digest))) {
+    const wrong = wrongCopyError(header, () => this.#loaded.of(entry).digest());
+    if (wrong !== undefined) {
       this.#loaded.drop(entry);
-      const found = digest === undefined ? 'cannot be read' : `has ${toHex(digest.subarray(0, 8))}`;
-      throw new SynodError(
-        'DATA_LOSS',
-        `the copy of log "${entry.name}" was to have digest ${toHex(header.digest.subarray(0, 8))} at slot ${String(entry.next)} and ${found}. It was dropped; take it from another learner`,
-      );
+      throw wrong;
     }
     // Reported before, and still true: until the next save, the disk holds the old rows.
     entry.held = progressOf(old).held;
@@ -521,21 +509,25 @@ export class LearnerStore {
    * Returns false if more could go after `saveSessions`, which a large session table would take too long for here.
    */
   keep(log: string, limits: Retention, from = Infinity): boolean {
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    if (entry === undefined || entry.stopped !== undefined || entry.isBusy) return true;
-    return this.#of(entry, () => this.#dropping.keep(entry, limits, from));
+    const entry = this.#atRest(log);
+    return entry === undefined || this.#of(entry, () => this.#dropping.keep(entry, limits, from));
   }
 
   /** Writes the session rows of a log as of its end, so that the table no longer needs its entries. It pauses as `load`. Errors as `keep`. */
   *saveSessions(log: string): Generator<void, void> {
     yield* this.load(log);
-    this.#saver.assertSound();
-    const entry = this.#logs.get(log);
-    if (entry === undefined || entry.stopped !== undefined || entry.isBusy) return;
+    const entry = this.#atRest(log);
+    if (entry === undefined) return;
     this.#of(entry, () => {
       this.#saveSessions(entry, this.#loaded.of(entry));
     });
+  }
+
+  /** Undefined for a log that is unknown, stopped, or in the middle of a long command. */
+  #atRest(log: string): LogEntry | undefined {
+    this.#saver.assertSound();
+    const entry = this.#logs.get(log);
+    return entry?.stopped === undefined && entry?.isBusy !== true ? entry : undefined;
   }
 
   /** Gives up the rows of logs whose names are damaged. Call it only when no log lacks anything: until then, they may be all that is left. */

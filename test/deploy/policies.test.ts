@@ -56,7 +56,8 @@ describe.each(['kind', 'production'] as const)('network policies of %s', (name) 
 
   test('let through whom the code dials, and clients to proposers and learners', () => {
     expect(dialled()).toEqual([
-      ...['acceptor → acceptor', 'acceptor → learner', 'learner → acceptor', 'learner → learner', 'learner → proposer'],
+      ...['acceptor → acceptor', 'acceptor → learner', 'acceptor → proposer'],
+      ...['learner → acceptor', 'learner → learner', 'learner → proposer'],
       ...['proposer → acceptor', 'proposer → learner', 'proposer → proposer'],
     ]);
     expect(edges(policies, 0)).toEqual([...dialled(), ...CLIENTS, ...OPERATORS].sort());

@@ -1,5 +1,13 @@
-/** Changes of keys, and how many go into one transaction, for `writer.ts`. */
-import type { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+/** Changes of keys, and the transactions that make them, for `writer.ts`. */
+import { compareBytes } from '../../../shared/base/batch.ts';
+import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
+import {
+  Compare,
+  Compare_CompareResult,
+  Compare_CompareTarget,
+  DeleteRangeRequest,
+} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { PutRequest, RequestOp, TxnRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 
 /** Of one key. */
 export interface Change {
@@ -39,4 +47,41 @@ export class Operations {
     this.#bytes = 0;
     if (changes.length > 0) await this.#write(changes);
   }
+}
+
+export function txnOf(changes: readonly Change[], marker: Uint8Array | undefined): TxnRequest {
+  const compare = changes.map(({ key, seen }) =>
+    Compare.fromPartial({
+      key,
+      target: Compare_CompareTarget.MOD,
+      result: Compare_CompareResult.EQUAL,
+      targetUnion: { $case: 'modRevision', value: seen },
+    }),
+  );
+  if (marker !== undefined)
+    compare.push(
+      Compare.fromPartial({
+        key: marker,
+        target: Compare_CompareTarget.MOD,
+        result: Compare_CompareResult.GREATER,
+        targetUnion: { $case: 'modRevision', value: 0n },
+      }),
+    );
+  const success = changes.map(({ key, put }): RequestOp =>
+    put === undefined
+      ? { request: { $case: 'requestDeleteRange', value: DeleteRangeRequest.fromPartial({ key }) } }
+      : { request: { $case: 'requestPut', value: put } },
+  );
+  return { compare, success, failure: [] };
+}
+
+/** Undefined: no key. */
+export function isSame(wanted: Pick<KeyValue, 'value' | 'lease'> | undefined, there: KeyValue | undefined): boolean {
+  if (wanted === undefined || there === undefined) return wanted === there;
+  return wanted.lease === there.lease && compareBytes(wanted.value, there.value) === 0;
+}
+
+/** 0: none. */
+export function leaseOf({ put }: Change): bigint {
+  return put?.lease ?? 0n;
 }

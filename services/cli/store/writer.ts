@@ -6,23 +6,18 @@
  * revision that was seen, and added only while the copy's marker is there. What cannot have such a condition is reported (`Target.unanswered`).
  */
 import { setTimeout as sleep } from 'node:timers/promises';
-import { compareBytes } from '../../../shared/base/batch.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import {
   AuthService,
-  Compare,
-  Compare_CompareResult,
-  Compare_CompareTarget,
-  DeleteRangeRequest,
   KVService,
   LeaseService,
   PutRequest,
   RangeRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { RequestOp, TxnRequest, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { countText } from '../../../shared/view/text.ts';
 import { isRefusal, renewLeases } from '../../../shared/client/store/client.ts';
@@ -30,7 +25,7 @@ import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
 import { isInLine, Lines } from './lines.ts';
 import { Marker, NO_LEASE } from './marker.ts';
-import { Operations } from './operations.ts';
+import { isSame, leaseOf, Operations, txnOf } from './operations.ts';
 import type { Change } from './operations.ts';
 import { RightsWriter } from './rights-writer.ts';
 import { leaseText } from '../../../shared/view/store/lease.ts';
@@ -476,43 +471,6 @@ export class StoreWriter {
     await Promise.all(this.#flights);
     if (this.#error !== undefined) throw this.#error;
   }
-}
-
-function txnOf(changes: readonly Change[], marker: Uint8Array | undefined): TxnRequest {
-  const compare = changes.map(({ key, seen }) =>
-    Compare.fromPartial({
-      key,
-      target: Compare_CompareTarget.MOD,
-      result: Compare_CompareResult.EQUAL,
-      targetUnion: { $case: 'modRevision', value: seen },
-    }),
-  );
-  if (marker !== undefined)
-    compare.push(
-      Compare.fromPartial({
-        key: marker,
-        target: Compare_CompareTarget.MOD,
-        result: Compare_CompareResult.GREATER,
-        targetUnion: { $case: 'modRevision', value: 0n },
-      }),
-    );
-  const success = changes.map(({ key, put }): RequestOp =>
-    put === undefined
-      ? { request: { $case: 'requestDeleteRange', value: DeleteRangeRequest.fromPartial({ key }) } }
-      : { request: { $case: 'requestPut', value: put } },
-  );
-  return { compare, success, failure: [] };
-}
-
-/** Undefined: no key. */
-function isSame(wanted: Pick<KeyValue, 'value' | 'lease'> | undefined, there: KeyValue | undefined): boolean {
-  if (wanted === undefined || there === undefined) return wanted === there;
-  return wanted.lease === there.lease && compareBytes(wanted.value, there.value) === 0;
-}
-
-/** 0: none. */
-function leaseOf({ put }: Change): bigint {
-  return put?.lease ?? 0n;
 }
 
 function isTooLarge(error: unknown): boolean {

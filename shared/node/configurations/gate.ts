@@ -1,7 +1,7 @@
 /** R17: before a member promises, votes or answers a read in a log, it must have inherited that log. Until then, requests wait here. */
 import { LIMITS } from '../../base/limits.ts';
 import type { AcceptorEvent } from '../../paxos/acceptor/acceptor.ts';
-import { keyOf } from '../../paxos/acceptor/log.ts';
+import { keyOf } from '../../paxos/acceptor/holders.ts';
 import type { Returned } from '../../paxos/acceptor/types.ts';
 import { CALL } from '../acceptor/calls.ts';
 import type { Core, Gate } from '../acceptor/core.ts';

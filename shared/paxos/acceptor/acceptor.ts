@@ -23,8 +23,6 @@ import {
   hasUsedItsPart,
   headOf,
   higherOf,
-  holdersWithout,
-  keyOf,
   isBegun,
   isCrowded,
   isLedByOther,
@@ -61,6 +59,7 @@ import {
 } from '../ballot.ts';
 import { ENDED_TIP } from '../messages.ts';
 import type { Accept, AcceptorRecord, Any, Fetch, Prepare, RejectReason, TipQuestion, VoteRange } from '../messages.ts';
+import { dropDisk, dropHolder, keyOf, whyNeeded } from './holders.ts';
 import type { Machine, Moment, NoteEffect } from '../step.ts';
 
 export { ACCEPTOR_DEFAULTS } from './types.ts';
@@ -689,22 +688,15 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   #whyNotForget(disk: string, force: boolean): string | undefined {
-    const { holders } = this.#options;
-    const short = [...this.#logs.values()].find((log) => log.floor > 0 && holdersWithout(log, disk) < holders);
-    if (short !== undefined && !force)
-      return (
-        `forgetting learner disk ${disk} would leave fewer than ${String(holders)} learner disks (trim.holders) known to hold log ` +
-        `"${short.name}" below its floor, slot ${String(short.floor)}, which acceptors no longer keep; use --force only if that may be lost`
-      );
-    if (this.#takes(0)) return undefined;
+    const needed = force ? undefined : whyNeeded(this.#logs.values(), disk, this.#options.holders);
+    if (needed !== undefined || this.#takes(0)) return needed;
     return `learner disk ${disk} is not forgotten: the journal is full and its reserve used up (journal.bytes.max, or no space on the disk); free space first`;
   }
 
   #forget(disk: string): void {
     this.#forgotten.add(disk);
     this.#ended.forget(disk);
-    for (const { holders } of this.#logs.values())
-      for (const [key, each] of holders) if (each.disk === disk) holders.delete(key);
+    dropDisk(this.#logs.values(), disk);
   }
 
   /**
@@ -715,8 +707,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     this.#forgotten.delete(disk);
     for (const each of new Set([disk, before])) {
       this.#ended.forget(each);
-      const key = keyOf({ learner, disk: each });
-      for (const log of this.#logs.values()) log.holders.delete(key);
+      dropHolder(this.#logs.values(), { learner, disk: each });
     }
   }
 

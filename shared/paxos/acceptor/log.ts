@@ -122,15 +122,6 @@ export function pageOf(
   return end < 0 ? { ranges, until: undefined } : { ranges: ranges.slice(0, end), until: ranges[end]?.from };
 }
 
-/** The learner disks, without this one, that hold what the acceptors have dropped. */
-export function holdersWithout(log: LogRecord, disk: string): number {
-  return [...log.holders.values()].filter((each) => each.disk !== disk && each.held >= log.floor).length;
-}
-
-export function keyOf({ learner, disk }: Holder): string {
-  return `${String(learner)} ${disk}`;
-}
-
 /** Whether the floor cannot rise, because the log is stopped at a learner and goes on at fewer than `wanted` (`trim.holders`). */
 function isHeldBack({ holders }: LogRecord, wanted: number): boolean {
   let going = 0;

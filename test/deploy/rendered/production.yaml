@@ -972,6 +972,50 @@ spec:
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
+  name: acceptor-to-proposer-egress
+  namespace: synod
+spec:
+  egress:
+    - ports:
+        - port: 7201
+          protocol: TCP
+      to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: proposer
+              app.kubernetes.io/name: synod
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: acceptor
+      app.kubernetes.io/name: synod
+  policyTypes:
+    - Egress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: acceptor-to-proposer-ingress
+  namespace: synod
+spec:
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/component: acceptor
+              app.kubernetes.io/name: synod
+      ports:
+        - port: 7201
+          protocol: TCP
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/component: proposer
+      app.kubernetes.io/name: synod
+  policyTypes:
+    - Ingress
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
   name: client-egress
   namespace: synod
 spec:

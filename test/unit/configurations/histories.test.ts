@@ -14,6 +14,7 @@ import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
+import { sealOf } from '../../../shared/platform/seal.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { KnownAcceptors } from '../../../shared/replica/known-acceptors.ts';
 import type { Rows } from '../../../shared/replica/rows.ts';
@@ -343,6 +344,7 @@ describe('12: a dead successor', () => {
 });
 
 describe('13: the new disk is refused', () => {
+  // It gets a seal that the new disk takes, so that only the learner's forgetting protects that disk, as it does one without a key.
   const OLD = { start: 17, draw: 1, position: 5 };
 
   /** A learner that knew start 17 of the lost disk comes to its replacement. */
@@ -350,7 +352,7 @@ describe('13: the new disk is refused', () => {
     const cluster = await Cluster.formed();
     const rows = { get: () => undefined, range: () => [] } as unknown as Rows;
     const known = new KnownAcceptors(rows, new RowBuffer(rows), () => undefined);
-    known.remember(3, OLD);
+    known.remember(3, { ...OLD, seal: sealOf('key 3', 2, OLD) });
     const second = await cluster.replace(3);
     if (doesForget) known.keepLater(second);
     try {

@@ -10,6 +10,7 @@ resources:
   - dns.yaml
   - acceptor-to-acceptor.yaml
   - acceptor-to-learner.yaml
+  - acceptor-to-proposer.yaml
   - client-egress.yaml
   - client-to-learner.yaml
   - client-to-proposer.yaml

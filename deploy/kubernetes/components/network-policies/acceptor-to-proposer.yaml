@@ -1,0 +1,40 @@
+# If two processes claim the id of a proposer, an acceptor asks which one is at its address.
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: acceptor-to-proposer-egress
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod
+      app.kubernetes.io/component: acceptor
+  policyTypes: ['Egress']
+  egress:
+    - to:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod
+              app.kubernetes.io/component: proposer
+      ports:
+        - protocol: TCP
+          port: 7201
+---
+apiVersion: networking.k8s.io/v1
+kind: NetworkPolicy
+metadata:
+  name: acceptor-to-proposer-ingress
+spec:
+  podSelector:
+    matchLabels:
+      app.kubernetes.io/name: synod
+      app.kubernetes.io/component: proposer
+  policyTypes: ['Ingress']
+  ingress:
+    - from:
+        - podSelector:
+            matchLabels:
+              app.kubernetes.io/name: synod
+              app.kubernetes.io/component: acceptor
+      ports:
+        - protocol: TCP
+          port: 7201
