@@ -22,7 +22,7 @@ import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
-import { sealOf } from '../../shared/platform/seal.ts';
+import { sealer } from '../../shared/platform/seal.ts';
 
 export interface RestoreOptions {
   readonly cluster: string;
@@ -78,7 +78,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
         },
       );
       const { key } = stamp;
-      return key === undefined ? part : { ...part, seal: (record) => sealOf(key, number, record) };
+      return key === undefined ? part : { ...part, seal: sealer(key, number) };
     },
     async sweep({ history, journals }) {
       const newest = history.at(-1)?.number ?? 0;
