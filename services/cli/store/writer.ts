@@ -183,8 +183,11 @@ export class StoreWriter {
   /** Ends it. Resolves once nothing is on its way any more, so that `done` is all that was done. */
   async close(): Promise<void> {
     clearInterval(this.#timer);
+    const wasClosed = this.#isClosed;
     this.#isClosed = true;
     await Promise.all(this.#flights);
+    // A silent store is waited for only once.
+    if (wasClosed) return;
     await this.#marker.remove().catch((error: unknown) => {
       // It ends with its lease.
       if (!(error instanceof ClientError)) throw error;

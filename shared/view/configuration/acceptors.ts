@@ -217,11 +217,14 @@ export class Acceptors {
   async #getAll(addresses: readonly string[]): Promise<Answer[]> {
     const late = new AbortController();
     let timer: NodeJS.Timeout | undefined;
+    let [hasMember, hasNamed] = [false, false];
     const results = await Promise.allSettled(
       addresses.map(async (address) => {
         const answer = await this.#get(address, late.signal);
-        if (answer.standing.isMember && this.#options.guessed?.includes(address) !== true)
-          timer ??= setTimeout(() => late.abort(), STRAGGLER_MS);
+        // Anybody may listen at a guessed address. After the first acceptors were removed, all members are at such addresses.
+        hasMember ||= answer.standing.isMember;
+        hasNamed ||= this.#options.guessed?.includes(address) !== true;
+        if (hasMember && hasNamed) timer ??= setTimeout(() => late.abort(), STRAGGLER_MS);
         return answer;
       }),
     );

@@ -29,10 +29,14 @@ export async function checkNewcomers(
   );
   if (newcomers.length === 0) return {};
   const asked = members.filter(({ place, isOther }) => place.role !== 'acceptor' && isOther !== true);
+  const clusters = new Set(
+    members.flatMap(({ said }) => (typeof said === 'string' ? [] : (said.status.header?.cluster ?? []))),
+  );
   const results = await Promise.all(
     asked.map(async (member): Promise<Unreached[] | string> => {
       const by = `${member.place.role} ${String(member.id)}`;
       if (typeof member.said === 'string') return `${by} (it does not answer here)`;
+      if (clusters.size > 1) return `${by} (members of several clusters answer, so it is not sent the secret)`;
       if (!isVouchedFor(member, members)) return `${by} (no other member names its address)`;
       const one = async (each: ConfigurationMember) => ({ acceptor: each.acceptor, by, why: await ask(member, each) });
       return Promise.all(newcomers.map(one)).catch((error: unknown) => `${by} (${messageOf(error)})`);

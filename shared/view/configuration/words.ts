@@ -120,7 +120,9 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
     })),
     ...reachRisks(plan),
     // A cluster that stands still already is not stopped by the change.
-    ...(then < 0 && !isRefused && lossesOf(present, outNow(plan)) >= 0 ? [{ kind: 'stops' as const, text: stops }] : []),
+    ...(then < 0 && !isRefused && lossesOf(present, outNow(plan)) >= 0
+      ? [{ kind: 'stops' as const, text: stops }]
+      : []),
     ...holds.filter(([, isSo]) => isSo).map(([kind]) => ({ kind, text: RISKS[kind] })),
   ];
 }
@@ -263,9 +265,12 @@ export function changeText(history: readonly Configuration[], next: Configuratio
   return steps.join(', ') || 'the same acceptors and quorum system';
 }
 
-/** The words that came with a change, in quotes; empty if they are those of `changeText`. */
+/** The words that came with a change, in quotes; empty if they are those of `changeText`, in any order. */
 export function remarkText(history: readonly Configuration[], next: Configuration): string {
-  return next.change === '' || next.change === changeText(history, next) ? '' : JSON.stringify(next.change);
+  const stepsOf = (text: string): string => text.split(', ').sort().join();
+  return next.change === '' || stepsOf(next.change) === stepsOf(changeText(history, next))
+    ? ''
+    : JSON.stringify(next.change);
 }
 
 export function historyLines(history: readonly Configuration[]): string[] {

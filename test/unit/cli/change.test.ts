@@ -241,6 +241,7 @@ test('the history shows what differs between configurations, and other words for
     return [cells[3]!, ...cells.slice(7)];
   };
   expect(rowOf('1 2 3b', 'replace 3')).toEqual(['replace 3']);
+  expect(rowOf('1 2 3 4 5', 'add 5, add 4')).toEqual(['add 4, add 5']);
   expect(rowOf('1 3b 4 5', 'add 4', 'sizes:3,2')).toEqual([
     'replace 3, add 4, add 5, remove 2, set the quorum system',
     '"add 4"',
