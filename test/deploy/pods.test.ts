@@ -89,8 +89,9 @@ described('pods', () => {
   });
 
   test('dial those whom the code names, and nobody else', async () => {
-    // A learner dials a proposer only where slots are left unfinished; the policies let it (policies.test.ts).
-    const always = dialled().filter((edge) => edge !== 'learner → proposer');
+    // A learner dials a proposer only where slots are left unfinished, and an acceptor only where two claim one id. The policies let them
+    // (policies.test.ts).
+    const always = dialled().filter((edge) => !['learner → proposer', 'acceptor → proposer'].includes(edge));
     await eventually('all edges are there', () => always.every((edge) => cluster.edges().has(edge)));
     expect([...cluster.edges()].filter((edge) => !dialled().includes(edge))).toEqual([]);
   });

@@ -131,6 +131,9 @@ export class Builder {
         return this.#ballot(2);
       case 'synod.v1.Configuration':
         return configurationTree(this.#prng.chance(0.5) ? this.#present : this.#madeUp());
+      case 'synod.v1.ConfigurationMember':
+        return this.#prng.pick(configurationTree(this.#present).parts.filter(({ name }) => name === 'members'))
+          .value as Tree;
       default:
         return undefined;
     }

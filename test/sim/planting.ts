@@ -18,6 +18,7 @@ const FOLDERS = [
   'test/sim',
 ];
 const FILES = [
+  'shared/platform/seal.ts',
   'services/acceptor/restore.ts',
   'services/embedded/memory-disk.ts',
   'services/embedded/memory-learner-store.ts',
