@@ -96,7 +96,7 @@ export class ProposerNode {
     this.machine = new Proposer(self, quorum, [...proposers], encodeEntry({ kind: 'no-op' }), machine);
     this.#inbox = this.#makeInbox();
     this.history = new History(options.history);
-    this.#pacing = queueBytes === undefined ? undefined : new Pacing(clock, queueBytes, this.#watch.bind(this));
+    this.#pacing = queueBytes === undefined ? undefined : new Pacing(clock, queueBytes);
     this.#load = queueBytes === undefined ? undefined : new Load();
     const { timeoutMs = PROPOSER_DEFAULTS.timeoutMs } = machine;
     this.#lateness = queueBytes === undefined ? undefined : new Lateness(quorum, timeoutMs);
@@ -113,11 +113,6 @@ export class ProposerNode {
       this.ownSessions.tick();
       this.#pacing?.tick(this.#added.lateMs > 0);
     });
-  }
-
-  #watch(log: string): (() => boolean) | undefined {
-    const status = this.machine.statusOf(log);
-    return status?.state === 'leading' ? () => (this.machine.statusOf(log)?.watermark ?? 0) >= status.next : undefined;
   }
 
   post(event: ProposerEvent): void {

@@ -31,14 +31,46 @@ export interface Paced {
   readonly expire: () => void;
 }
 
+/**
+ * The bytes of a lane or a log whose time has ended in the machine. Callers choose their own deadlines, so these bytes take only half of
+ * the room from those who have given up nothing.
+ */
+class GivenUp {
+  readonly #excusedMax: number;
+  readonly #byCaller = new Map<string, number>();
+  #all = 0;
+
+  /** More than `excusedMax` bytes count against everybody: many callers with short deadlines would otherwise overrun the streams. */
+  constructor(excusedMax: number) {
+    this.#excusedMax = excusedMax;
+  }
+
+  add(caller: string, bytes: number): void {
+    this.#all += bytes;
+    const own = (this.#byCaller.get(caller) ?? 0) + bytes;
+    if (own > 0) this.#byCaller.set(caller, own);
+    else this.#byCaller.delete(caller);
+  }
+
+  /** Whether there is room beside `bytes`, of which these are a part. Without a caller: for one who has given up nothing. */
+  leavesRoom(bytes: number, bytesMax: number, caller?: string): boolean {
+    if (bytes < bytesMax) return true;
+    if (caller !== undefined && this.#byCaller.has(caller)) return false;
+    return bytes - Math.min(this.#all - bytesMax / 2, this.#excusedMax) < bytesMax;
+  }
+}
+
 /** Proposals that compete with each other. */
 class Lane {
   bytes = 0;
   overdueBytes = 0;
-  /** The part of `bytes` whose time has ended in the machine, by caller. */
-  readonly #givenUp = new Map<string, number>();
+  readonly givenUp: GivenUp;
   /** The lines whose next proposal waits for this lane, by caller. Both are in the order of their turns. */
   readonly turns = new Map<string, Set<Line>>();
+
+  constructor(queueBytes: number) {
+    this.givenUp = new GivenUp(queueBytes);
+  }
 
   join(line: Line): void {
     this.turns.set(line.caller, (this.turns.get(line.caller) ?? new Set<Line>()).add(line));
@@ -50,24 +82,12 @@ class Lane {
     if (lines?.size === 0) this.turns.delete(line.caller);
   }
 
-  countGivenUp(caller: string, bytes: number): void {
-    const sum = (this.#givenUp.get(caller) ?? 0) + bytes;
-    if (sum > 0) this.#givenUp.set(caller, sum);
-    else this.#givenUp.delete(caller);
-  }
-
-  /**
-   * Takes the line whose turn it is, if there is room. Its caller becomes the last. A caller chooses its own deadlines, so what it has given
-   * up takes at most half of the lane from the others.
-   */
+  /** Takes the line whose turn it is, if there is room. Its caller becomes the last. */
   take(bytesMax: number): Line | undefined {
-    const excessOf = (bytes = 0): number => Math.max(0, bytes - bytesMax / 2);
-    let counted = this.bytes;
-    for (const bytes of this.#givenUp.values()) counted -= excessOf(bytes);
-    if (counted >= bytesMax) return undefined;
+    if (!this.givenUp.leavesRoom(this.bytes, bytesMax)) return undefined;
     for (const [caller, lines] of this.turns) {
       const [line] = lines;
-      if (line === undefined || counted + excessOf(this.#givenUp.get(caller)) >= bytesMax) continue;
+      if (line === undefined || !this.givenUp.leavesRoom(this.bytes, bytesMax, caller)) continue;
       lines.delete(line);
       this.turns.delete(caller);
       if (lines.size > 0) this.turns.set(caller, lines);
@@ -94,6 +114,7 @@ interface PacedLog {
   readonly turns: Set<Line>;
   /** Of its proposals that are admitted or have started, overdue or not. */
   bytes: number;
+  readonly givenUp: GivenUp;
 }
 
 interface Started {
@@ -108,30 +129,26 @@ interface Started {
    */
   readonly hadTime: boolean;
   state: 'open' | 'overdue' | 'given-up';
-  /** Once it is given up: whether it is known to be on its way no more. */
-  hasPassed?: (() => boolean) | undefined;
 }
-
-/** Returns a test of whether all that is under way in a log now has been chosen; undefined if this proposer cannot tell. */
-export type WatchLog = (log: string) => (() => boolean) | undefined;
 
 export class Pacing {
   readonly #clock: Pick<Clock, 'now'>;
+  readonly #queueBytes: number;
   readonly #logBytes: number;
   /** More than one log can take, so that a single stuck log holds up nobody. */
   readonly #laneBytes: number;
-  readonly #lanes = { stores: new Lane(), medium: new Lane(), large: new Lane() };
+  readonly #lanes: Readonly<Record<'stores' | 'medium' | 'large', Lane>>;
   readonly #logs = new Map<string, PacedLog>();
   readonly #started = new Map<number, Started>();
-  readonly #watch: WatchLog | undefined;
   #isOverloaded = false;
 
   /** `queueBytes`: what the stream to an acceptor holds. It must also have room for what peers forward, and for what is sent again. */
-  constructor(clock: Pick<Clock, 'now'>, queueBytes: number, watch?: WatchLog) {
+  constructor(clock: Pick<Clock, 'now'>, queueBytes: number) {
     this.#clock = clock;
-    this.#watch = watch;
+    this.#queueBytes = queueBytes;
     this.#logBytes = queueBytes / 4;
     this.#laneBytes = 1.5 * this.#logBytes;
+    this.#lanes = { stores: new Lane(queueBytes), medium: new Lane(queueBytes), large: new Lane(queueBytes) };
   }
 
   /** Whether a proposal must go through `add`. Small entries are not counted: the limit on the number of proposals bounds their bytes. */
@@ -142,7 +159,13 @@ export class Pacing {
   /** Starts the proposal, now or later, or lets it expire in a later `tick`. */
   add(proposal: Paced): void {
     const { log: name, caller } = proposal;
-    const log: PacedLog = this.#logs.get(name) ?? { name, lines: new Map(), turns: new Set(), bytes: 0 };
+    const log: PacedLog = this.#logs.get(name) ?? {
+      name,
+      lines: new Map(),
+      turns: new Set(),
+      bytes: 0,
+      givenUp: new GivenUp(this.#queueBytes),
+    };
     const line: Line = log.lines.get(caller) ?? { log, caller, waiting: new Fifo(), admitted: undefined };
     this.#logs.set(name, log);
     log.lines.set(caller, line);
@@ -151,14 +174,14 @@ export class Pacing {
     this.#pump();
   }
 
-  /** The machine has answered. If it only ran out of time, the value may still be on its way, and counts until it has passed, or a little longer. */
+  /** The machine has answered. If it only ran out of time, the value may still be on its way, and counts a little longer. */
   answered(token: number, isLate: boolean): void {
     const started = this.#started.get(token);
     if (started === undefined) return;
     if (isLate && started.state === 'open' && started.hadTime) {
       started.state = 'given-up';
-      started.hasPassed = this.#watch?.(started.log.name);
-      started.lane.countGivenUp(started.caller, started.bytes);
+      for (const { givenUp } of [started.lane, started.log]) givenUp.add(started.caller, started.bytes);
+      this.#admit(started.log);
     } else this.#release(token, started);
     this.#pump();
   }
@@ -180,8 +203,7 @@ export class Pacing {
     const expired = this.#lines().flatMap((line) => this.#takeExpired(line, now));
     for (const [token, started] of this.#started) {
       const { lane, bytes, at, state } = started;
-      if (state === 'given-up' && (now - at >= OVERDUE_MS || started.hasPassed?.() === true))
-        this.#release(token, started);
+      if (state === 'given-up' && now - at >= OVERDUE_MS) this.#release(token, started);
       // The more is overdue, the likelier it is that all logs are stuck. What starts then is sent at once when they go on.
       if (state !== 'open' || now - at < OVERDUE_MS * 2 ** Math.floor(lane.overdueBytes / this.#laneBytes)) continue;
       started.state = 'overdue';
@@ -221,7 +243,7 @@ export class Pacing {
 
   #release(token: number, { log, lane, caller, bytes, state }: Started): void {
     this.#started.delete(token);
-    if (state === 'given-up') lane.countGivenUp(caller, -bytes);
+    if (state === 'given-up') for (const { givenUp } of [lane, log]) givenUp.add(caller, -bytes);
     if (state === 'overdue') lane.overdueBytes -= bytes;
     else lane.bytes -= bytes;
     log.bytes -= bytes;
@@ -242,7 +264,8 @@ export class Pacing {
   /** Gives the room of a log to its callers in turn. It counts from now on, so that no caller loses it while it waits for its lane. */
   #admit(log: PacedLog): void {
     for (const line of log.turns) {
-      if (log.bytes >= this.#logBytes) break;
+      if (!log.givenUp.leavesRoom(log.bytes, this.#logBytes)) break;
+      if (!log.givenUp.leavesRoom(log.bytes, this.#logBytes, line.caller)) continue;
       log.turns.delete(line);
       line.admitted = line.waiting.peek()?.proposal;
       if (line.admitted === undefined) continue;

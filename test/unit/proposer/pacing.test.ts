@@ -3,7 +3,6 @@ import { describe, expect, test } from '@jest/globals';
 import { STORE_LOG_PREFIX } from '../../../shared/machine/stores.ts';
 import { Intake } from '../../../shared/node/proposer/intake.ts';
 import { Pacing } from '../../../shared/node/proposer/pacing.ts';
-import type { WatchLog } from '../../../shared/node/proposer/pacing.ts';
 import type { Answer } from '../../../shared/paxos/peers.ts';
 
 const MIB = 1024 * 1024;
@@ -12,11 +11,11 @@ const DAY_MS = 86_400_000;
 const CHOSEN: Answer = { kind: 'chosen', slot: 0, ballot: undefined, entry: undefined, leader: 1 };
 const LATE: Answer = { kind: 'refused', code: 'DEADLINE_EXCEEDED', message: '', outcome: 'unknown', leader: undefined };
 
-function rig(watch?: WatchLog) {
+function rig() {
   let now = 0;
   const posted: { token: number; log: string; timeoutMs: number }[] = [];
   const answers: Answer[] = [];
-  const pacing = new Pacing({ now: () => now }, 16 * MIB, watch);
+  const pacing = new Pacing({ now: () => now }, 16 * MIB);
   const intake = new Intake({
     post: (event) => {
       if (event.kind === 'propose') posted.push(event);
@@ -201,15 +200,31 @@ describe('pacing', () => {
     expect(posted).toHaveLength(8);
   });
 
-  test('a value that was given up counts no more once its log has chosen all that was under way', () => {
-    let isChosen = false;
-    const { intake, posted, burst, pass } = rig(() => () => isChosen);
-    for (const token of burst(40).slice(0, 4)) intake.settle(token, LATE);
-    pass(100);
-    expect(posted).toHaveLength(4);
-    isChosen = true;
-    pass(100);
-    expect(posted).toHaveLength(8);
+  test.each([
+    ['in logs of their own', (at: number) => `own-${String(at)}`],
+    ['in the log of another caller', () => 'shared'],
+  ])('what many callers have given up %s holds up only themselves', (_where, logOf) => {
+    const { intake, posted } = rig();
+    const propose = (source: string, log: string): void => {
+      const demand = { entry: LARGE, protocol: 'multi', retry: false, timeoutMs: DAY_MS } as const;
+      void intake.ask({ ...demand, log, origin: { source, isCancelled: false } });
+    };
+    for (let at = 0; at < 50; at++) propose(`impatient-${String(at % 5)}`, logOf(at));
+    // Each that is given up may start another.
+    for (const { token } of posted) intake.settle(token, LATE);
+    const started = posted.length;
+    expect(started).toBeLessThanOrEqual(10);
+    propose('patient', 'shared');
+    expect(posted).toHaveLength(started + 1);
+  });
+
+  test('callers that give up one value each, however many, start no more than the streams hold and a lane', () => {
+    const { intake, posted } = rig();
+    const demand = { entry: LARGE, protocol: 'multi', retry: false, timeoutMs: DAY_MS } as const;
+    for (let at = 0; at < 100; at++)
+      void intake.ask({ ...demand, log: String(at), origin: { source: String(at), isCancelled: false } });
+    for (const { token } of posted) intake.settle(token, LATE);
+    expect(posted).toHaveLength(Math.ceil(((16 + 6) * MIB) / LARGE.length));
   });
 
   test('what one caller has given up leaves half of the lane to the others', () => {
