@@ -56,7 +56,8 @@ export async function countAll(
   const [atOne, atAll] = [callers(stores.slice(0, 1)), callers(stores)];
   // All keys exist, and every learner has its stream to the leader.
   await atOnce(atAll, put);
-  await after(2 * SCENE_MS - (schedule.now % SCENE_MS));
+  // The learners compare the log once it rests, and the acceptors then write its floor.
+  await after(3 * SCENE_MS - (schedule.now % SCENE_MS));
   const scenes = {
     idle: async () => 0,
     '50 lone puts': () => alone(atOne[0] as Caller, put),
