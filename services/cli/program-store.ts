@@ -81,6 +81,7 @@ function storeOptions(command: Command): Command {
   return placeOptions(
     command
       .option('--endpoint <address>', 'HOST:PORT where a store is served, or several; also an etcd (SYNOD_ENDPOINT)')
+      .option('--endpoints <list>', 'as for the other commands; its items store=HOST:PORT count (SYNOD_ENDPOINTS)')
       .option('--user <name:password>', 'a user of the store; the password may also be in SYNOD_PASSWORD'),
   );
 }

@@ -79,7 +79,7 @@ const LAST_ERROR = /Last error: (.*?)(?: \(\d{4}-\d\d-\d\dT[^)]*\))?\. Resolutio
 export function errorReader(
   address: string,
   role = 'member of a cluster',
-  tlsSetting = 'tls.ca',
+  tlsSetting = 'tls.ca, --tls-ca or SYNOD_TLS_CA',
 ): (status: ReceivedStatus) => ClientError {
   return (status) => {
     const { error, leader } = errorOf(status);

@@ -769,6 +769,12 @@ describe('a command goes to the cluster that its flags name', () => {
     expect([code, err.join()]).toEqual([EXIT.unreachable, expect.stringContaining('port base 41020')]);
   });
 
+  test('the commands of the store take the common option --endpoints', async () => {
+    const store = deadAddress();
+    const { code, err } = await synodctl(['kv', 'get', 'k', '--endpoints', `learner=l:1,store=${store}`]);
+    expect([code, err.join()]).toEqual([EXIT.unreachable, expect.stringContaining(store)]);
+  });
+
   test.each([[['kv', 'del', '--all', '--endpoint', '']], [['import', '--from', '127.0.0.1:1', '--to', '']]])(
     'an empty address is refused, and never means the local cluster: %j',
     async (args) => {
