@@ -190,13 +190,13 @@ export class Core {
       });
   }
 
-  /** Writes what is queued and closes the journal. */
+  /** Writes what is queued and closes the journal. Afterwards the roster is not written either. */
   async close(): Promise<void> {
     const dead = this.#life === 'dead';
     this.#life = 'dead';
     this.node.stop();
     this.calls.close();
-    if (!dead) await this.journal.close();
+    await Promise.all([this.membership.close(), dead ? undefined : this.journal.close()]);
   }
 
   /** What a new stream is answered with. */

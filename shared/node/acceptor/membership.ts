@@ -63,6 +63,9 @@ export class Membership {
   readonly #foreign = new Set<string>();
   #token = 0;
   #stopping = false;
+  #isClosed = false;
+  /** The write that is under way, or the last one. */
+  #saving: Promise<void> = Promise.resolve();
 
   constructor(settings: MembershipSettings, ports: MembershipPorts) {
     this.#settings = settings;
@@ -134,8 +137,8 @@ export class Membership {
       const token = this.#token++;
       this.#asked.set(token, { done, failed });
       this.#step({ kind: isDoubted ? 'asked-in-doubt' : 'asked', introduction, token });
-      // A machine that refused answers nothing more.
-      if (this.standing.kind === 'refused') this.#failAsked();
+      // A machine that was closed, or that refused, answers nothing more.
+      if (this.#isClosed || this.standing.kind === 'refused') this.#failAsked();
     });
   }
 
@@ -181,7 +184,16 @@ export class Membership {
     await Promise.all(this.#asking);
   }
 
+  /** Waits for the write that is under way, and begins no other: the files of the roster may be deleted next. */
+  async close(): Promise<void> {
+    this.silence();
+    this.#isClosed = true;
+    this.#failAsked();
+    await this.#saving;
+  }
+
   #step(event: RosterEvent): void {
+    if (this.#isClosed) return;
     const { clock, random } = this.#ports;
     try {
       for (const effect of this.#keeper.step(event, { now: clock.now(), random: random.next() })) this.#perform(effect);
@@ -219,7 +231,7 @@ export class Membership {
   /** Without space nothing is lost but time: the old state stands, nothing that depends on the new one was said, and the next waits. */
   #save(effect: RosterEffect & { kind: 'persist' }, tries = 1): void {
     const { save, clock, log, onFatal } = this.#ports;
-    save(effect.state).then(
+    this.#saving = save(effect.state).then(
       () => {
         this.#step({ kind: 'persisted', token: effect.token });
       },
@@ -231,7 +243,7 @@ export class Membership {
             'the roster cannot be written now; it is tried again, and acceptors that introduce themselves wait',
           );
         clock.after(SAVE_AGAIN_MS, () => {
-          this.#save(effect, tries + 1);
+          if (!this.#isClosed) this.#save(effect, tries + 1);
         });
       },
     );

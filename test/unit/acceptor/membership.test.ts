@@ -78,6 +78,14 @@ describe('a roster that cannot be stored', () => {
     expect(clock.waiting).toBe(0);
   });
 
+  test('is not tried again after a close: its files may be deleted by then', async () => {
+    const { clock, disk1, membership } = await started(diskError('ENOSPC', 'no space left on device'));
+    const { tries } = disk1;
+    await membership.close();
+    clock.advance(250);
+    expect(disk1.tries).toBe(tries);
+  });
+
   test('for any other reason ends the process at once, and is never tried again (the control)', async () => {
     const { clock, fatal, disk1, answer } = await started(diskError('EIO', 'i/o error'));
     const { tries } = disk1;

@@ -1,6 +1,7 @@
 // Goal: a change survives accidents that come together. Method: shipped acceptors on disks in memory; calls are held back, and disks fail.
 import { describe, expect, test } from '@jest/globals';
-import { writeConfigurations } from '../../../shared/journal/index.ts';
+import { messageOf } from '../../../shared/base/errors.ts';
+import { journalsOn, writeConfigurations } from '../../../shared/journal/index.ts';
 import { Calls } from '../../../shared/node/acceptor/calls.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
@@ -22,6 +23,32 @@ test('a member that was down through a whole configuration stands in for one who
   await cluster.start(3, asleep);
   await cluster.complete(third);
   expect(await cluster.find([3, 4, 5])).toBe('x');
+});
+
+test('a journal is deleted only when the write of its roster has ended, and no other write begins', async () => {
+  const cluster = await Cluster.formed();
+  cluster.network = (call, send) => (isInheriting(call) ? refuse() : send());
+  const second = await cluster.change({ add: await cluster.newcomers(4) });
+  const { own, disk } = cluster.running.get(3)!;
+  const first = own.history[0]!;
+  const { membership } = own.partIn(first)!.core;
+  const held: (() => void)[] = [];
+  disk.gate = ({ kind, name }) =>
+    kind === 'rename' && name === 'roster' ? new Promise((done) => held.push(done)) : undefined;
+  const { present } = cluster.own(1).partIn(first)!.core.membership;
+  const introduce = (more: number): Promise<unknown> =>
+    membership.introduce({ ...present, position: present.position + more }).catch(messageOf);
+  const answers = [introduce(100), introduce(200)];
+  cluster.network = (_, send) => send();
+  await cluster.complete(second);
+  answers.push(introduce(300));
+  expect([held.length, await journalsOn(disk)]).toEqual([1, [1, 2]]);
+  disk.gate = () => undefined;
+  held[0]!();
+  await cluster.run(100);
+  expect([await journalsOn(disk), (await disk.list()).filter((name) => name.startsWith('roster'))]).toEqual([[2], []]);
+  expect(cluster.ends).toEqual([]);
+  expect(await cluster.wait(Promise.all(answers))).toEqual(answers.map(() => 'acceptor 3 is ending'));
 });
 
 test('a sync that fails in the journal for a successor ends the acceptor (R4)', async () => {
