@@ -61,8 +61,10 @@ export class Journals {
   }
 
   /** Deletes the journals that the state does not list. A process that can open no more files waits, as for `save`. */
-  sweep(): Promise<void> {
-    return this.#untilDone(() => this.#folder.sweep(this.state));
+  async sweep(): Promise<void> {
+    // A reserved journal is not listed either. If it stayed open, `begin` would go on with its deleted files.
+    await this.release((this.state.history.at(-1)?.number ?? 0) - 1);
+    await this.#untilDone(() => this.#folder.sweep(this.state));
   }
 
   isComplete(number: number): boolean {

@@ -25,6 +25,23 @@ test('a member that was down through a whole configuration stands in for one who
   expect(await cluster.find([3, 4, 5])).toBe('x');
 });
 
+test('an acceptor that reserved a journal, and hears of that configuration only with its own removal, keeps what it inherits', async () => {
+  const cluster = await Cluster.formed();
+  await cluster.vote([1, 2], 'x');
+  await cluster.wait(cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true }));
+  cluster.network = ({ from, to }, send) => (from === 3 || to === 3 ? refuse() : send());
+  const away = cluster.running.get(3)!;
+  cluster.running.delete(3);
+  await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+  await cluster.change({ remove: [3] });
+  cluster.running.set(3, away);
+  cluster.network = (_, send) => send();
+  await cluster.until(() => cluster.newest(3).number === 3 && cluster.own(3).standing.holdsPrevious);
+  expect(await journalsOn(away.disk)).toEqual([2]);
+  await cluster.restart(3);
+  expect([cluster.own(3).standing.holdsPrevious, cluster.ends]).toEqual([true, []]);
+});
+
 test('a journal is deleted only when the write of its roster has ended, and no other write begins', async () => {
   const cluster = await Cluster.formed();
   cluster.network = (call, send) => (isInheriting(call) ? refuse() : send());
