@@ -3,6 +3,7 @@ import { SynodError } from '../base/errors.ts';
 import { partitionPoint } from '../base/search.ts';
 import { eachEntry, HEADER, payloadIsWhole, readHeader, recordBytes } from './record.ts';
 import { Window } from './scan.ts';
+import { closedError } from './segment.ts';
 import type { Segment } from './segment.ts';
 
 /** The state that a read uses. It changes while the read waits for the disk. */
@@ -17,7 +18,10 @@ export interface Readable {
 
 type Visit = (position: number, entry: Uint8Array) => boolean;
 
-/** Visits the entries of [from, to] in order. Rejects with DATA_LOSS if a record has changed since it was written. */
+/**
+ * Visits the entries of [from, to] in order. Rejects with DATA_LOSS if a record has changed since it was written, and with UNAVAILABLE if
+ * the journal was closed before the read reached its last segment.
+ */
 export async function readEntries(readable: Readable, from: number, to: number, visit: Visit): Promise<void> {
   let position = from;
   while (position <= to) {
@@ -63,6 +67,8 @@ async function readSegment(
   to: number,
   visit: Visit,
 ): Promise<number | undefined> {
+  // A journal that is closed keeps its segments, but not their files.
+  if (segment.dropped) throw closedError();
   segment.readers++;
   try {
     const window = new Window(segment.file, indexedEnd(segment, to));

@@ -144,12 +144,18 @@ class FolderDisk implements Disk {
 }
 
 class FolderFile implements DiskFile {
-  readonly #fd: number;
+  /** Undefined once it is closed: the system gives the number to the next file or socket. */
+  #descriptor: number | undefined;
   readonly #folder: string;
 
   constructor(fd: number, folder: string) {
-    this.#fd = fd;
+    this.#descriptor = fd;
     this.#folder = folder;
+  }
+
+  get #fd(): number {
+    if (this.#descriptor === undefined) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' });
+    return this.#descriptor;
   }
 
   async size(): Promise<number> {
@@ -199,11 +205,13 @@ class FolderFile implements DiskFile {
     }
   }
 
-  truncate(size: number): Promise<void> {
-    return calls.ftruncate(this.#fd, size);
+  async truncate(size: number): Promise<void> {
+    await calls.ftruncate(this.#fd, size);
   }
 
-  close(): Promise<void> {
-    return calls.close(this.#fd);
+  async close(): Promise<void> {
+    const fd = this.#descriptor;
+    this.#descriptor = undefined;
+    if (fd !== undefined) await calls.close(fd);
   }
 }

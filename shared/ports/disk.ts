@@ -29,6 +29,7 @@ export interface DiskFile {
   /** Makes the data written so far durable (fdatasync). After a failure, its state is unknown. */
   sync(): Promise<void>;
   truncate(size: number): Promise<void>;
+  /** A second `close` does nothing. All other calls after the first fail with `EBADF`. */
   close(): Promise<void>;
 }
 

@@ -82,6 +82,19 @@ describe('a journal in a real folder', () => {
     await (await open(disk, { create: false })).journal.close();
   });
 
+  test('a file that was closed does not touch the file that has its descriptor now', async () => {
+    const disk = await openFolder(folder);
+    const old = await disk.open('old', 'create');
+    await old.close();
+    const other = await disk.open('other', 'create');
+    const calls = [old.write(0, entry(1)), old.read(0, 1), old.size(), old.truncate(1), old.sync()];
+    for (const call of await Promise.allSettled(calls)) expect(call).toMatchObject({ reason: { code: 'EBADF' } });
+    await old.close();
+    expect(await other.size()).toBe(0);
+    await other.close();
+    await disk.close();
+  });
+
   test('a folder that others can write, or that is a file, is refused', async () => {
     fs.chmodSync(folder, 0o770);
     await expect(openFolder(folder)).rejects.toThrow(/written by its group.*mode 770.*chmod go-w/);

@@ -212,6 +212,21 @@ describe('segments', () => {
     expect([...seen].sort((a, b) => a - b)).toEqual(seen);
     expect(journal.first).toBeGreaterThan(30);
   });
+
+  test('a read ends with its segment when the journal is closed, and no file is closed twice', async () => {
+    const disk = new MemoryDisk();
+    const { journal } = await open(disk);
+    for (let i = 0; i < 40; i++) await appendSynced(journal, 1, 1000);
+    const held: (() => void)[] = [];
+    disk.gate = ({ kind }) => (kind === 'read' ? new Promise((done) => held.push(done)) : undefined);
+    const read = positions(journal);
+    await journal.close();
+    const closed: string[] = [];
+    disk.gate = ({ kind, name }) => void (kind === 'close' && closed.push(name));
+    held[0]!();
+    await expect(read).rejects.toThrow('the journal is closed');
+    expect(closed).toHaveLength(1);
+  });
 });
 
 describe('marks', () => {
