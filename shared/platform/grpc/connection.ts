@@ -1,6 +1,6 @@
 /** A client connection to one address, and calls over it. */
 import { isIP } from 'node:net';
-import { Client, Metadata, connectivityState, credentials } from '@grpc/grpc-js';
+import { Client, Metadata, connectivityState, credentials, status } from '@grpc/grpc-js';
 import type {
   CallOptions,
   ChannelCredentials,
@@ -12,6 +12,7 @@ import type {
 import type { SynodError } from '../../base/errors.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { errorReader } from './call-error.ts';
+import { ClosingCredentials } from './closing-credentials.ts';
 import type { Method } from './methods.ts';
 import { isLookingUp, targetOf } from './names.ts';
 import { channelOptions } from './options.ts';
@@ -46,6 +47,8 @@ export interface CallTuning {
 interface StreamTuning extends Partial<CallTuning> {
   readonly headers?: Readonly<Record<string, string>>;
 }
+
+const WITHOUT_TLS = new ClosingCredentials(credentials.createInsecure());
 
 /** Makes a connection; nothing is sent before the first call. */
 export function connect(address: string, options: ConnectOptions = {}): Connection {
@@ -127,10 +130,10 @@ export class Connection {
     const { interceptors = [] } = this.#options;
     const options = channelOptions(this.#options);
     const { secured } = this.#options;
-    if (secured === undefined)
-      return new Client(targetOf(this.address), credentials.createInsecure(), { ...options, interceptors });
+    if (secured === undefined) return new Client(targetOf(this.address), WITHOUT_TLS, { ...options, interceptors });
     const host = hostOf(this.address);
-    return new Client(targetOf(portAbove(this.address, secured.portOffset ?? 0)), secured.credentials(host), {
+    const target = targetOf(portAbove(this.address, secured.portOffset ?? 0));
+    return new Client(target, new ClosingCredentials(secured.credentials(host)), {
       ...options,
       interceptors,
       // TLS names hosts, not addresses (RFC 6066, section 3). The credentials check the address itself.
@@ -195,9 +198,11 @@ export class Connection {
 
   /** What the `error` event of a stream says, as our error. */
   errorOf(error: ServiceError): SynodError {
+    // Where grpc-js cannot decompress an answer, its status has neither a code nor a text, whatever its types say.
+    const { code = status.INTERNAL, details = '' }: Partial<ServiceError> = error;
     return this.#fromStatus({
-      code: error.code,
-      details: error.details,
+      code,
+      details: details || `${this.address} gave an answer that cannot be read, or an error without a text`,
       get: (trailer) => {
         const [value] = error.metadata.get(trailer);
         return typeof value === 'string' ? value : undefined;

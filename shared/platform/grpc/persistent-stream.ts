@@ -143,7 +143,7 @@ export class PersistentStream<Message, Req, Res> {
     });
     stream.on('error', (error: ServiceError) => {
       writer.close();
-      if (current()) this.#onBroken(connection.errorOf(error), error.details.includes('ECONNREFUSED'));
+      if (current()) this.#onBroken(connection.errorOf(error), error.message.includes('ECONNREFUSED'));
     });
     stream.on('end', () => {
       writer.close();
