@@ -1,5 +1,4 @@
 /** What ends a supervisor, and what does not. All its roles end with it, so it must outlive whatever they outlive. */
-import type { EventEmitter } from 'node:events';
 import { isatty } from 'node:tty';
 import { inspect } from 'node:util';
 import { standardError } from '../../shared/platform/telemetry/output.ts';
@@ -8,13 +7,18 @@ import { standardError } from '../../shared/platform/telemetry/output.ts';
 const LOOK_MS = 200;
 const HANG_UP_MS = 10_000;
 
+/** The process, as far as it gives signals and errors. */
+interface Signals {
+  on(event: string, listener: (error: unknown) => void): unknown;
+}
+
 /**
  * Resolves when the cluster must stop: at the first SIGINT or SIGTERM, when its terminal closes, or when npm is gone. Later signals have no
  * effect, because every wait during a stop is limited.
  */
 export function stopRequest(
   abort: AbortController,
-  signals: EventEmitter = process,
+  signals: Signals = process,
   hasTerminal = [0, 1, 2].some(isatty),
 ): Promise<undefined> {
   return new Promise((resolve) => {
@@ -42,12 +46,13 @@ export function stopRequest(
 }
 
 /** Reports errors that nobody caught, and goes on. A supervisor holds no data that they could damage. */
-export function outliveErrors(
-  signals: EventEmitter = process,
-  write = (text: string): void => void standardError().write(text),
-): void {
+export function outliveErrors(signals: Signals = process, write: (text: string) => unknown = writeError): void {
   for (const event of ['uncaughtException', 'unhandledRejection'])
     signals.on(event, (error: unknown) => {
       write(`The supervisor has a bug; please report it. The cluster goes on.\n${inspect(error)}\n`);
     });
+}
+
+function writeError(text: string): void {
+  standardError().write(text);
 }

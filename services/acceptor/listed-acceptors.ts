@@ -43,7 +43,12 @@ export class ListedAcceptors {
    * The introduction as `peer` gives it for this configuration; undefined unless the same start of the same disk answers there. Never
    * rejects. `isRemembered`: this start is on record here already.
    */
-  async confirm(told: Introduction, peer: Member, configuration: Named, isRemembered: boolean): Promise<Introduction | undefined> {
+  async confirm(
+    told: Introduction,
+    peer: Member,
+    configuration: Named,
+    isRemembered: boolean,
+  ): Promise<Introduction | undefined> {
     const all = this.#listed.get(peer) ?? new Map<string, Listed>();
     const listed = all.get(configuration.id) ?? { doubted: 0 };
     this.#listed.set(peer, all.set(configuration.id, listed));

@@ -185,7 +185,14 @@ async function onIntroduce(
       `acceptor ${String(id)} introduces acceptor ${String(introduction.acceptor)}, and the acceptors are ${places.map(({ acceptor }) => acceptor).join(', ')}`,
     );
   const confirm = async (): Promise<Introduction | undefined> =>
-    id === own.acceptor ? undefined : listed.confirm(introduction, peers.member(id, own.addressOf(place)), named, core.membership.remembers(introduction));
+    id === own.acceptor
+      ? undefined
+      : listed.confirm(
+          introduction,
+          peers.member(id, own.addressOf(place)),
+          named,
+          core.membership.remembers(introduction),
+        );
   // A certificate with a number proves who speaks.
   const confirmed = call.caller?.id === undefined ? await confirm() : introduction;
   return writeIntroduceResponse(await core.membership.introduce(confirmed ?? introduction, confirmed === undefined));

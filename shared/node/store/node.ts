@@ -281,7 +281,8 @@ export class StoreNode {
 
   async #readLarge<T>(run: Steps<T>, caller: string, { isDivisible = false }: Sharing): Promise<T> {
     const { clock } = this.#ports;
-    for (let aloneAt = clock.now(); ; await this.#pause(LARGE)) {
+    let aloneAt = clock.now();
+    for (;;) {
       const step = run.next();
       if (step.done === true) return step.value;
       // Each one that waits holds a snapshot.
@@ -292,6 +293,7 @@ export class StoreNode {
           'RESOURCE_EXHAUSTED',
           `this transaction has kept large reads of other callers waiting for ${String(LARGE_MS_MAX)} ms, which is the limit: read its ranges one by one, at one revision`,
         );
+      await this.#pause(LARGE);
     }
   }
 

@@ -10,7 +10,6 @@ import type { Member, Said } from '../../../shared/view/gather.ts';
 import { marked } from '../../../shared/view/later.ts';
 import { Endpoints } from '../../../shared/view/endpoints.ts';
 import type { Place, RoleName } from '../../../shared/view/endpoints.ts';
-import type { Reach } from '../../../shared/view/reach.ts';
 import { whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
@@ -276,7 +275,7 @@ describe('the first line of status', () => {
       acceptors.map(({ place }) => place),
       '--endpoints',
     );
-    const all = await gather({ endpoints, timeoutMs: 1 } as Reach, { all: false, logsMax: 0 }, ask);
+    const all = await gather({ endpoints, timeoutMs: 1 }, { all: false, logsMax: 0 }, ask);
     expect(all.filter(({ id }) => id === 3)).toMatchObject([{ place: { address: 'its-name:7000' }, spare: 'lost' }]);
   });
 

@@ -197,7 +197,8 @@ describe('a session table that is not in memory', () => {
     jest.spyOn(store, 'hasMachine').mockImplementation((log) => log === 'large');
     jest.spyOn(node.agreement, 'secured').mockReturnValue(next);
     const turns = await sessionsByTurn(async () => {
-      for (keeping.dropEntries(); store.sessionCount('large') === undefined;) await new Promise(setImmediate);
+      keeping.dropEntries();
+      while (store.sessionCount('large') === undefined) await new Promise(setImmediate);
     });
     expect(turns.length).toBeGreaterThan(1);
     keeping.dropEntries();

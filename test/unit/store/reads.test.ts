@@ -81,7 +81,9 @@ test.each([
   function* work(): Generator<void, void> {
     for (let step = 0; step < 10; step++) yield;
   }
-  await Promise.all(nodes.flatMap((node) => Array.from({ length: 20 }, (_, i) => node.read(true, 1_000, work, String(i % callers)))));
+  await Promise.all(
+    nodes.flatMap((node) => Array.from({ length: 20 }, (_, i) => node.read(true, 1_000, work, String(i % callers)))),
+  );
   expect([open, most]).toEqual([0, expected]);
 });
 
