@@ -83,7 +83,7 @@ export class Peers {
   /** An acceptor has welcomed this start: from now on the others are told of its logs. */
   startComparing(): void {
     this.#isComparing = true;
-    for (const { id, stream } of this.links) if (stream.up) this.#node.comparison.up(id);
+    for (const { id, stream } of this.links) if (stream.up) this.#node.onLearnerUp(id);
   }
 
   close(): void {
@@ -304,7 +304,7 @@ export class Peers {
       read: (response) => response,
       welcome: ({ welcome }) => (welcome === undefined ? undefined : readHeader(welcome)),
       onUp: () => {
-        if (this.#isComparing) comparison.up(id);
+        if (this.#isComparing) this.#node.onLearnerUp(id);
       },
       onDown: () => {
         comparison.down(id);

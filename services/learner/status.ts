@@ -62,7 +62,11 @@ export class StatusPages {
       activity: undefined,
       stopped: stopped.list().slice(0, STOPPED_MAX),
       stoppedLogs: stopped.length,
-      lost: node.lost(peers.links.map(({ id }) => id)).slice(0, STOPPED_MAX),
+      // Sorted, so that lists which are cut off can be compared between learners.
+      lost: node
+        .lost(peers.links.map(({ id }) => id))
+        .sort()
+        .slice(0, STOPPED_MAX),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
       keyHashes: this.#options.acceptors.links.map(({ keyHash }) => keyHash),

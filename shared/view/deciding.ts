@@ -288,15 +288,14 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);
 }
 
-/** Logs of which a learner lacks what no other one could give it, where all learners answer. */
+/** Logs that no learner can serve, and of which one lacks what no other could give it, where all learners answer. */
 function lostLogs(members: readonly Member[]): string[] {
   const learners = members.filter(({ place }) => place.role === 'learner').map(({ said }) => said);
   if (learners.some((said) => typeof said === 'string')) return [];
-  return [
-    ...new Set(
-      learners.flatMap((said) => (typeof said !== 'string' && said.role === 'learner' ? said.status.lost : [])),
-    ),
-  ];
+  const statuses = learners.flatMap((said) => (typeof said !== 'string' && said.role === 'learner' ? said.status : []));
+  // What one learner says of the others may be out of date, so each speaks for itself.
+  const unserved = statuses.map(({ lost, stopped }) => new Set([...lost, ...stopped.map(({ log }) => log)]));
+  return [...new Set(statuses.flatMap(({ lost }) => lost))].filter((log) => unserved.every((logs) => logs.has(log)));
 }
 
 /** Earlier versions tell the name alone. */

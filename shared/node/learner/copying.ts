@@ -84,7 +84,7 @@ export class Copying {
   readonly #failures = new Map<string, { readonly count: number; passed: number }>();
   /** Learners that do not have more of a log than this one, by log. */
   readonly #lacking = new Map<string, Set<number>>();
-  /** The learner that gave the last copy of a log. It keeps the entries that follow, so it is asked next. */
+  /** The learner that is asked next for a log: it gave the last copy and keeps the entries that follow, or it has just connected. */
   readonly #givers = new Map<string, number>();
   #at = 0;
   #isStopped = false;
@@ -158,6 +158,19 @@ export class Copying {
   /** Whether none of these learners can give what is missing of a log: nobody has it any more. */
   isLost(log: string, learners: readonly number[]): boolean {
     return learners.every((learner) => this.#lacking.get(log)?.has(learner));
+  }
+
+  /**
+   * A learner has connected. It may run on another data folder now, so what it lacked before counts no more. Those of the `missing` logs
+   * that were asked for in vain are asked of it at once.
+   */
+  askAgain(learner: number, missing: Iterable<string>): void {
+    for (const lacking of this.#lacking.values()) lacking.delete(learner);
+    for (const log of missing) {
+      if (!this.#failures.delete(log) && !this.#lacking.has(log)) continue;
+      if (!this.#givers.has(log)) this.#givers.set(log, learner);
+      this.ask(log);
+    }
   }
 
   /** The log was ended. */

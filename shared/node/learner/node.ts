@@ -210,6 +210,12 @@ export class LearnerNode {
     for (const part of [this.#tips, this.ended, this.barrier]) part.reconfigure(quorum);
   }
 
+  /** A stream to another learner is open. */
+  onLearnerUp(learner: number): void {
+    this.comparison.up(learner);
+    this.#copying.askAgain(learner, this.#lacking());
+  }
+
   /** How long the disk has taken for the save under way, 0 if there is none. Milliseconds. */
   get savingMs(): number {
     return this.#savingSince === undefined ? 0 : this.#ports.clock.now() - this.#savingSince;

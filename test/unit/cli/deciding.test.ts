@@ -37,8 +37,8 @@ interface World {
   readonly cut?: boolean;
   /** Learners hear no acceptor. */
   readonly deaf?: boolean;
-  /** Learner 1 lacks values of these logs, which nobody can give. */
-  readonly lost?: readonly string[];
+  /** Logs of which a learner says that nobody can give what it lacks, by the names of the learners. */
+  readonly lost?: Readonly<Record<string, readonly string[]>>;
   /** Logs that have used their parts of the journals, by the names of the acceptors. */
   readonly refused?: Readonly<Record<string, readonly string[]>>;
 }
@@ -55,7 +55,7 @@ function cluster({
   notReady = {},
   cut = false,
   deaf = false,
-  lost = [],
+  lost = {},
   refused = {},
 }: World): Member[] {
   const all = (
@@ -94,7 +94,16 @@ function cluster({
         id: each.id,
         said: {
           role: each.role,
-          status: { process, links, led, ledWithTable, speaks: true, journal, lost: each.name === 'l1' ? lost : [] },
+          status: {
+            process,
+            links,
+            led,
+            ledWithTable,
+            speaks: true,
+            journal,
+            lost: lost[each.name] ?? [],
+            stopped: [],
+          },
           logs: [],
         } as unknown as Said,
       };
@@ -176,8 +185,14 @@ describe('the first line of status', () => {
       true,
       'OK: values can be chosen, although acceptor 1 refuses new values for log x',
     ],
-    ['no learner has what was dropped', { lost: ['x'] }, true, 'VALUES MISSING: no learner has'],
-    ['who may have it is away', { lost: ['x'], down: ['l2'] }, true, 'OK: values can be chosen, although'],
+    ['no learner has what was dropped', { lost: { l1: ['x'], l2: ['x'] } }, true, 'VALUES MISSING: no learner has'],
+    [
+      'one learner has not noticed that the other has it again',
+      { lost: { l1: ['x'] } },
+      true,
+      'OK: values can be chosen',
+    ],
+    ['who may have it is away', { lost: { l1: ['x'] }, down: ['l2'] }, true, 'OK: values can be chosen, although'],
     ['proposers hear no acceptor', { cut: true }, false, 'NO QUORUM: no proposer is connected to enough acceptors'],
     [
       'connected acceptors answer no proposer',

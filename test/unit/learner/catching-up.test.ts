@@ -153,6 +153,24 @@ async function withOne(bad?: number, disk?: MemoryDisk) {
 }
 
 describe('a replaced learner', () => {
+  test('asks a learner again as soon as it connects, because its data folder may be back, and is not ready meanwhile', async () => {
+    const disk = new MemoryDisk();
+    const { learners } = await withOne(undefined, disk);
+    await learners.start(1);
+    await learners.start(3);
+    const second = await learners.start(2);
+    for (let copies = 0; copies < 6; copies++) await learners.copy(second, 100);
+    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([0, [LOG]]);
+    second.onLearnerUp(3);
+    await learners.pass(100);
+    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([0, [LOG]]);
+    await learners.start(1, disk);
+    second.onLearnerUp(1);
+    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([1, []]);
+    await learners.pass(300);
+    expect([nextOf(second), second.toCopy([1, 3])]).toEqual([100, 0]);
+  });
+
   test('takes the rows of a state machine that a command stopped, and stops at the same command', async () => {
     const { learners, first } = await withOne(100);
     await learners.choose([first], 101);

@@ -50,7 +50,7 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
   } as unknown as MemberPorts;
   const node = {
     agreement: { setLearners: NOTHING },
-    comparison: { up: NOTHING, down: NOTHING, forget: NOTHING },
+    comparison: { down: NOTHING, forget: NOTHING },
     store: { identity: { disk: 'ab'.repeat(16) }, progress: () => ({ next: 5 }) },
     withoutModule: () => withoutModule,
   } as unknown as LearnerNode;
