@@ -67,6 +67,7 @@ export class StatusPages {
         .lost(peers.links.map(({ id }) => id))
         .sort()
         .slice(0, STOPPED_MAX),
+      lacking: node.lacking().sort().slice(0, STOPPED_MAX),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
       keyHashes: this.#options.acceptors.links.map(({ keyHash }) => keyHash),

@@ -252,14 +252,9 @@ function judge(
   if (learners.all) return unlearned;
   // One that lacks learners, or is not found yet, may still choose values.
   const isNoneReady = awayOf('proposer', members, isReady).all;
-  const lost = lostLogs(members);
-  if (lost.length > 0)
-    return answer(
-      // Other logs go on.
-      isNoneReady ? null : true,
-      'VALUES MISSING',
-      `no learner has what acceptors dropped of ${lost.length === 1 ? `log ${lost.join()}` : `${String(lost.length)} logs`}, which can be neither read nor written. Put back the data folder of a learner that had it`,
-    );
+  const missing = missingValues(members);
+  // Other logs go on.
+  if (missing !== undefined) return answer(isNoneReady ? null : true, 'VALUES MISSING', missing);
   if (isNoneReady) return answer(null, 'NOT READY', 'no proposer is ready, so proposals may fail; their notes say why');
   // Each of the checks above may have been passed by another proposer.
   if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
@@ -288,14 +283,34 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);
 }
 
-/** Logs that no learner can serve, and of which one lacks what no other could give it, where all learners answer. */
-function lostLogs(members: readonly Member[]): string[] {
-  const learners = members.filter(({ place }) => place.role === 'learner').map(({ said }) => said);
-  if (learners.some((said) => typeof said === 'string')) return [];
-  const statuses = learners.flatMap((said) => (typeof said !== 'string' && said.role === 'learner' ? said.status : []));
-  // What one learner says of the others may be out of date, so each speaks for itself.
-  const unserved = statuses.map(({ lost, stopped }) => new Set([...lost, ...stopped.map(({ log }) => log)]));
-  return [...new Set(statuses.flatMap(({ lost }) => lost))].filter((log) => unserved.every((logs) => logs.has(log)));
+/** Says which logs no learner that answers can serve, because it lacks what acceptors have dropped; undefined if there are none. */
+function missingValues(members: readonly Member[]): string | undefined {
+  const learners = members.filter(({ place }) => place.role === 'learner');
+  const answers = learners.flatMap(({ said }) => (typeof said !== 'string' && said.role === 'learner' ? said : []));
+  const away = learners.filter(({ said }) => typeof said === 'string');
+  const isHeardBy = (said: Said, id: number): boolean => {
+    const link = linkOf(said, 'learner', id);
+    return link !== undefined && isHeard(said, link);
+  };
+  // It runs, and may have them.
+  if (away.some(({ id, absent }) => absent === 'not asked' || answers.some((said) => isHeardBy(said, id))))
+    return undefined;
+  const statuses = answers.map(({ status }) => status);
+  // What one learner says of the others may be out of date, so each speaks for itself. Earlier versions tell only what is lost.
+  const unserved = statuses.map(
+    ({ lost, lacking, stopped }) => new Set([...lost, ...lacking, ...stopped.map(({ log }) => log)]),
+  );
+  const atAll = (logs: readonly string[]): string[] =>
+    [...new Set(logs)].filter((log) => unserved.every((each) => each.has(log)));
+  const dropped = (logs: readonly string[]): string =>
+    `what acceptors dropped of ${logs.length === 1 ? `log ${logs.join()}` : `${String(logs.length)} logs`}, which can be neither read nor written`;
+  const lost = atAll(statuses.flatMap((each) => each.lost));
+  if (lost.length > 0 && away.length === 0)
+    return `no learner has ${dropped(lost)}. Put back the data folder of a learner that had it`;
+  const lacking = atAll(statuses.flatMap((each) => [...each.lost, ...each.lacking]));
+  if (lacking.length === 0) return undefined;
+  const whom = away.map(({ id }) => `learner ${String(id)}`).join(' or ') || 'a learner that had it';
+  return `no learner that answers has ${dropped(lacking)}. Start ${whom} with its data folder`;
 }
 
 /** Earlier versions tell the name alone. */

@@ -213,7 +213,7 @@ export class LearnerNode {
   /** A stream to another learner is open. */
   onLearnerUp(learner: number): void {
     this.comparison.up(learner);
-    this.#copying.askAgain(learner, this.#lacking());
+    this.#copying.askAgain(learner, this.lacking());
   }
 
   /** How long the disk has taken for the save under way, 0 if there is none. Milliseconds. */
@@ -248,7 +248,7 @@ export class LearnerNode {
    * other learners. Logs that none of them can give do not count: there is nothing to wait for.
    */
   toCopy(others: readonly number[]): number {
-    return this.#lacking().length - this.lost(others).length;
+    return this.lacking().length - this.lost(others).length;
   }
 
   /**
@@ -271,7 +271,7 @@ export class LearnerNode {
 
   /** Logs of which this learner lacks values that none of these has. */
   lackedByAll(others: readonly number[]): string[] {
-    return this.#lacking().filter((log) => this.#isLackedByAll(log, others));
+    return this.lacking().filter((log) => this.#isLackedByAll(log, others));
   }
 
   /** While no other learner is known, one may still be found. */
@@ -279,7 +279,8 @@ export class LearnerNode {
     return (others.length > 0 || this.agreement.isAlone) && this.#copying.isLost(log, others);
   }
 
-  #lacking(): string[] {
+  /** Logs that are damaged here, or lack values that acceptors have dropped, until a copy is on disk. */
+  lacking(): string[] {
     const lacking = this.stopped.list().flatMap(({ log, isDamaged }) => (isDamaged === true ? [log] : []));
     // What is not on disk yet is gone if this process dies, and then nobody may have it.
     for (const [log, floor] of this.#copied)
@@ -343,7 +344,7 @@ export class LearnerNode {
   #discardUnnamed(): void {
     if (this.#wholeTicks === WHOLE_TICKS) return;
     const isHeard = this.#options.quorum.isPhase1(this.acceptors.connected);
-    const isWhole = isHeard && this.stopped.length === 0 && this.#lacking().length === 0;
+    const isWhole = isHeard && this.stopped.length === 0 && this.lacking().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
   }

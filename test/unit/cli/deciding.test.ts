@@ -39,6 +39,8 @@ interface World {
   readonly deaf?: boolean;
   /** Logs of which a learner says that nobody can give what it lacks, by the names of the learners. */
   readonly lost?: Readonly<Record<string, readonly string[]>>;
+  /** Logs of which a learner lacks what acceptors have dropped, likewise. */
+  readonly lacking?: Readonly<Record<string, readonly string[]>>;
   /** Logs that have used their parts of the journals, by the names of the acceptors. */
   readonly refused?: Readonly<Record<string, readonly string[]>>;
 }
@@ -56,6 +58,7 @@ function cluster({
   cut = false,
   deaf = false,
   lost = {},
+  lacking = {},
   refused = {},
 }: World): Member[] {
   const all = (
@@ -102,6 +105,7 @@ function cluster({
             speaks: true,
             journal,
             lost: lost[each.name] ?? [],
+            lacking: lacking[each.name] ?? [],
             stopped: [],
           },
           logs: [],
@@ -192,7 +196,31 @@ describe('the first line of status', () => {
       true,
       'OK: values can be chosen',
     ],
-    ['who may have it is away', { lost: { l1: ['x'] }, down: ['l2'] }, true, 'OK: values can be chosen, although'],
+    [
+      'the learner that may have it is away',
+      { lacking: { l1: ['x'] }, down: ['l2'] },
+      true,
+      'VALUES MISSING: no learner that answers has what acceptors dropped of log x, which can be neither read nor written. Start learner 2 with its data folder',
+    ],
+    [
+      'a learner of an earlier version lacks it, and the other is away',
+      { lost: { l1: ['x'] }, down: ['l2'] },
+      true,
+      'VALUES MISSING: no learner that answers',
+    ],
+    [
+      'all lack it, and wait for a learner that is not listed',
+      { lacking: { l1: ['x'], l2: ['x'] } },
+      true,
+      'VALUES MISSING: no learner that answers',
+    ],
+    ['each learner copies another log', { lacking: { l1: ['x'], l2: ['y'] } }, true, 'OK: values can be chosen'],
+    [
+      'it is copied from a learner that was not asked',
+      { lacking: { l1: ['x'] }, unnamed: ['l2'] },
+      true,
+      'OK: values can be chosen',
+    ],
     ['proposers hear no acceptor', { cut: true }, false, 'NO QUORUM: no proposer is connected to enough acceptors'],
     [
       'connected acceptors answer no proposer',

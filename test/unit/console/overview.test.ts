@@ -72,6 +72,7 @@ function cluster(world: World): Member[] {
       logs: 1,
       speaks: true,
       lost: [],
+      lacking: [],
       stopped: [],
       ...world.says?.[name],
     };

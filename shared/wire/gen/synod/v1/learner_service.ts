@@ -182,6 +182,11 @@ export interface LearnerServiceStatusResponse {
    * lower-case hex digits. Empty: acceptors compare only disk and incarnation.
    */
   keyHashes: Uint8Array[];
+  /**
+   * Logs that are damaged here, or lack values which acceptors have dropped, whether or not another learner can give them: the first
+   * 1,000 by name.
+   */
+  lacking: string[];
 }
 
 /** A store at one learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
@@ -1224,6 +1229,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     etcdUrl: "",
     stores: [],
     keyHashes: [],
+    lacking: [],
   };
 }
 
@@ -1279,6 +1285,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     for (const v of message.keyHashes) {
       writer.uint32(138).bytes(v!);
+    }
+    for (const v of message.lacking) {
+      writer.uint32(146).string(v!);
     }
     return writer;
   },
@@ -1430,6 +1439,14 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.keyHashes.push(reader.bytes());
+            continue;
+          }
+          case 18: {
+            if (tag !== 146) {
+              break;
+            }
+
+            message.lacking.push(reader.string());
             continue;
           }
         }
