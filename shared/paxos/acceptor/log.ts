@@ -112,13 +112,18 @@ interface Range {
   readonly value: Vote;
 }
 
-/** The first ranges that fit into so many bytes, one at least, and where the next one begins if there are more. */
+/** Each vote for a learner repeats the name of its log, and takes up to 400 bytes beside its values. A page must fit into one message. */
+const PAGE_VOTES_MAX = 5_000;
+
+/** The first ranges whose values fit into so many bytes, one at least and `PAGE_VOTES_MAX` at most, and where the next one begins if there are more. */
 export function pageOf(
   ranges: readonly Range[],
   bytesMax: number,
 ): { readonly ranges: readonly Range[]; readonly until: number | undefined } {
   let bytes = 0;
-  const end = ranges.findIndex(({ value }, i) => (bytes += value.batch.bytes.length) > bytesMax && i > 0);
+  const end = ranges.findIndex(
+    ({ value }, i) => ((bytes += value.batch.bytes.length) > bytesMax && i > 0) || i === PAGE_VOTES_MAX,
+  );
   return end < 0 ? { ranges, until: undefined } : { ranges: ranges.slice(0, end), until: ranges[end]?.from };
 }
 

@@ -7,6 +7,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import type { AcceptorEvent } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { BALLOT_ZERO, compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { FromAcceptor, Promised, Rejected } from '../../../shared/paxos/messages.ts';
+import { encodeToLearner } from '../../../shared/wire/codec/learner.ts';
 import { encodeRecord } from '../../../shared/wire/codec/record.ts';
 import { AcceptorRig, accept, batch, classic, LOG, owner, prepare, words } from './support.ts';
 
@@ -828,5 +829,20 @@ describe('learners and readers', () => {
         );
     expect(fetch(0, true)).toEqual(['0 v0', '1 v1', 'until 2 of 4']);
     expect(fetch(2, false)).toEqual(['2 -', '3 -', '4 -', 'until 9 of 4']);
+  });
+
+  test('the answer to a fetch of many small votes fits into one message, with values or without', () => {
+    const a = new AcceptorRig();
+    const [log, to] = ['x'.repeat(LIMITS.logNameBytesMax), 8_000];
+    const small = { ...accept(classic(1), 0, 'v'.repeat(40)), log };
+    for (let first = 0; first < to; first++) a.ask({ ...small, first });
+    for (const values of [true, false]) {
+      const answer = a
+        .step({ kind: 'learner', from: 'l', disk: 'd', message: { kind: 'fetch', log, from: 0, to, values } })
+        .flatMap((e) => (e.kind === 'reply-learner' ? [e.message] : []));
+      // The other half is for values.
+      expect(encodeToLearner(answer, 0, undefined).length).toBeLessThan(LIMITS.messageBytesMax / 2);
+      expect(answer.at(-1)).toMatchObject({ kind: 'fetched', until: answer.length - 1, highest: to - 1 });
+    }
   });
 });
