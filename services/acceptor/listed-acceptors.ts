@@ -16,6 +16,8 @@ import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_
 interface Listed {
   /** The last answer from its address. */
   said?: Introduction;
+  /** That answer named a later configuration. */
+  isAhead?: boolean;
   /** Why the last call failed. */
   trouble?: string | undefined;
   asking?: Promise<void> | undefined;
@@ -64,6 +66,8 @@ export class ListedAcceptors {
     }
     // An empty disk becomes a spare at once (R17), and its start would not be stored anyway.
     if (told.roster.kind === 'none') return undefined;
+    // It may have left this configuration meanwhile, and then tells of its start in the newest one.
+    if (trouble === undefined && listed.isAhead === true && said?.disk === told.disk) return undefined;
     const isOther = isInTime && trouble === undefined;
     if (++listed.doubted === DOUBTED_MAX || (isOther && listed.doubted === 1))
       this.#host.log.warn(
@@ -80,6 +84,7 @@ export class ListedAcceptors {
       const said = readIntroduction(status.introduction);
       if (said.acceptor !== peer.id) throw peer.wrongAddress({ role: 'acceptor', id: said.acceptor });
       listed.said = said;
+      listed.isAhead = (status.process?.configuration?.number ?? 1) > configuration.number;
       listed.trouble = undefined;
     } catch (error) {
       listed.trouble = messageOf(error);
