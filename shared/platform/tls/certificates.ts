@@ -2,7 +2,7 @@
  * The certificate, the key and the authorities of this process, read from files again and again: what is new is used for new connections, and
  * those that are open stay. What is wrong is said, and the old ones stay in use.
  */
-import { X509Certificate } from 'node:crypto';
+import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate } from 'node:tls';
@@ -215,6 +215,8 @@ export class Certificates {
     if (this.#options.isMember === true) requireMemberUsages(x509, files.cert);
     try {
       createSecureContext({ cert, key });
+      // OpenSSL compares the two only if they are of one algorithm.
+      if (!x509.checkPrivateKey(createPrivateKey(key))) throw new Error('they are of different algorithms');
     } catch (error) {
       // Perhaps they are being renewed: then the next start finds both.
       throw new SynodError(

@@ -1,5 +1,5 @@
 /** Goal: certificates are renewed while a process runs, and what is wrong with new ones is said and not used. Method: files, and no clock. */
-import { X509Certificate, createPrivateKey } from 'node:crypto';
+import { X509Certificate, createPrivateKey, generateKeyPairSync } from 'node:crypto';
 import fs, { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
@@ -73,6 +73,13 @@ test('the old pair stays in use while the new one is wrong, which is said once',
   for (let i = 0; i < 3; i++) await certificates.reread();
   expect(said).toEqual([expect.stringMatching(/the key in .*key \(tls.key\) does not fit the certificate in .*cert/)]);
   expect(certificates.own?.key.toString()).toBe(first!.key);
+});
+
+test('a key of another algorithm does not fit the certificate either', async () => {
+  const member = open();
+  write('key', generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
+  expect(await news(member)).toEqual([expect.stringContaining('does not fit the certificate')]);
+  expect(open).toThrow('does not fit the certificate');
 });
 
 test('what has taken the place of a file is not read: it might never end', async () => {
