@@ -67,9 +67,7 @@ async function readSegment(
   to: number,
   visit: Visit,
 ): Promise<number | undefined> {
-  // A journal that is closed keeps its segments, but not their files.
-  if (segment.dropped) throw closedError();
-  segment.readers++;
+  beginRead(segment);
   try {
     const window = new Window(segment.file, indexedEnd(segment, to));
     let at = indexed(segment, from);
@@ -97,6 +95,12 @@ async function readSegment(
     segment.readers--;
     if (segment.dropped && segment.readers === 0) await segment.file.close();
   }
+}
+
+function beginRead(segment: Segment): void {
+  // A journal that is closed keeps its segments, but not their files.
+  if (segment.dropped) throw closedError();
+  segment.readers++;
 }
 
 /** The offset of a record at or before the one that contains a position. */

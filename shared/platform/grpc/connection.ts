@@ -199,7 +199,7 @@ export class Connection {
   /** What the `error` event of a stream says, as our error. */
   errorOf(error: ServiceError): SynodError {
     // Where grpc-js cannot decompress an answer, its status has neither a code nor a text, whatever its types say.
-    const { code = status.INTERNAL, details = '' }: Partial<ServiceError> = error;
+    const { code = status.INTERNAL, details = '' } = error as Partial<ServiceError>;
     return this.#fromStatus({
       code,
       details: details || `${this.address} gave an answer that cannot be read, or an error without a text`,

@@ -222,7 +222,10 @@ describe('segments', () => {
     const read = positions(journal);
     await journal.close();
     const closed: string[] = [];
-    disk.gate = ({ kind, name }) => void (kind === 'close' && closed.push(name));
+    disk.gate = ({ kind, name }) => {
+      if (kind === 'close') closed.push(name);
+      return undefined;
+    };
     held[0]!();
     await expect(read).rejects.toThrow('the journal is closed');
     expect(closed).toHaveLength(1);
