@@ -7,7 +7,7 @@ import { standardError } from '../../shared/platform/telemetry/output.ts';
 const LOOK_MS = 200;
 const HANG_UP_MS = 10_000;
 
-/** The process, as far as it gives signals and errors. */
+/** The part of `process` that reports signals and uncaught errors. */
 interface Signals {
   on(event: string, listener: (error: unknown) => void): unknown;
 }

@@ -1,12 +1,12 @@
 /**
- * Credentials under which a socket ends with its channel. grpc-js leaves that to the peer: it waits for ever for a TLS handshake or the
+ * Credentials that close the sockets of a closed channel. grpc-js leaves that to the peer: it waits for ever for a TLS handshake or the
  * settings of HTTP/2, and it closes only its own half of a connection. A peer that stays silent would keep a descriptor of ours for each try.
  */
 import type { Socket } from 'node:net';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
 
-/** How long a socket may take to end in order. Milliseconds. */
+/** How long a socket may stay open after its channel is closed. Milliseconds. */
 export const GRACE_MS = 5_000;
 
 export class ClosingCredentials extends ChannelCredentials {

@@ -1,4 +1,4 @@
-/** Goal: whatever listens at an address, a call to it ends with an error, and leaves nothing. Method: servers that are no gRPC servers. */
+/** Goal: an unreadable answer fails only its call, and a silent peer keeps no socket open. Method: plain HTTP/2 and TCP servers. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
 import { createServer as createHttp2Server } from 'node:http2';
