@@ -7,16 +7,11 @@
  * Requests of the other methods are decoded as generated, but without exceptions: gRPC would turn one into INTERNAL without a reason, but
  * the caller needs INVALID_ARGUMENT and the cause (R15).
  */
-import { BinaryReader } from '@bufbuild/protobuf/wire';
 import { messageOf, SynodError } from '../base/errors.ts';
+import { PARTS_MAX, decodeCounting, decodeLimited } from './parts.ts';
 import { isForMembers } from './rights.ts';
 
-/**
- * Tags, lengths and short numbers in one request; most fields have two. An empty field of two bytes may become an object of hundreds, so the
- * size of a request says little about the memory and the time that it takes.
- */
-const PARTS_MAX = 50_000;
-/** The memory that one of them may come to, and how many are not worth a note. */
+/** The memory that one part of a request may come to, and how many are not worth a note. */
 const PART_BYTES = 200;
 const FEW_PARTS = 32;
 
@@ -78,12 +73,12 @@ export type Served<S, K extends keyof S> = { readonly [N in keyof S]: N extends 
 
 function tolerant(method: Method): Method {
   // Learners tell one another of all their logs.
-  const isLimited = !isForMembers(method.path) || !method.requestStream;
+  const isBulk = isForMembers(method.path) && method.requestStream;
   return {
     ...method,
     requestDeserialize: (bytes) => {
       try {
-        return isLimited ? decodeLimited(method, bytes) : method.requestDeserialize(bytes);
+        return isBulk ? decodeLimited(method.requestDeserialize, bytes, PARTS_MAX.bulk) : decodeRequest(method, bytes);
       } catch (error) {
         return new SynodError(
           'INVALID_ARGUMENT',
@@ -96,18 +91,23 @@ function tolerant(method: Method): Method {
   };
 }
 
-function decodeLimited(method: Method, bytes: Buffer): unknown {
-  const reader = new BinaryReader(bytes);
-  const read = reader.uint32.bind(reader);
-  let parts = 0;
-  reader.uint32 = () => {
-    if (++parts > PARTS_MAX) throw new Error(`it has too many fields; the limit is about ${String(PARTS_MAX / 2)}`);
-    return read();
-  };
-  // Generated code takes a reader in the place of bytes.
-  const request = method.requestDeserialize(reader as unknown as Buffer);
-  if (parts > FEW_PARTS) decodedBytes.set(request as object, parts * PART_BYTES);
-  return request;
+function decodeRequest(method: Method, bytes: Buffer): unknown {
+  const { message, parts } = decodeCounting(method.requestDeserialize, bytes, PARTS_MAX.request);
+  if (parts > FEW_PARTS) decodedBytes.set(message as object, parts * PART_BYTES);
+  return message;
+}
+
+/** These tell the history of configurations, whose objects are the largest. It also travels in requests. */
+const WITH_HISTORY = /^\/synod\.v1\.ConfigurationService\/(Get|Exchange)$/;
+
+/** How a caller decodes the answers of a method: with a limit on their parts. A store's answers have none, since their size is the caller's choice. */
+export function answerDecoder<Res>(method: {
+  readonly path: string;
+  readonly responseDeserialize: (bytes: Buffer) => Res;
+}): (bytes: Buffer) => Res {
+  const { path, responseDeserialize: decode } = method;
+  if (decode === same || !path.startsWith('/synod.')) return decode;
+  return (bytes) => decodeLimited(decode, bytes, WITH_HISTORY.test(path) ? PARTS_MAX.request : PARTS_MAX.bulk);
 }
 
 /** Translates the messages of the generated decoder: usually the cause is a negative slot, not a large one. */

@@ -10,9 +10,10 @@ import type {
   ServiceError,
 } from '@grpc/grpc-js';
 import type { SynodError } from '../../base/errors.ts';
+import { answerDecoder } from '../../wire/raw.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { errorReader } from './call-error.ts';
-import { ClosingCredentials } from './closing-credentials.ts';
+import { GuardedCredentials } from './guarded-credentials.ts';
 import type { Method } from './methods.ts';
 import { isLookingUp, targetOf } from './names.ts';
 import { channelOptions } from './options.ts';
@@ -48,7 +49,10 @@ interface StreamTuning extends Partial<CallTuning> {
   readonly headers?: Readonly<Record<string, string>>;
 }
 
-const WITHOUT_TLS = new ClosingCredentials(credentials.createInsecure());
+/** grpc-js reports this as UNIMPLEMENTED, which would mean that nothing was done. But the server has said OK. */
+const NO_ANSWER = 'No message received';
+
+const WITHOUT_TLS = new GuardedCredentials(credentials.createInsecure());
 
 /** Makes a connection; nothing is sent before the first call. */
 export function connect(address: string, options: ConnectOptions = {}): Connection {
@@ -133,7 +137,7 @@ export class Connection {
     if (secured === undefined) return new Client(targetOf(this.address), WITHOUT_TLS, { ...options, interceptors });
     const host = hostOf(this.address);
     const target = targetOf(portAbove(this.address, secured.portOffset ?? 0));
-    return new Client(target, new ClosingCredentials(secured.credentials(host)), {
+    return new Client(target, new GuardedCredentials(secured.credentials(host)), {
       ...options,
       interceptors,
       // TLS names hosts, not addresses (RFC 6066, section 3). The credentials check the address itself.
@@ -158,7 +162,7 @@ export class Connection {
       const running = this.#client.makeUnaryRequest(
         method.path,
         method.requestSerialize,
-        method.responseDeserialize,
+        answerDecoder(method),
         request,
         this.#metadata(),
         { deadline: Date.now() + call.timeoutMs },
@@ -178,7 +182,7 @@ export class Connection {
     return this.#client.makeServerStreamRequest(
       method.path,
       method.requestSerialize,
-      method.responseDeserialize,
+      answerDecoder(method),
       request,
       this.#metadata(call.headers),
       streamOptions(call),
@@ -190,7 +194,7 @@ export class Connection {
     return this.#client.makeBidiStreamRequest(
       method.path,
       method.requestSerialize,
-      method.responseDeserialize,
+      answerDecoder(method),
       this.#metadata(call.headers),
       streamOptions(call),
     );
@@ -201,7 +205,7 @@ export class Connection {
     // Where grpc-js cannot decompress an answer, its status has neither a code nor a text, whatever its types say.
     const { code = status.INTERNAL, details = '' } = error as Partial<ServiceError>;
     return this.#fromStatus({
-      code,
+      code: details === NO_ANSWER ? status.INTERNAL : code,
       details: details || `${this.address} gave an answer that cannot be read, or an error without a text`,
       get: (trailer) => {
         const [value] = error.metadata.get(trailer);

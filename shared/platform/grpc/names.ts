@@ -57,10 +57,10 @@ export function isLookingUp(address: string): boolean {
   return performance.now() < (lookups.get(experimental.splitHostPort(address)?.host ?? '')?.until ?? 0);
 }
 
-/** What a channel to HOST:PORT is opened with. */
+/** What a channel to HOST:PORT is opened with. Also for IP addresses: grpc-js gives those to a channel that was just closed, which then dials for ever. */
 export function targetOf(address: string): string {
   const { host, port } = experimental.splitHostPort(address) ?? {};
-  return host === undefined || port === undefined || isIP(host) !== 0 ? address : `${SCHEME}:${address}`;
+  return host === undefined || port === undefined ? address : `${SCHEME}:${address}`;
 }
 
 class NameResolver implements experimental.Resolver {
@@ -105,9 +105,11 @@ class NameResolver implements experimental.Resolver {
     this.#cancel = () => {
       isWanted = false;
     };
-    void lookUp(host).then((addresses) => {
+    const family = isIP(host);
+    void (family === 0 ? lookUp(host) : Promise.resolve([{ address: host, family }])).then((addresses) => {
       if (!isWanted) return;
-      this.#cancel = undefined;
+      // An IP address is given once: it does not change.
+      if (family === 0) this.#cancel = undefined;
       const isFound = addresses.length > 0;
       this.#notBefore = began + (isFound ? PAUSE_MS_MAX : Math.min(PAUSE_MS_MIN * 2 ** this.#failures, PAUSE_MS_MAX));
       this.#failures = isFound ? 0 : this.#failures + 1;

@@ -10,6 +10,7 @@ import { LIMITS } from '../../base/limits.ts';
 import { isSoundText } from '../../base/text.ts';
 import { BALLOT_ZERO, INHERITED, CLASSIC, FAST, formatBallot, isFast } from '../../paxos/ballot.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
+import { PARTS_MAX, decodeLimited } from '../parts.ts';
 
 /** A ballot in generated messages, both of the network and of the journal. */
 export interface WireBallot {
@@ -27,7 +28,7 @@ export function refuse(message: string, cause?: unknown): never {
 /** Decodes bytes with a generated decoder. Its errors become refusals that name the message. */
 export function parse<T>(name: string, decode: (bytes: Uint8Array) => T, bytes: Uint8Array): T {
   try {
-    return decode(bytes);
+    return decodeLimited(decode, bytes, PARTS_MAX.bulk);
   } catch (error) {
     if (error instanceof SynodError) throw error;
     return refuse(

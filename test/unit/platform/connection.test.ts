@@ -1,16 +1,18 @@
-/** Goal: an unreadable answer fails only its call, and a silent peer keeps no socket open. Method: plain HTTP/2 and TCP servers. */
+/** Goal: a bad answer fails only its call, and a closed connection keeps no socket open. Method: plain HTTP/2 and TCP servers. */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
-import { createServer as createHttp2Server } from 'node:http2';
-import type { OutgoingHttpHeaders } from 'node:http2';
-import { createServer } from 'node:net';
+import http2, { createServer as createHttp2Server } from 'node:http2';
+import type { OutgoingHttpHeaders, Settings } from 'node:http2';
+import { connect as dial, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { GRACE_MS } from '../../../shared/platform/grpc/closing-credentials.ts';
+import { GRACE_MS } from '../../../shared/platform/grpc/guarded-credentials.ts';
 import { connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../../../shared/platform/grpc/connection.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
+import { PARTS_MAX } from '../../../shared/wire/parts.ts';
 import { until } from '../../support/until.ts';
 
 const cleanUps: (() => unknown)[] = [];
@@ -31,8 +33,17 @@ function askStatus(connection: Connection): Promise<unknown> {
   return connection.unary(AcceptorServiceService.status, { header: undefined }, { timeoutMs: 60_000 });
 }
 
+/** The sockets that this process dials from now on. */
+function socketsMade(): Socket[] {
+  const sockets: Socket[] = [];
+  const onSocket = (message: unknown): number => sockets.push((message as { socket: Socket }).socket);
+  subscribe('net.client.socket', onSocket);
+  cleanUps.push(() => unsubscribe('net.client.socket', onSocket));
+  return sockets;
+}
+
 /** A server that answers every call with this message and these trailers. */
-function answering(message: number[], headers: OutgoingHttpHeaders, trailers: OutgoingHttpHeaders): Server {
+function answering(message: number[] | Buffer, headers: OutgoingHttpHeaders, trailers: OutgoingHttpHeaders): Server {
   return createHttp2Server().on('stream', (stream) => {
     stream.on('error', () => undefined).resume();
     stream.respond({ ':status': 200, 'content-type': 'application/grpc', ...headers }, { waitForTrailers: true });
@@ -70,10 +81,7 @@ test.each([
   ['the settings of HTTP/2', {}],
   ['a TLS handshake', { secured: { credentials: () => credentials.createSsl(Buffer.alloc(0)) } }],
 ])('a connection that is closed while it waits for %s closes its socket', async (_name, options) => {
-  const sockets: Socket[] = [];
-  const onSocket = (message: unknown): number => sockets.push((message as { socket: Socket }).socket);
-  subscribe('net.client.socket', onSocket);
-  cleanUps.push(() => unsubscribe('net.client.socket', onSocket));
+  const sockets = socketsMade();
   let isGreeted = false;
   const silent = createServer({ allowHalfOpen: true }, (socket) => socket.on('data', () => (isGreeted = true)));
   const connection = await connectTo(silent, options);
@@ -87,4 +95,79 @@ test.each([
   jest.useRealTimers();
   await call;
   await until(() => !isOpen());
+});
+
+test('the outcome of a call is unknown if its answer has the status OK and no message', async () => {
+  const connection = await connectTo(answering([], {}, { 'grpc-status': 0 }));
+  await expect(askStatus(connection)).rejects.toMatchObject({ code: 'INTERNAL', outcome: 'unknown' });
+});
+
+test('the control: a server without the method has done nothing', async () => {
+  const connection = await connectTo(answering([], {}, { 'grpc-status': 12 }));
+  await expect(askStatus(connection)).rejects.toMatchObject({ code: 'UNIMPLEMENTED', outcome: 'none' });
+});
+
+/** A server whose answers consist of so many empty fields with this number. */
+function answeringFields(field: number, count: number): Server {
+  const message = Buffer.alloc(5 + 2 * count).fill(Buffer.from([(field << 3) | 2, 0]), 5);
+  message.writeUInt32BE(2 * count, 1);
+  return answering(message, {}, { 'grpc-status': 0 });
+}
+
+function askHistory(connection: Connection): Promise<unknown> {
+  return connection.unary(ConfigurationServiceService.get, { header: undefined }, { timeoutMs: 60_000 });
+}
+
+test.each([
+  ['a status', askStatus, 7, PARTS_MAX.bulk / 2],
+  ['a history', askHistory, 1, PARTS_MAX.request / 2],
+])('%s is read up to a limit of fields', async (_name, ask, field, count) => {
+  await ask(await connectTo(answeringFields(field, count)));
+  await expect(ask(await connectTo(answeringFields(field, count + 1)))).rejects.toThrow('too many fields');
+});
+
+function frame(type: number, flags: number, stream: number, payload: number[]): Buffer {
+  return Buffer.from([0, 0, payload.length, type, flags, 0, 0, 0, stream, ...payload]);
+}
+
+test('a stream that the peer pushes is refused, although the peer has not acknowledged that pushes are forbidden', async () => {
+  const [HEADERS, RST_STREAM, SETTINGS, PUSH_PROMISE, END_HEADERS, CANCEL] = [1, 3, 4, 5, 4, 8];
+  const GET_ROOT_OF_A = [0x82, 0x86, 0x84, 0x01, 0x01, 0x61];
+  let isRefused = false;
+  // Not a server of Node, which would push only if it is allowed to.
+  const pusher = createServer((socket) => {
+    socket.on('error', () => undefined).write(frame(SETTINGS, 0, 0, []));
+    socket.on('data', (bytes: Buffer) => {
+      if (bytes.includes(Buffer.from([HEADERS, END_HEADERS, 0, 0, 0, 1])))
+        socket.write(frame(PUSH_PROMISE, END_HEADERS, 1, [0, 0, 0, 2, ...GET_ROOT_OF_A]));
+      isRefused ||= bytes.includes(frame(RST_STREAM, 0, 2, [0, 0, 0, CANCEL]));
+      if (isRefused) socket.destroy();
+    });
+  });
+  // If the push is taken, the call ends when a ping has had no answer.
+  await expect(askStatus(await connectTo(pusher))).rejects.toMatchObject({ outcome: 'unknown' });
+  expect(isRefused).toBe(true);
+});
+
+test('only our own sessions forbid pushes', async () => {
+  const server = answering(EMPTY, {}, { 'grpc-status': 0 });
+  const allowed: unknown[] = [];
+  server.on('session', (session: http2.Http2Session) =>
+    session.once('remoteSettings', ({ enablePush }: Settings) => allowed.push(enablePush)),
+  );
+  await askStatus(await connectTo(server));
+  const { port } = server.address() as AddressInfo;
+  const other = http2.connect('http://other', { createConnection: () => dial(port, '127.0.0.1') });
+  cleanUps.unshift(() => other.destroy());
+  await until(() => allowed.length === 2);
+  expect(allowed).toEqual([false, true]);
+});
+
+test('a connection that is closed in the turn of its first call does not dial', async () => {
+  const [closed, control] = [await connectTo(answering(EMPTY, {}, {})), await connectTo(answering(EMPTY, {}, {}))];
+  const sockets = socketsMade();
+  const call = askStatus(closed).catch(() => undefined);
+  closed.close();
+  await Promise.all([call, askStatus(control).catch(() => undefined)]);
+  expect(sockets).toHaveLength(1);
 });

@@ -1,0 +1,84 @@
+/**
+ * Credentials that guard the sockets of a channel against its peer. They are the only place where grpc-js shows its sockets.
+ *
+ * A socket ends with its channel. grpc-js leaves that to the peer: it waits for ever for a TLS handshake or the settings of HTTP/2, and it
+ * closes only its own half of a connection. A peer that stays silent would keep a descriptor of ours for each try.
+ *
+ * The peer may not push streams. grpc-js allows them and does not listen to them, so the error of one would end this process.
+ */
+import http2 from 'node:http2';
+import type { ClientSessionOptions } from 'node:http2';
+import type { Socket } from 'node:net';
+import { ChannelCredentials } from '@grpc/grpc-js';
+import type { experimental } from '@grpc/grpc-js';
+
+/** How long a socket may stay open after its channel is closed. Milliseconds. */
+export const GRACE_MS = 5_000;
+
+const guardedSockets = new WeakSet<object>();
+
+// grpc-js has no option against pushes and does not show its sessions, so the setting is added on its way to Node. It holds before the peer
+// has acknowledged it. Sessions on other sockets, such as those of an application that uses our client, stay as they are.
+const { connect } = http2;
+http2.connect = ((authority: string | URL, options?: ClientSessionOptions, listener?: () => void) => {
+  const create = options?.createConnection;
+  if (create === undefined) return connect(authority, options, listener);
+  const settings = { ...options?.settings };
+  const createConnection: typeof create = (...args) => {
+    const socket = create(...args);
+    // Node reads the settings after it has made the connection.
+    if (guardedSockets.has(socket)) settings.enablePush = false;
+    return socket;
+  };
+  return connect(authority, { ...options, settings, createConnection }, listener);
+}) as typeof connect;
+
+export class GuardedCredentials extends ChannelCredentials {
+  readonly #inner: ChannelCredentials;
+
+  constructor(inner: ChannelCredentials) {
+    super();
+    this.#inner = inner;
+  }
+
+  override _isSecure(): boolean {
+    return this.#inner._isSecure();
+  }
+
+  override _equals(other: ChannelCredentials): boolean {
+    return other instanceof GuardedCredentials && this.#inner._equals(other.#inner);
+  }
+
+  override _createSecureConnector(
+    ...args: Parameters<ChannelCredentials['_createSecureConnector']>
+  ): experimental.SecureConnector {
+    return guarded(this.#inner._createSecureConnector(...args));
+  }
+}
+
+/** grpc-js destroys a connector when its channel is closed, or has dropped the address. */
+function guarded(connector: experimental.SecureConnector): experimental.SecureConnector {
+  const sockets = new Set<Socket>();
+  let isDestroyed = false;
+  return {
+    waitForReady: () => connector.waitForReady(),
+    getCallCredentials: () => connector.getCallCredentials(),
+    async connect(socket) {
+      // grpc-js destroys the socket after an error.
+      if (isDestroyed) throw new Error('the channel is closed');
+      sockets.add(socket.once('close', () => sockets.delete(socket)));
+      const connected = await connector.connect(socket);
+      connected.socket.once('finish', () => connected.socket.destroy());
+      guardedSockets.add(connected.socket);
+      return connected;
+    },
+    destroy() {
+      isDestroyed = true;
+      connector.destroy();
+      if (sockets.size === 0) return;
+      setTimeout(() => {
+        for (const socket of sockets) socket.destroy();
+      }, GRACE_MS).unref();
+    },
+  };
+}

@@ -1,0 +1,36 @@
+/**
+ * Limits on the parts of a message: its tags, lengths and short numbers. Most fields have two. An empty field of two bytes may become an
+ * object of hundreds, so the size of a message says little about the memory and the time that it takes.
+ */
+import { BinaryReader } from '@bufbuild/protobuf/wire';
+
+export const PARTS_MAX = {
+  /** Of a request. */
+  request: 50_000,
+  /** Of an answer, and of a frame between members. A full frame of the smallest messages has about half as many. */
+  bulk: 1_000_000,
+} as const;
+
+/** Decodes with generated code, and counts the parts. Throws as soon as there are more than `partsMax`. */
+export function decodeCounting<T>(
+  decode: (bytes: Buffer) => T,
+  bytes: Uint8Array,
+  partsMax: number,
+): { message: T; parts: number } {
+  const reader = new BinaryReader(bytes);
+  const read = reader.uint32.bind(reader);
+  let parts = 0;
+  reader.uint32 = () => {
+    if (++parts > partsMax) throw new Error(`it has too many fields; the limit is about ${String(partsMax / 2)}`);
+    return read();
+  };
+  // Generated code takes a reader in the place of bytes.
+  const message = decode(reader as unknown as Buffer);
+  return { message, parts };
+}
+
+/** The same limit without the count. A part has a byte at least, so a short message needs none. */
+export function decodeLimited<B extends Uint8Array, T>(decode: (bytes: B) => T, bytes: B, partsMax: number): T {
+  if (bytes.length <= partsMax) return decode(bytes);
+  return decodeCounting(decode as (bytes: Uint8Array) => T, bytes, partsMax).message;
+}
