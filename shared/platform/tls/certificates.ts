@@ -11,7 +11,7 @@ import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
-import { isValidNow, leadsToRoot } from './chain.ts';
+import { canSignInTls13, countDamaged, isValidNow, leadsToRoot } from './chain.ts';
 
 /** PEM files. Without a certificate and its key, this process shows none. */
 export interface CertificateFiles {
@@ -113,7 +113,7 @@ export class Certificates {
 
   #renew(readFile: (file: string) => Buffer): void {
     try {
-      const loaded = this.#load(readFile);
+      const loaded = this.#load(readFile, this.#loaded);
       const isNew = !isSame(loaded, this.#loaded);
       if (isNew) this.#requireUsable(loaded);
       this.#trouble = undefined;
@@ -188,7 +188,7 @@ export class Certificates {
       );
   }
 
-  #load(readFile: (file: string) => Buffer): Loaded {
+  #load(readFile: (file: string) => Buffer, old?: Loaded): Loaded {
     const read = (file: string, setting: string): Buffer => {
       // The error of a read would show the name, which is then a key.
       if (file.includes('-----BEGIN')) throw refusal(`${setting} holds PEM text: give the name of a file instead`);
@@ -202,8 +202,8 @@ export class Certificates {
     const { files } = this.#options;
     const ca = files.ca === undefined ? Buffer.from(rootCertificates.join('\n')) : read(files.ca, 'tls.ca');
     const clientsCa = files.clientsCa === undefined ? ca : read(files.clientsCa, 'tls.clients.ca');
-    certificateOf(ca, files.ca);
-    certificateOf(clientsCa, files.clientsCa);
+    checkAuthorities(ca, files.ca, old?.ca);
+    checkAuthorities(clientsCa, files.clientsCa, old?.clientsCa);
     if (files.cert === undefined && files.key === undefined) return { ca, clientsCa, own: undefined };
     if (files.cert === undefined || files.key === undefined)
       throw refusal('a certificate (tls.cert) and its key (tls.key) belong together, and only one is given');
@@ -212,6 +212,10 @@ export class Certificates {
     const wrong = this.#options.check?.(x509);
     if (wrong !== undefined)
       throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
+    if (!canSignInTls13(x509))
+      throw refusal(
+        `TLS 1.3 cannot use the key of the certificate in ${files.cert} (tls.cert): issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
+      );
     if (this.#options.isMember === true) requireMemberUsages(x509, files.cert);
     try {
       createSecureContext({ cert, key });
@@ -228,7 +232,12 @@ export class Certificates {
   }
 }
 
-function certificateOf(pem: Buffer, file = ''): X509Certificate {
+/** A file may hold hundreds of them, so it is checked only if it has changed. */
+function checkAuthorities(pem: Buffer, file: string | undefined, old: Buffer | undefined): void {
+  if (file !== undefined && old?.equals(pem) !== true) certificateOf(pem, file);
+}
+
+function certificateOf(pem: Buffer, file: string): X509Certificate {
   // Perhaps it is being written: then the next start finds it whole.
   if (pem.length === 0) throw new SynodError('UNAVAILABLE', `${file} holds no certificate in PEM: it is empty`);
   let first: X509Certificate;
@@ -237,8 +246,13 @@ function certificateOf(pem: Buffer, file = ''): X509Certificate {
   } catch (error) {
     throw refusal(`${file} holds no certificate in PEM: ${messageOf(error)}`);
   }
-  if (pem.includes('-----BEGIN ')) return first;
-  throw refusal(`${file} holds no certificate in PEM, but one in DER: convert it with openssl x509 -inform der`);
+  if (!pem.includes('-----BEGIN '))
+    throw refusal(`${file} holds no certificate in PEM, but one in DER: convert it with openssl x509 -inform der`);
+  if (countDamaged(pem) > 0)
+    throw refusal(
+      `${file} holds a certificate that is damaged or cut off, and TLS would ignore those after it: remove or replace it`,
+    );
+  return first;
 }
 
 function requireMemberUsages(x509: X509Certificate, file: string): void {

@@ -1,7 +1,9 @@
 /** Whether others would take a certificate. Node checks that only in a handshake. */
 import { X509Certificate } from 'node:crypto';
 
-const PEM = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----[^-]+-----END [A-Z0-9 ]+-----/g;
+const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
+const PEM = new RegExp(`${BEGIN.source}[^-]+-----END [A-Z0-9 ]+-----`, 'g');
+const SIGNING_KEYS = new Set(['rsa', 'rsa-pss', 'ed25519', 'ed448', 'prime256v1', 'secp384r1', 'secp521r1']);
 
 /** The certificates in a file that can be read. Only PEM counts: `X509Certificate` also reads DER, which TLS ignores. */
 function certificatesInPem(file: Buffer): X509Certificate[] {
@@ -12,6 +14,17 @@ function certificatesInPem(file: Buffer): X509Certificate[] {
       return [];
     }
   });
+}
+
+/** How many certificates begin in a file and cannot be read. TLS ignores all that follows the first of them, and does not say so. */
+export function countDamaged(file: Buffer): number {
+  return (file.toString('latin1').match(BEGIN) ?? []).length - certificatesInPem(file).length;
+}
+
+/** Whether TLS 1.3 has a signature scheme for the key of a certificate (RFC 8446, section 4.2.3). Older versions take more kinds of keys. */
+export function canSignInTls13({ publicKey }: X509Certificate): boolean {
+  const { asymmetricKeyType: type = '', asymmetricKeyDetails: details } = publicKey;
+  return SIGNING_KEYS.has(type === 'ec' ? (details?.namedCurve ?? '') : type);
 }
 
 export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {

@@ -4,6 +4,7 @@ import fs, { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
+import { Certificate, PublicKeyInfo } from 'pkijs';
 import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
 import type { Pair } from '../../../services/cli/cert/authority.ts';
 import { makePair } from '../../../services/cli/cert/x509.ts';
@@ -80,6 +81,30 @@ test('a key of another algorithm does not fit the certificate either', async () 
   write('key', generateKeyPairSync('ed25519').privateKey.export({ type: 'pkcs8', format: 'pem' }).toString());
   expect(await news(member)).toEqual([expect.stringContaining('does not fit the certificate')]);
   expect(open).toThrow('does not fit the certificate');
+});
+
+test('a key that TLS 1.3 cannot sign with is refused, at a renewal and at a start', async () => {
+  const member = open();
+  const { publicKey, privateKey } = generateKeyPairSync('ec', { namedCurve: 'secp256k1' });
+  const certificate = Certificate.fromBER(new X509Certificate(first!.certificate).raw);
+  certificate.subjectPublicKeyInfo = PublicKeyInfo.fromBER(publicKey.export({ type: 'spki', format: 'der' }));
+  write('cert', new X509Certificate(Buffer.from(certificate.toSchema(true).toBER())).toString());
+  write('key', privateKey.export({ type: 'pkcs8', format: 'pem' }));
+  expect(await news(member)).toEqual([expect.stringContaining('TLS 1.3 cannot use the key')]);
+  expect(open).toThrow('TLS 1.3 cannot use the key');
+});
+
+test.each([
+  ['is damaged', (pem: string) => pem.replace(/\n[^\n]+/, '')],
+  ['is cut off', (pem: string) => `${pem.slice(0, 200)}\n`],
+])('a file of authorities is refused if one of them %s, which would hide the next', async (_, spoil) => {
+  const member = open();
+  const other = await authorityOf('other', 30);
+  write('ca', other.certificate + spoil(other.certificate) + authority.certificate);
+  expect(await news(member)).toEqual([expect.stringContaining('damaged or cut off')]);
+  expect(open).toThrow('damaged or cut off');
+  write('ca', other.certificate + authority.certificate);
+  expect(await news(member)).toEqual(['renewed']);
 });
 
 test('what has taken the place of a file is not read: it might never end', async () => {
