@@ -21,16 +21,15 @@ const guardedSockets = new WeakSet<object>();
 // has acknowledged it. Sessions on other sockets, such as those of an application that uses our client, stay as they are.
 const { connect } = http2;
 http2.connect = ((authority: string | URL, options?: ClientSessionOptions, listener?: () => void) => {
-  const create = options?.createConnection;
-  if (create === undefined) return connect(authority, options, listener);
-  const settings = { ...options?.settings };
+  const { createConnection: create, settings } = options ?? {};
+  if (create === undefined || settings === undefined) return connect(authority, options, listener);
   const createConnection: typeof create = (...args) => {
     const socket = create(...args);
-    // Node reads the settings after it has made the connection.
+    // Node reads the settings after this. They are not copied, because a second copy of this module may wrap this function again.
     if (guardedSockets.has(socket)) settings.enablePush = false;
     return socket;
   };
-  return connect(authority, { ...options, settings, createConnection }, listener);
+  return connect(authority, { ...options, createConnection }, listener);
 }) as typeof connect;
 
 export class GuardedCredentials extends ChannelCredentials {

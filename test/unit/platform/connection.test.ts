@@ -149,7 +149,10 @@ test('a stream that the peer pushes is refused, although the peer has not acknow
   expect(isRefused).toBe(true);
 });
 
-test('only our own sessions forbid pushes', async () => {
+test('only our own sessions forbid pushes, also beside a second copy of Synod', async () => {
+  await jest.isolateModulesAsync(async () => {
+    await import('../../../shared/platform/grpc/guarded-credentials.ts');
+  });
   const server = answering(EMPTY, {}, { 'grpc-status': 0 });
   const allowed: unknown[] = [];
   server.on('session', (session: http2.Http2Session) =>
@@ -157,7 +160,7 @@ test('only our own sessions forbid pushes', async () => {
   );
   await askStatus(await connectTo(server));
   const { port } = server.address() as AddressInfo;
-  const other = http2.connect('http://other', { createConnection: () => dial(port, '127.0.0.1') });
+  const other = http2.connect('http://other', { settings: {}, createConnection: () => dial(port, '127.0.0.1') });
   cleanUps.unshift(() => other.destroy());
   await until(() => allowed.length === 2);
   expect(allowed).toEqual([false, true]);
