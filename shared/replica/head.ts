@@ -177,13 +177,21 @@ export function writeState(entry: LogEntry): Uint8Array {
 export function readAcceptors(rows: Rows): Map<number, Remembered> {
   const acceptors = new Map<number, Remembered>();
   for (const { key, value } of rows.range(...keys.acceptors())) {
-    // A damaged row counts as none: without a record here, the acceptor is still compared with the records of others (R5).
-    if (value.length === 0) continue;
-    const from = new ByteReader(value, 'the memory of an acceptor');
-    const record = { start: from.varint(), draw: from.varint(), position: from.varint() - 1 };
-    acceptors.set(numberInKey(key), from.ended ? record : { ...record, seal: from.varint() });
+    const memory = readAcceptor(value);
+    if (memory !== undefined) acceptors.set(numberInKey(key), memory);
   }
   return acceptors;
+}
+
+/** A damaged row counts as none: without a record here, the acceptor is still compared with the records of others (R5). */
+function readAcceptor(row: Uint8Array): Remembered | undefined {
+  const from = new ByteReader(row, 'the memory of an acceptor');
+  try {
+    const record = { start: from.varint(), draw: from.varint(), position: from.varint() - 1 };
+    return from.ended ? record : { ...record, seal: from.varint() };
+  } catch {
+    return undefined;
+  }
 }
 
 export function writeAcceptor(id: number, memory: Remembered): Change {

@@ -399,6 +399,12 @@ describe('introductions and hellos', () => {
 });
 
 describe('refused at the door, with outcome none', () => {
+  test('a position in a journal that a learner could not store', () => {
+    const read = (position: number): unknown => learner.decodeFollowResponse(learner.encodeToLearner([], position));
+    expect(read(2 ** 53 - 2)).toMatchObject({ position: 2 ** 53 - 2 });
+    expect(() => read(2 ** 53 - 1)).toThrow('a position is below');
+  });
+
   const accept: ToAcceptor = { kind: 'accept', log, ballot, first: 0, batch, watermark: 0 };
   const prepare: ToAcceptor = { ...(toAcceptor[0] as ToAcceptor & { kind: 'prepare' }) };
   const frame = (m: ToAcceptor) => (): unknown => acceptor.decodeSessionRequest(acceptor.encodeToAcceptor([m]));

@@ -198,6 +198,13 @@ export function readOrNone(value: number | undefined, field: string): number {
   return value === undefined ? -1 : whole(value, field);
 }
 
+/** A position in a journal, −1 for none. Learners store the number after it, which must be exact, too. */
+export function readPosition(value: number | undefined, field: string): number {
+  const position = readOrNone(value, field);
+  if (position === Number.MAX_SAFE_INTEGER) refuse(`${field} is ${String(position)}: a position is below 2^53 − 1`);
+  return position;
+}
+
 /** Looks up the number of an enum. Refuses 0 and unknown numbers. */
 export function readEnum<T>(table: readonly (T | undefined)[], value: number, field: string): T {
   return table[value] ?? refuse(`${field} is ${String(value)}, which is not known here`);

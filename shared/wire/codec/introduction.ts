@@ -13,7 +13,7 @@ import type * as wire from '../gen/synod/v1/acceptor.ts';
 import type { IntroduceResponse } from '../gen/synod/v1/acceptor_service.ts';
 import type { Remembered as WireRemembered } from '../gen/synod/v1/common.ts';
 import { RosterRecord } from '../gen/journal/v1/record.ts';
-import { bytesOf, hexOf, ID_BYTES, member, need, parse, readOrNone, refuse, whole, writeOrNone } from './fields.ts';
+import { bytesOf, hexOf, ID_BYTES, member, need, parse, readPosition, refuse, whole, writeOrNone } from './fields.ts';
 
 /** An acceptor, its disk, its current start, and the newest position in its journal. */
 export interface Welcome extends Remembered {
@@ -45,7 +45,7 @@ export function readRemembered(r: WireRemembered, field: string): Remembered {
   return {
     start: readStart(r.start, `${field}.start`),
     draw: whole(r.draw, `${field}.draw`),
-    position: readOrNone(r.position, `${field}.position`),
+    position: readPosition(r.position, `${field}.position`),
     ...readSeal(r, `${field}.seal`),
   };
 }

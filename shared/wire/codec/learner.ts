@@ -30,6 +30,7 @@ import {
   readBatch,
   readIdentity,
   readOrNone,
+  readPosition,
   refuse,
   slotCount,
   whole,
@@ -166,7 +167,7 @@ export function decodeFollowResponse(bytes: Uint8Array): FollowFrame {
   const frame = parse('synod.v1.FollowResponse', (b) => FollowResponse.decode(b), bytes);
   return {
     welcome: frame.welcome === undefined ? undefined : readWelcome(frame.welcome),
-    position: readOrNone(frame.position, 'position'),
+    position: readPosition(frame.position, 'position'),
     ...readSeal(frame, 'seal'),
     messages: frame.messages.map(readToLearner),
     ...readNotice(frame.configuration),

@@ -490,6 +490,15 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
     expect(store.known.remembered(1)).toBeUndefined();
   });
 
+  test('starts although what it remembers of one acceptor cannot be read', async () => {
+    store.known.remember(2, { start: 3, draw: 7, position: Number.MAX_SAFE_INTEGER });
+    store.known.remember(5, { start: 1, draw: 9, position: 4 });
+    await store.save();
+    await store.close();
+    store = await home.open();
+    expect([store.known.remembered(2), store.known.remembered(5)?.position]).toEqual([undefined, 4]);
+  });
+
   test('keeps the disk id of its first start, and refuses another cluster or learner', async () => {
     await store.close();
     store = await home.open({ identity: { ...IDENTITY, disk: 'd2' } });
