@@ -150,7 +150,7 @@ export class Peers {
     if (this.links.length === 0 && !this.#directory.isSettled) return 1;
     const own = this.#machines.get(machine)?.version ?? 1;
     const at = ({ id, machines }: PeerLink): number =>
-      machines.size === 0 ? this.#kept.of(id, machine) : (machines.get(machine) ?? 1);
+      machines.size === 0 ? this.#kept.of(id, machine) : Math.max(1, machines.get(machine) ?? 1);
     // DNS does not list a learner that waits for a machine to run on.
     const awaited = this.#directory.isSettled ? [] : this.#unlisted();
     return Math.min(own, ...this.links.map(at), ...awaited.map((id) => this.#kept.of(id, machine)));

@@ -76,6 +76,12 @@ test('a learner that moved, and does not run yet, is no older than it was', () =
   expect(peers.versionOf('seats')).toBe(2);
 });
 
+test('a learner that names version 0 counts as version 1, since no machine could apply a command of version 0', () => {
+  const { peers } = learner([2]);
+  peers.links[0]!.machines = new Map([['seats', 0]]);
+  expect(peers.versionOf('seats')).toBe(1);
+});
+
 /** One run of learner 1, in which each other learner says its version, or is down (0). Returns the version of all. */
 async function run(said: Record<number, number>): Promise<number> {
   const { peers, kept } = learner(Object.keys(said).map(Number));
