@@ -7,7 +7,7 @@ import { BinaryReader } from '@bufbuild/protobuf/wire';
 export const PARTS_MAX = {
   /** Of a request. */
   request: 50_000,
-  /** Of an answer, and of a frame between members. A full frame of the smallest messages has about half as many. */
+  /** Of an answer, and of a frame between members. Senders fill a frame to about 1 MiB, and a part takes at least one byte. */
   bulk: 1_000_000,
 } as const;
 
@@ -29,7 +29,7 @@ export function decodeCounting<T>(
   return { message, parts };
 }
 
-/** The same limit without the count. A part has a byte at least, so a short message needs none. */
+/** Decodes under the same limit. A part takes at least one byte, so a message of up to `partsMax` bytes is not counted. */
 export function decodeLimited<B extends Uint8Array, T>(decode: (bytes: B) => T, bytes: B, partsMax: number): T {
   if (bytes.length <= partsMax) return decode(bytes);
   return decodeCounting(decode as (bytes: Uint8Array) => T, bytes, partsMax).message;

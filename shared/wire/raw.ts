@@ -97,7 +97,7 @@ function decodeRequest(method: Method, bytes: Buffer): unknown {
   return message;
 }
 
-/** These tell the history of configurations, whose objects are the largest. It also travels in requests. */
+/** These answers hold the history of configurations. Requests carry it too, so their lower limit is enough. */
 const WITH_HISTORY = /^\/synod\.v1\.ConfigurationService\/(Get|Exchange)$/;
 
 /** How a caller decodes the answers of a method: with a limit on their parts. A store's answers have none, since their size is the caller's choice. */

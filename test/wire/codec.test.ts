@@ -399,6 +399,12 @@ describe('introductions and hellos', () => {
 });
 
 describe('refused at the door, with outcome none', () => {
+  test('a frame with more than 500,000 fields', () => {
+    const unknownFields = (count: number): Buffer => Buffer.alloc(2 * count, Buffer.from([0x7a, 0]));
+    expect(learner.decodeFollowResponse(unknownFields(500_000)).messages).toEqual([]);
+    expect(() => learner.decodeFollowResponse(unknownFields(500_001))).toThrow('too many fields');
+  });
+
   test('a position in a journal that a learner could not store', () => {
     const read = (position: number): unknown => learner.decodeFollowResponse(learner.encodeToLearner([], position));
     expect(read(2 ** 53 - 2)).toMatchObject({ position: 2 ** 53 - 2 });

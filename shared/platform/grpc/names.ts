@@ -108,7 +108,7 @@ class NameResolver implements experimental.Resolver {
     const family = isIP(host);
     void (family === 0 ? lookUp(host) : Promise.resolve([{ address: host, family }])).then((addresses) => {
       if (!isWanted) return;
-      // An IP address is given once: it does not change.
+      // An IP address does not change. `#cancel` stays set for it, so `updateResolution` does nothing more.
       if (family === 0) this.#cancel = undefined;
       const isFound = addresses.length > 0;
       this.#notBefore = began + (isFound ? PAUSE_MS_MAX : Math.min(PAUSE_MS_MIN * 2 ** this.#failures, PAUSE_MS_MAX));
