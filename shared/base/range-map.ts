@@ -14,7 +14,8 @@ export interface Range<T> {
 export class RangeMap<T> {
   /** Cuts a value to the positions [from, to) within it. Values that do not depend on their slots can return themselves. */
   readonly #cut: (value: T, from: number, to: number) => T;
-  #items: Range<T>[] = [];
+  /** Those before `#head` are dropped, and their places are empty: a value may be large, and the map may rest for ever. */
+  #items: (Range<T> | undefined)[] = [];
   #head = 0;
 
   constructor(cut: (value: T, from: number, to: number) => T) {
@@ -104,7 +105,7 @@ export class RangeMap<T> {
         this.#items[this.#head] = this.#clip(item, slot, item.to);
         break;
       }
-      this.#head++;
+      this.#items[this.#head++] = undefined;
     }
     if (this.#head > 64 && this.#head * 2 > this.#items.length) {
       this.#items = this.#items.slice(this.#head);
@@ -127,7 +128,7 @@ export class RangeMap<T> {
 
   /** The position of the first item that ends above the slot. */
   #search(slot: number): number {
-    return partitionPoint(this.#items, (item) => item.to <= slot, this.#head);
+    return partitionPoint(this.#items, (item) => item === undefined || item.to <= slot, this.#head);
   }
 
   #clip(item: Range<T>, from: number, to: number): Range<T> {

@@ -1,4 +1,7 @@
 // Goal: RangeMap says for every slot what an array of slots says. Method: random programs against that array.
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 import { describe, expect, test } from '@jest/globals';
 import fc from 'fast-check';
 import { RangeMap } from '../../../shared/base/range-map.ts';
@@ -93,4 +96,18 @@ describe('a range map', () => {
     map.clear();
     expect([map.first, map.size]).toEqual([undefined, 0]);
   });
+});
+
+test('a value that was dropped takes no memory, also if nothing follows', async () => {
+  const map = new RangeMap<object>((value) => value);
+  const values = [0, 1].map((slot) => {
+    const value = {};
+    map.set(slot, slot + 1, value);
+    return new WeakRef(value);
+  });
+  map.dropBelow(1);
+  await nextTurn();
+  setFlagsFromString('--expose-gc');
+  (runInNewContext('gc') as () => void)();
+  expect(values.map((value) => value.deref())).toEqual([undefined, map.rangeAt(1)?.value]);
 });
