@@ -1,7 +1,8 @@
 /** The state of each log at a learner, and whether one more has a place (R14). */
 import { RangeMap } from '../base/range-map.ts';
+import type { LearnerOptions } from './learner-options.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
-import { Named, standingOf, type Tally } from './tally.ts';
+import { isChosen, Named, standingOf, type Tally } from './tally.ts';
 
 export interface LearnerLog {
   readonly name: string;
@@ -87,6 +88,16 @@ function newLog(name: string, now: number): LearnerLog {
     askedFrom: -1,
     isStopped: false,
   };
+}
+
+/** The interval between requests grows while a log makes no progress. Milliseconds. */
+export function patienceOf({ step }: LearnerLog, { gapMs, retryMs }: LearnerOptions): number {
+  return step === 0 ? gapMs : retryMs * 2 ** Math.min(6, Math.floor((step - 1) / 4));
+}
+
+/** The next slot is chosen, but its value has not arrived: the acceptors that voted for it have the value. */
+export function chosenWithoutValue(log: LearnerLog, quorum: QuorumSystem): Tally | undefined {
+  return log.tallies.rangeAt(log.next)?.value.find((t) => t.batch === undefined && isChosen(t, quorum));
 }
 
 /** For people; empty if it waits for nothing. */

@@ -6,7 +6,7 @@ export interface LearnerOptions {
   readonly windowSlots: number;
   /** The same limit in bytes of values, per log. */
   readonly windowBytes: number;
-  /** The same over all logs: above it, a log keeps only the votes for its next slots. */
+  /** The same over all logs: above it, a log keeps only the votes for its next slots. At about twice as much, some lose those too. */
   readonly heldBytes: number;
   /** A gap that closes on its own within this time is ignored. Milliseconds. */
   readonly gapMs: number;
@@ -30,3 +30,8 @@ export const LEARNER_DEFAULTS: LearnerOptions = {
   catchUpLogs: 64,
   logsMax: LIMITS.logsMax + LIMITS.ownLogsMax,
 };
+
+/** Limit for the slots that a proposer is asked to complete at once. */
+export const FINISH_SLOTS = 1_000;
+/** After so many requests without progress, every source was asked twice. */
+export const IN_VAIN_STEPS = 8;

@@ -4,16 +4,25 @@
  * learner asks a proposer to complete it.
  */
 import { assert, assertNever, InvariantError } from '../base/assert.ts';
-import type { Batch } from '../base/batch.ts';
+import { Batch } from '../base/batch.ts';
+import { LIMITS } from '../base/limits.ts';
 import { formatBallot, isFast, sameBallot, type Ballot } from './ballot.ts';
 import { Fetches } from './fetches.ts';
 import { identityOfOne } from './identity.ts';
-import { LearnerLogs, waitsFor, type LearnerLog, type LearnerLogStatus } from './learner-log.ts';
-import { LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
+import {
+  chosenWithoutValue,
+  LearnerLogs,
+  patienceOf,
+  waitsFor,
+  type LearnerLog,
+  type LearnerLogStatus,
+} from './learner-log.ts';
+import { FINISH_SLOTS, IN_VAIN_STEPS, LEARNER_DEFAULTS, type LearnerOptions } from './learner-options.ts';
 import type { Fetch, Fetched, Head, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment, NoteEffect } from './step.ts';
 import { assertOneChosen, bytesOf, differ, isChosen, Named, voterOf, withFewVotes, type Tally } from './tally.ts';
+import { overLimit } from './vote-memory.ts';
 
 export type LearnerEvent =
   /** From the acceptor at this position in the configuration. `isDropped`: the head stands for votes that had no room, and names no floor. */
@@ -43,6 +52,8 @@ export type LearnerEvent =
   | { readonly kind: 'stopped'; readonly log: string }
   /** The log was ended, and is forgotten. */
   | { readonly kind: 'ended'; readonly log: string }
+  /** Many votes have come: if those that wait take too much memory, some are forgotten (R14). */
+  | { readonly kind: 'measure' }
   /** `full`: logs whose values could not be taken now, so that it is no use to ask for them. */
   | { readonly kind: 'tick'; readonly full?: readonly string[] };
 
@@ -66,11 +77,6 @@ export type LearnerEffect =
   /** The messages about this log break a rule: it stops here, at this slot (R9). */
   | { readonly kind: 'stopped'; readonly log: string; readonly slot: number; readonly why: string }
   | NoteEffect;
-
-/** Limit for the slots that a proposer is asked to complete at once. */
-const FINISH_SLOTS = 1_000;
-/** After so many requests without progress, every source was asked twice. */
-const IN_VAIN_STEPS = 8;
 
 export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #quorum: QuorumSystem;
@@ -138,9 +144,13 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #stop(name: string): void {
     const log = this.#log(name);
     log.isStopped = true;
+    this.#forgetVotes(log);
+    this.#behind.delete(log);
+  }
+
+  #forgetVotes(log: LearnerLog): void {
     log.tallies.clear();
     this.#hold(log, -log.bytes);
-    this.#behind.delete(log);
   }
 
   #handle(event: LearnerEvent): void {
@@ -179,6 +189,9 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         return this.#stop(event.log);
       case 'ended':
         return this.#forget(event.log);
+      case 'measure':
+        for (const log of overLimit(this.#touched, this.#options.heldBytes)) this.#forgetVotes(log);
+        return;
       case 'tick':
         return this.#onTick(new Set(event.full));
       default:
@@ -290,10 +303,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#raiseHead(log, end - 1);
     const from = Math.max(first, log.next);
     if (from >= end || from > log.applied + this.#options.windowSlots) return;
+    const part = batch.slice(from - first, Math.min(end, from + LIMITS.slotsAheadMax) - first);
     // Tallies at fast ballots cover one slot each.
-    const step = isFast(ballot) ? 1 : end - from;
-    for (let at = from; at < end; at += step)
-      this.#takeChosen(log, at, batch.slice(at - first, at + step - first), ballot);
+    const pieces = isFast(ballot) ? part.values().map((value) => Batch.of([value])) : [part];
+    for (const [i, piece] of pieces.entries()) this.#takeChosen(log, from + i, piece, ballot);
     this.#deliver(log);
   }
 
@@ -420,7 +433,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       }
       // Chosen slots that are not applied yet come first: more requests would only fill the queue.
       if (log.applied < log.next && log.next - log.applied >= this.#options.windowSlots / 2) continue;
-      if (full.has(log.name) || this.#now - log.progressAt < this.#patience(log)) continue;
+      if (full.has(log.name) || this.#now - log.progressAt < patienceOf(log, this.#options)) continue;
       if (!this.#fetches.mayAsk(log.name, this.#now)) continue;
       active++;
       this.#ask(log);
@@ -428,12 +441,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       this.#behind.delete(log);
       this.#behind.add(log);
     }
-  }
-
-  /** The interval between requests grows while a log makes no progress. Milliseconds. */
-  #patience(log: LearnerLog): number {
-    const { gapMs, retryMs } = this.#options;
-    return log.step === 0 ? gapMs : retryMs * 2 ** Math.min(6, Math.floor((log.step - 1) / 4));
   }
 
   /** After every request without result, the next one goes to a different source. */
@@ -447,7 +454,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       this.#gap(log, to, 'learners');
       if (from < log.floor) return;
     }
-    const chosen = this.#chosenWithoutValue(log);
+    const chosen = chosenWithoutValue(log, this.#quorum);
     if (step % 4 === 3 || (step % 4 === 1 && chosen === undefined)) {
       // All existing votes have arrived or were requested, and they are not enough: a proposer must complete these slots. Where one is
       // known to be chosen and nobody has sent its value, the acceptors may have voted again since, each at another ballot.
@@ -464,11 +471,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       this.#out.push({ kind: 'fetch', to: acceptor, message: { kind: 'fetch', log: log.name, from, to, values } });
     }
     this.#gap(log, to, 'acceptors');
-  }
-
-  /** The next slot is chosen, but its value has not arrived: the acceptors that voted for it have the value. */
-  #chosenWithoutValue(log: LearnerLog): Tally | undefined {
-    return log.tallies.rangeAt(log.next)?.value.find((t) => t.batch === undefined && isChosen(t, this.#quorum));
   }
 
   #gap(log: LearnerLog, to: number, asked: 'acceptors' | 'learners' | 'finish'): void {

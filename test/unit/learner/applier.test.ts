@@ -1,5 +1,5 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
-import { expect, test } from '@jest/globals';
+import { describe, expect, test } from '@jest/globals';
 import { Machines } from '../../../services/learner/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -16,6 +16,7 @@ import { RESULT_BYTES_MAX, Results } from '../../../shared/node/learner/results.
 import { StoppedLogs } from '../../../shared/node/learner/stopped.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
+import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
@@ -23,6 +24,7 @@ import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/
 import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { BALLOT, IDENTITY, clientOf, open } from '../learner-store/support.ts';
+import { votes } from '../paxos/support.ts';
 
 interface Rig {
   readonly applier: Applier;
@@ -392,4 +394,47 @@ test('a stop gives up a command that does not end, and what was applied before i
   expect(await Promise.race([stopped, new Promise(setImmediate)])).toBe('stopped');
   await store.close();
   expect([store.progress('slow')?.next, store.unsavedBytes]).toEqual([2, 0]);
+});
+
+describe('votes that wait for a quorum', () => {
+  const valueOf = (bytes: number): Batch =>
+    Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(bytes) })]);
+  const [LARGE, SMALL] = [valueOf(1_000_000), valueOf(100)];
+  const vote = (log: string, batch?: Batch, first = 0): Votes => ({ ...votes(BALLOT, first, 'x'), log, batch });
+
+  /** Whether a second vote is enough for the first slot: only then is the first vote still there. */
+  function isHeld({ applier, run, store }: Rig, log: string): boolean {
+    applier.heard(1, vote(log));
+    run();
+    return store.progress(log)?.next === 1;
+  }
+
+  test.each([
+    ['are forgotten if one acceptor sends values for 120 logs', 120, 90, false, false],
+    ['stay if it sends values for 60 logs (control)', 60, 40, false, true],
+    ['stay if a second acceptor names those 120 logs (control)', 120, 90, true, true],
+    ['are forgotten if two acceptors name 250 logs', 250, 220, true, false],
+  ])('%s, and those of a small log stay', async (_name, logs, probed, isNamed, expected) => {
+    const rig = await rigOf(0);
+    rig.applier.heard(0, vote('small', SMALL));
+    for (let i = 0; i < logs; i++) {
+      rig.applier.heard(0, vote(`log ${i}`, LARGE));
+      if (isNamed) rig.applier.heard(2, { kind: 'head', log: `log ${i}`, highest: 0, watermark: 0, floor: 0 });
+    }
+    expect([isHeld(rig, `log ${probed}`), isHeld(rig, 'small')]).toEqual([expected, true]);
+  });
+
+  test('are forgotten without values too, and are fetched again', async () => {
+    const rig = await rigOf(1);
+    for (let i = 0; i < 7; i++) {
+      rig.applier.heard(0, vote(`log ${i}`, SMALL));
+      for (let slot = 1; slot < 15_000; slot++) rig.applier.heard(0, vote(`log ${i}`, undefined, slot));
+    }
+    expect([isHeld(rig, 'log 0'), isHeld(rig, 'log 5')]).toEqual([true, false]);
+    rig.applier.tick();
+    rig.run();
+    expect(rig.fetched).toContain('log 5');
+    rig.applier.heard(0, vote('log 5', SMALL));
+    expect(isHeld(rig, 'log 5')).toBe(true);
+  });
 });

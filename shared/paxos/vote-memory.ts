@@ -1,0 +1,57 @@
+/**
+ * Bounds the memory of the votes that a learner holds (R14). A log always takes the votes for its next slot, and an acceptor can name any
+ * log, so the limits for taking votes are not enough. Forgetting votes is safe: acceptors keep them, and the learner fetches them again.
+ */
+import type { Batch } from '../base/batch.ts';
+import type { LearnerLog } from './learner-log.ts';
+
+/** What a tally counts for without its value. It takes less, but of the heap, which is scarcer than the memory of values. */
+const TALLY_BYTES = 1024;
+
+/** The memory is measured after votes that may have taken so much of it. */
+export const MEASURE_AFTER_BYTES = 32 * 1024 * 1024;
+
+/** About the most memory that a vote for so many slots adds, if its batch is `kept`. */
+export function memoryOfVote(count: number, batch: Batch | undefined): number {
+  return count * TALLY_BYTES + 2 * (batch?.bytes.length ?? 0);
+}
+
+interface Measured {
+  readonly log: LearnerLog;
+  readonly bytes: number;
+}
+
+/**
+ * The logs whose votes must go. Those whose next slot no second acceptor has named may keep half of `heldBytes`, and the others one and
+ * a half times as much as `heldBytes`. So logs that one acceptor makes up displace no others.
+ */
+export function overLimit(logs: Iterable<LearnerLog>, heldBytes: number): LearnerLog[] {
+  const confirmed: Measured[] = [];
+  const unconfirmed: Measured[] = [];
+  for (const log of logs)
+    if (log.tallies.size > 0)
+      (log.named.confirmed < log.next ? unconfirmed : confirmed).push({ log, bytes: memoryOf(log) });
+  return [...largestBeyond(unconfirmed, heldBytes / 2), ...largestBeyond(confirmed, 1.5 * heldBytes)];
+}
+
+function largestBeyond(logs: Measured[], bytesMax: number): LearnerLog[] {
+  const beyond: LearnerLog[] = [];
+  let sum = 0;
+  for (const { log, bytes } of logs.sort((a, b) => a.bytes - b.bytes)) {
+    sum += bytes;
+    if (sum > bytesMax) beyond.push(log);
+  }
+  return beyond;
+}
+
+/** A part of a batch keeps all of its buffer. */
+function memoryOf(log: LearnerLog): number {
+  const buffers = new Set<ArrayBufferLike>();
+  let bytes = 0;
+  for (const { value: tallies } of log.tallies) {
+    bytes += tallies.length * TALLY_BYTES;
+    for (const { batch } of tallies) if (batch !== undefined) buffers.add(batch.bytes.buffer);
+  }
+  for (const { byteLength } of buffers) bytes += byteLength;
+  return bytes;
+}
