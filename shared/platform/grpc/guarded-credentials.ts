@@ -11,6 +11,7 @@ import type { ClientSessionOptions } from 'node:http2';
 import type { Socket } from 'node:net';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import type { experimental } from '@grpc/grpc-js';
+import { guardSession } from './guarded-session.ts';
 
 /** How long a socket may stay open after its channel is closed. Milliseconds. */
 export const GRACE_MS = 5_000;
@@ -23,13 +24,17 @@ const { connect } = http2;
 http2.connect = ((authority: string | URL, options?: ClientSessionOptions, listener?: () => void) => {
   const { createConnection: create, settings } = options ?? {};
   if (create === undefined || settings === undefined) return connect(authority, options, listener);
+  const dialled = { isGuarded: false };
   const createConnection: typeof create = (...args) => {
     const socket = create(...args);
+    dialled.isGuarded = guardedSockets.has(socket);
     // Node reads the settings after this. They are not copied, because a second copy of this module may wrap this function again.
-    if (guardedSockets.has(socket)) settings.enablePush = false;
+    if (dialled.isGuarded) settings.enablePush = false;
     return socket;
   };
-  return connect(authority, { ...options, createConnection }, listener);
+  const session = connect(authority, { ...options, createConnection }, listener);
+  if (dialled.isGuarded) guardSession(session);
+  return session;
 }) as typeof connect;
 
 export class GuardedCredentials extends ChannelCredentials {

@@ -5,6 +5,7 @@ import http2, { createServer as createHttp2Server } from 'node:http2';
 import type { OutgoingHttpHeaders, Settings } from 'node:http2';
 import { connect as dial, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
+import { gzipSync } from 'node:zlib';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { GRACE_MS } from '../../../shared/platform/grpc/guarded-credentials.ts';
@@ -13,6 +14,7 @@ import type { Connection, ConnectOptions } from '../../../shared/platform/grpc/c
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { PARTS_MAX } from '../../../shared/wire/parts.ts';
+import { raw } from '../../../shared/wire/raw.ts';
 import { until } from '../../support/until.ts';
 
 const cleanUps: (() => unknown)[] = [];
@@ -129,6 +131,44 @@ test.each([
 function frame(type: number, flags: number, stream: number, payload: number[]): Buffer {
   return Buffer.from([0, 0, payload.length, type, flags, 0, 0, 0, stream, ...payload]);
 }
+
+test('a call asks for an answer that is not compressed, and takes no other', async () => {
+  const zipped = gzipSync(Buffer.alloc(0));
+  const gzip = { 'grpc-encoding': 'gzip' };
+  const server = answering([1, 0, 0, 0, zipped.length, ...zipped], gzip, { 'grpc-status': 0 });
+  const asked = once(server, 'stream');
+  await expect(askStatus(await connectTo(server))).rejects.toThrow('an answer that cannot be read');
+  expect((await asked)[1]).toMatchObject({ 'grpc-accept-encoding': 'identity' });
+  await askStatus(await connectTo(answering(EMPTY, gzip, { 'grpc-status': 0 })));
+});
+
+/** Reads so many messages of so many bytes from a server that sends each byte in a frame of its own. */
+async function readByteByByte(messages: number, bytes: number): Promise<void> {
+  const [DATA, HEADERS, SETTINGS, END_HEADERS, STATUS_200] = [0, 1, 4, 4, 0x88];
+  const message = Buffer.alloc(5 + bytes);
+  message.writeUInt32BE(bytes, 1);
+  const frames = Buffer.concat([...message].map((byte) => frame(DATA, 0, 1, [byte])));
+  const server = createServer((socket) => {
+    socket.on('error', () => undefined).write(frame(SETTINGS, 0, 0, []));
+    socket.on('data', (request: Buffer) => {
+      if (!request.includes(Buffer.from([HEADERS, END_HEADERS, 0, 0, 0, 1]))) return;
+      socket.write(frame(HEADERS, END_HEADERS, 1, [STATUS_200]));
+      for (let i = 0; i < messages; i++) socket.write(frames);
+    });
+  });
+  const stream = (await connectTo(server, { silenceMsMax: 600_000 })).bidi(raw(AcceptorServiceService.follow));
+  let left = messages;
+  await new Promise<void>((resolve, reject) => {
+    stream.on('error', reject).on('data', () => {
+      if (--left === 0) resolve();
+    });
+  });
+}
+
+test('a message may come in many small pieces, but not in any number of them', async () => {
+  await readByteByByte(3, 8_000);
+  await expect(readByteByByte(1, 24_000)).rejects.toThrow('too many small pieces');
+});
 
 test('a stream that the peer pushes is refused, although the peer has not acknowledged that pushes are forbidden', async () => {
   const [HEADERS, RST_STREAM, SETTINGS, PUSH_PROMISE, END_HEADERS, CANCEL] = [1, 3, 4, 5, 4, 8];

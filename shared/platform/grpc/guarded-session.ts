@@ -1,0 +1,67 @@
+/** Limits what the answers on an HTTP/2 session may cost this process, where grpc-js has no option for it. */
+import type { ClientHttp2Session, ClientHttp2Stream, IncomingHttpHeaders } from 'node:http2';
+
+/** A flag, and the length of the message. */
+const PREFIX_BYTES = 5;
+/** What the pieces of one message may keep in memory, and what each counts for at least. The largest message may come in pieces of 256 bytes. */
+const KEPT_BYTES_MAX = 64 * 1024 * 1024;
+const PIECE_BYTES = 4 * 1024;
+
+/**
+ * Calls on this session take no compressed answers, and say so: a few kilobytes would become megabytes, which flow control does not see.
+ * A call fails if its answer is compressed all the same, or comes in very small pieces.
+ */
+export function guardSession(session: ClientHttp2Session): void {
+  const request = session.request.bind(session);
+  session.request = (headers, options) => {
+    const stream = request({ ...headers, 'grpc-accept-encoding': 'identity' }, options);
+    // These listeners come before those of grpc-js.
+    stream.once('response', (answer: IncomingHttpHeaders) => {
+      if ('grpc-encoding' in answer) answer['grpc-encoding'] = 'identity';
+    });
+    limitPieces(stream);
+    return stream;
+  };
+}
+
+/** grpc-js keeps every piece until its message is whole, and a piece keeps all the bytes that were read from the socket with it. */
+function limitPieces(stream: ClientHttp2Stream): void {
+  const framing = new Framing();
+  let keptBytes = 0;
+  let lastRead: ArrayBufferLike | undefined;
+  stream.on('data', (piece: Buffer) => {
+    if (framing.endsMessage(piece)) {
+      keptBytes = 0;
+      lastRead = undefined;
+      return;
+    }
+    keptBytes += Math.max(PIECE_BYTES, piece.buffer === lastRead ? 0 : piece.buffer.byteLength);
+    lastRead = piece.buffer;
+    if (keptBytes > KEPT_BYTES_MAX) stream.destroy(new Error('the server sent a message in too many small pieces'));
+  });
+}
+
+/** Follows the boundaries of gRPC messages through the pieces of a stream. */
+class Framing {
+  #prefixRead = 0;
+  #left = 0;
+
+  /** Whether a message ends in this piece. */
+  endsMessage(piece: Buffer): boolean {
+    let hasEnded = false;
+    for (let at = 0; at < piece.length;) {
+      if (this.#prefixRead < PREFIX_BYTES) {
+        if (this.#prefixRead++ > 0) this.#left = this.#left * 256 + piece.readUInt8(at);
+        at++;
+      } else {
+        const bytes = Math.min(this.#left, piece.length - at);
+        this.#left -= bytes;
+        at += bytes;
+      }
+      if (this.#prefixRead < PREFIX_BYTES || this.#left > 0) continue;
+      this.#prefixRead = 0;
+      hasEnded = true;
+    }
+    return hasEnded;
+  }
+}
