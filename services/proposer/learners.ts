@@ -2,15 +2,15 @@
  * What a proposer reads from learners: the session table of a log that it begins to lead, and the entry of a slot below the trim
  * floor. Any learner can answer. The proposer asks the one that answered last, and after a moment another one as well.
  */
-import { createHash } from 'node:crypto';
 import { setImmediate as nextTurn } from 'node:timers/promises';
+import type { ServiceError } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { Turns } from '../../shared/base/shares.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import { ANY_TABLE } from '../../shared/paxos/proposer/endings.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
-import type { CallTuning, Connection } from '../../shared/platform/grpc/connection.ts';
+import type { CallTuning } from '../../shared/platform/grpc/connection.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts } from '../../shared/platform/member.ts';
@@ -25,6 +25,8 @@ import type { SessionsResponse } from '../../shared/wire/gen/synod/v1/learner_se
 import { EntryKind } from '../../shared/wire/gen/synod/v1/values.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { createAdmission } from '../../shared/node/proposer/admission.ts';
+import { SMALL_TABLE_BYTES, TableReader, tableMemory } from './table-reader.ts';
+import type { Table } from './table-reader.ts';
 
 /** How long to wait for one learner before the next is asked as well. Milliseconds. */
 const HEDGE_MS = 100;
@@ -46,8 +48,6 @@ const LOOK_MS = 1_000;
 const REACHABLE_MS = 5_000;
 /** A learner whose last answer is this recent may be restarting: its last status still counts. Milliseconds. */
 const RESTART_MS = 60_000;
-/** `LIMITS.sessionsMax` bounds a session table; the largest one is far smaller than this. */
-const TABLE_BYTES_MAX = 1024 * 1024 * 1024;
 
 export interface LearnerPorts extends MemberPorts {
   readonly post: (event: ProposerEvent) => void;
@@ -65,6 +65,8 @@ interface LearnerLink {
 interface Load {
   readonly slot: number;
   readonly abort: AbortController;
+  /** One for each learner that was asked. */
+  readonly readers: TableReader[];
 }
 
 interface Read {
@@ -73,11 +75,6 @@ interface Read {
   /** It begins at the first turn that one of these has. */
   readonly callers: Set<string>;
   hasBegun: boolean;
-}
-
-interface Table {
-  readonly next: number;
-  readonly bytes: Uint8Array;
 }
 
 export class LearnerLinks {
@@ -91,6 +88,9 @@ export class LearnerLinks {
   /** Reads that wait or are under way, by slot and log. */
   readonly #reads = new Map<string, Read>();
   readonly #readTurns = new Turns(READS_MAX);
+  readonly #tableMemory = tableMemory();
+  /** An imported table takes up to twelve times its bytes. So one large table is imported at a time, and one small one beside it. */
+  readonly #importTurns = new Turns(2);
   /** The index of the learner that is asked first. Each proposer begins with another one. */
   #first: number;
   #stopLooking = (): void => undefined;
@@ -139,17 +139,17 @@ export class LearnerLinks {
     }
     this.#laterLoads.delete(log);
     running?.abort.abort();
-    const load: Load = { slot, abort: new AbortController() };
+    const load: Load = { slot, abort: new AbortController(), readers: [] };
     this.#loads.set(log, load);
     const timeoutMs = this.#loadMs.get(log) ?? LOAD_MS;
     // Logs that were given up would stay for ever.
     if (this.#loadMs.size > SLOW_LOGS_MAX) this.#loadMs.clear();
-    this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, slot, { timeoutMs, signal }))
+    this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, load, { timeoutMs, signal }))
       .then(
         async (table) => {
           this.#loadMs.delete(log);
           if (table === ENDED) post({ kind: 'log-ended', log });
-          else await this.#import(log, load, table);
+          else await this.#importInTurn(log, load, table);
         },
         (error: unknown) => {
           if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED')
@@ -163,6 +163,7 @@ export class LearnerLinks {
         this.#first++;
       })
       .finally(() => {
+        for (const reader of load.readers) reader.close();
         if (this.#loads.get(log) !== load) return;
         this.#loads.delete(log);
         const [next] = this.#laterLoads;
@@ -170,6 +171,11 @@ export class LearnerLinks {
         this.#laterLoads.delete(next[0]);
         this.loadSessions(...next);
       });
+  }
+
+  #importInTurn(log: string, load: Load, table: Table): Promise<void> {
+    const size = table.bytes.length > SMALL_TABLE_BYTES ? 'large' : 'small';
+    return this.#importTurns.run(size, () => this.#import(log, load, table));
   }
 
   /** A table near the limits takes seconds to read, so other work goes on in between. */
@@ -355,50 +361,36 @@ export class LearnerLinks {
     });
   }
 
-  // Async, because a connection that was closed in the meantime throws at once.
   async #fetchTable(
     link: LearnerLink,
     log: string,
-    slot: number,
+    { slot, readers }: Load,
     { timeoutMs, signal }: Required<CallTuning>,
   ): Promise<Table | typeof ENDED> {
     const request = { header: writeHeader(this.#ports.header), log, atLeast: slot, sums: true };
     const { connection } = link.member;
     const stream = connection.serverStream(LearnerServiceService.sessions, request, { timeoutMs });
+    // The status of a cancelled stream may come when nothing reads it any more.
+    stream.on('error', () => undefined);
     const cancel = (): void => {
       stream.cancel();
     };
     if (signal.aborted) cancel();
     signal.addEventListener('abort', cancel, { once: true });
-    return new Promise<Table | typeof ENDED>((resolve, reject) => {
-      const parts: Uint8Array[] = [];
-      const hash = createHash('sha256');
-      let head: SessionsResponse | undefined;
-      let sum: Uint8Array = new Uint8Array(0);
-      let bytes = 0;
-      stream.on('data', (message: SessionsResponse) => {
-        head ??= message;
-        parts.push(message.chunk);
-        hash.update(message.chunk);
-        bytes += message.chunk.length;
-        if (message.sum.length > 0) sum = message.sum;
-        if (bytes > TABLE_BYTES_MAX) cancel();
-      });
-      stream.on('error', (error) => {
-        signal.removeEventListener('abort', cancel);
-        const why = connection.errorOf(error as Parameters<Connection['errorOf']>[0]);
-        if (why.code === 'NOT_FOUND') resolve(ENDED);
-        else reject(why);
-      });
-      stream.on('end', () => {
-        signal.removeEventListener('abort', cancel);
-        const table = Buffer.concat(parts);
-        if (head === undefined) reject(new SynodError('DATA_LOSS', 'a learner sent no session table'));
-        else if (!hash.digest().equals(sum))
-          reject(new SynodError('DATA_LOSS', 'a session table was damaged in transit'));
-        else resolve({ next: head.applied, bytes: table });
-      });
-    });
+    const reader = new TableReader(this.#tableMemory, link.member.id);
+    readers.push(reader);
+    try {
+      for await (const message of stream as AsyncIterable<SessionsResponse>) reader.add(message);
+      return reader.table();
+    } catch (error) {
+      reader.close();
+      cancel();
+      const why = error instanceof SynodError ? error : connection.errorOf(error as ServiceError);
+      if (why.code === 'NOT_FOUND') return ENDED;
+      throw why;
+    } finally {
+      signal.removeEventListener('abort', cancel);
+    }
   }
 }
 

@@ -156,12 +156,14 @@ export class Session {
     for (let at = 0; at < count; at++) this.#sums[this.#from + at] = view.getUint32(4 * at);
   }
 
-  static read(from: ByteReader): Session {
+  /** Throws if it has more than `window` numbers. */
+  static read(from: ByteReader, window: number): Session {
     const client = from.hex(16);
     const used = from.varint();
     const session = new Session(client, used - from.varint(), used);
     session.floor = from.varint();
     const count = from.varint();
+    if (count > window) throw from.fault(`has a window of ${String(count)} numbers; the limit is ${String(window)}`);
     let sequence = session.floor;
     for (let i = 0; i < count; i++) {
       sequence += from.varint();

@@ -250,8 +250,11 @@ export class Sessions {
     const next = from.varint();
     const expired = from.varint() - 1;
     const rows: Session[] = [];
-    for (let left = from.varint(); left > 0; left--) {
-      rows.push(Session.read(from));
+    const count = from.varint();
+    if (count > limits.sessionsMax)
+      throw from.fault(`has ${String(count)} sessions; the limit is ${String(limits.sessionsMax)}`);
+    while (rows.length < count) {
+      rows.push(Session.read(from, limits.window));
       yield* pause();
     }
     if (version === VERSION_WITH_SUMS)
@@ -284,10 +287,11 @@ export class Sessions {
     let bytes = 0;
     for (const row of rows) {
       const from = new ByteReader(row, 'a session');
-      const session = Session.read(from);
+      const session = Session.read(from, limits.window);
       // Rows of older versions end here.
       if (!from.ended) session.readSums(from);
-      sessions.push(session);
+      if (sessions.push(session) > limits.sessionsMax)
+        throw from.fault(`is one more than the ${String(limits.sessionsMax)} that a log can have`);
       bytes += row.length;
       if (bytes < PAUSE_BYTES) continue;
       bytes = 0;
