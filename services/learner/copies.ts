@@ -11,12 +11,17 @@ import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest, CatchUpResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { answerDecoder, same } from '../../shared/wire/raw.ts';
 import { writeTo } from './streaming.ts';
+
+/** A stream reads 16 messages ahead. They wait as bytes, because decoded rows can take a hundred times as much memory. */
+const UNDECODED = { ...LearnerServiceService.catchUp, responseSerialize: same, responseDeserialize: same };
+const decode = answerDecoder(LearnerServiceService.catchUp);
 
 /** Asks another learner for a log from slot `from` on; `whole`: for all of it, because the data here is damaged. */
 export function openCopy(connection: Connection, header: Header, log: string, from: number, whole: boolean): Copy {
   const request = { header: writeHeader(header), log, from, layout: COPY_LAYOUT, whole };
-  const stream = connection.serverStream(LearnerServiceService.catchUp, request);
+  const stream = connection.serverStream(UNDECODED, request);
   return {
     from: connection.address,
     parts: partsOf(stream, connection),
@@ -26,9 +31,10 @@ export function openCopy(connection: Connection, header: Header, log: string, fr
   };
 }
 
-async function* partsOf(stream: AsyncIterable<CatchUpResponse>, from: Connection): AsyncGenerator<CopyPart> {
+async function* partsOf(stream: AsyncIterable<Buffer>, from: Connection): AsyncGenerator<CopyPart> {
   try {
-    for await (const { part } of stream) {
+    for await (const bytes of stream) {
+      const { part } = decode(bytes);
       if (part === undefined) return;
       yield part;
     }

@@ -3,9 +3,10 @@
  * their own, where nobody reads them, until all are there and their digest is right. Then they become the log at once.
  */
 import { bytesEqual } from '../base/batch.ts';
-import { joined, partOf } from '../base/bytes.ts';
+import { copyOf, joined, partOf } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
 import { toHex } from '../machine/bytes.ts';
+import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Row } from '../machine/state-machine.ts';
 import { Contents } from './contents.ts';
 import { readState } from './head.ts';
@@ -18,6 +19,11 @@ import type { Change, Rows, RowSnapshot } from './rows.ts';
  * instead, and applies them itself.
  */
 export const COPY_LAYOUT = 1;
+
+/** Limits for a value that comes in pieces, all of which wait in memory. */
+export const VALUE_MAX = { bytes: 64 * 1024 * 1024, pieces: 65_536 } as const;
+/** Rows in one part, however short they are: a message has a limit on its fields. */
+const PART_ROWS_MAX = 10_000;
 
 export interface CopyHeader {
   readonly log: string;
@@ -78,7 +84,7 @@ export function* inParts(rows: Iterable<CopiedRow>, bytes: number): Iterable<Cop
   for (const row of cut(rows, bytes)) {
     part.push(row);
     size += row.key.length + row.value.length;
-    if (size < bytes) continue;
+    if (size < bytes && part.length < PART_ROWS_MAX) continue;
     yield part;
     part = [];
     size = 0;
@@ -110,6 +116,7 @@ export class CopyIn {
   readonly #contents = new Contents();
   /** Of the value that is arriving. */
   #pieces: Uint8Array[] = [];
+  #piecesBytes = 0;
   /** Rows that were damaged at the other learner were taken from here. */
   #isMended = false;
 
@@ -127,16 +134,30 @@ export class CopyIn {
   async add(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
     for (const piece of rows) {
-      this.#pieces.push(piece.value);
-      if (piece.more) continue;
-      const sent = this.#pieces.length === 1 ? piece : { ...piece, value: joined(this.#pieces) };
-      this.#pieces = [];
+      if (piece.key.length > KEY_BYTES_MAX)
+        throw this.#fault(`has a key of ${String(piece.key.length)} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
+      const sent = piece.more || this.#pieces.length > 0 ? this.#join(piece) : piece;
+      if (sent === undefined) continue;
       const row = sent.value.length === 0 ? this.#fill(sent) : sent;
       this.#check(row);
       if (row.kind === KINDS.state) this.#state = row.value;
       else changes.push({ key: keys.content(row.kind, this.#number, row.key), value: row.value });
     }
     await this.#ports.rows.commit(changes);
+  }
+
+  /** The whole row, if this is its last piece. */
+  #join(piece: CopiedRow): CopiedRow | undefined {
+    this.#piecesBytes += piece.value.length;
+    if (this.#piecesBytes > VALUE_MAX.bytes || this.#pieces.length >= VALUE_MAX.pieces)
+      throw this.#fault(
+        `has a row above the limit of ${String(VALUE_MAX.bytes)} bytes or ${String(VALUE_MAX.pieces)} pieces`,
+      );
+    // A view would keep its whole message.
+    this.#pieces.push(copyOf(piece.value));
+    if (piece.more) return undefined;
+    this.#piecesBytes = 0;
+    return { ...piece, value: joined(this.#pieces.splice(0)) };
   }
 
   /** Call it after the last rows. It pauses while a large session table is loaded, which `finish` would do at once. Errors as `finish`. */

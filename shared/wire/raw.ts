@@ -116,6 +116,7 @@ function reason(error: unknown): string {
   return message.startsWith('Value is larger') ? 'a number is negative or not below 2^53' : message;
 }
 
-function same(frame: Buffer): Buffer {
+/** In the place of an encoder or a decoder: the message stays bytes. */
+export function same(frame: Buffer): Buffer {
   return frame;
 }

@@ -15,7 +15,7 @@ import type { Passed, Row, WritableRows } from '../../../shared/machine/state-ma
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { Changes } from '../../../shared/replica/changes.ts';
-import { inParts } from '../../../shared/replica/copies.ts';
+import { inParts, VALUE_MAX } from '../../../shared/replica/copies.ts';
 import { StoreDamage } from '../../../shared/replica/damage.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
@@ -224,6 +224,26 @@ test('a row that is longer than a message is copied in pieces', async () => {
   await copy.finish();
   expect(Math.max(...parts.flat().map(({ value }) => value.length))).toBe(999);
   expect(to.read('plain', 0, EVERYTHING)).toEqual(from.read('plain', 0, EVERYTHING));
+});
+
+describe('the rows of a copy', () => {
+  const piece = (bytes: number, keyBytes = 1) =>
+    ({ kind: KINDS.machine, key: new Uint8Array(keyBytes), value: new Uint8Array(bytes), more: true }) as const;
+
+  test.each([
+    ['the bytes of a value', () => [piece(VALUE_MAX.bytes)], piece(1)],
+    ['the pieces of a value', () => Array.from({ length: VALUE_MAX.pieces }, () => piece(0)), piece(0)],
+    ['the bytes of a key', () => [piece(1, 1_900)], piece(1, 1_901)],
+  ])('have a limit on %s', async (_name, within, beyond) => {
+    const copy = (await openOn(new MemoryDisk())).copyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) });
+    await copy.add(within());
+    await expect(copy.add([beyond])).rejects.toThrow('the limit');
+  });
+
+  test('are sent 10,000 at a time, however short they are', () => {
+    const rows = Array.from({ length: 10_001 }, () => piece(1));
+    expect([...inParts(rows, 2 ** 20)].map(({ length }) => length)).toEqual([10_000, 1]);
+  });
 });
 
 test('a copy without a row of the state machine is refused also where the machine is not known', async () => {
