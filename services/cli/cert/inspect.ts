@@ -11,6 +11,8 @@ export interface Report extends Facts {
   /** Whole days; below 0 once it has expired. */
   readonly daysLeft: number;
   readonly signedBy: string;
+  /** SHA-256, as `openssl x509 -fingerprint -sha256` writes it. */
+  readonly fingerprint: string;
   /** The key beside it; null where there is none, and for further certificates of one file. */
   readonly key: { readonly file: string; readonly fits: boolean } | null;
   /** What will keep it from working, now or soon. */
@@ -36,6 +38,7 @@ export function inspect(file: string, now = new Date()): Report[] {
       ...facts,
       daysLeft: Math.floor((facts.until.getTime() - now.getTime()) / DAY_MS),
       signedBy: signer === certificate ? 'itself' : subjectText(certificate.issuer),
+      fingerprint: certificate.fingerprint256,
       key: key === undefined ? null : { file: key.file, fits: key.fault === undefined },
       warnings: [
         ...timeWarnings(facts, now),

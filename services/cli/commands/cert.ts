@@ -178,7 +178,7 @@ export function showCertificates(files: readonly string[], { json }: CertOptions
   return warnings.length === 0 ? EXIT.ok : EXIT.refused;
 }
 
-function reportLines({ file, id, hosts, from, until, daysLeft, signedBy, key }: Report): string[] {
+function reportLines({ file, id, hosts, from, until, daysLeft, signedBy, fingerprint, key }: Report): string[] {
   const left = daysLeft < 0 ? 'expired' : `${String(daysLeft)} days left`;
   const keyText = key === null ? 'not beside it' : `${key.file} ${key.fits ? 'fits' : 'does not fit'}`;
   return [
@@ -187,6 +187,7 @@ function reportLines({ file, id, hosts, from, until, daysLeft, signedBy, key }: 
     `  hosts      ${hosts.join(', ') || '–'}`,
     `  valid      ${dayText(from)} to ${dayText(until)}, ${left}`,
     `  signed by  ${signedBy}`,
+    `  SHA-256    ${fingerprint}`,
     `  key        ${keyText}`,
   ];
 }

@@ -2,7 +2,7 @@
  * Goal: certificates of `synodctl cert` prove who a member or a person is in TLS 1.3, no file is lost, and what is wrong is explained.
  * Method: command lines in this process on a folder of their own, and handshakes of node:tls on loopback.
  */
-import { X509Certificate } from 'node:crypto';
+import { X509Certificate, createHash } from 'node:crypto';
 import { once } from 'node:events';
 import {
   chmodSync,
@@ -298,6 +298,16 @@ describe('synodctl cert show', () => {
     expect(err[0]).toMatch(/old\.crt: it expired on \d{4}-\d\d-\d\d$/);
     expect(err[1]).toMatch(/soon\.crt: it expires on .*, in less than 14 days$/);
     expect(err[2]).toMatch(/new\.crt: it is not valid before /);
+  });
+
+  test('prints the SHA-256 fingerprint, also in JSON', async () => {
+    const file = await ending(100, 'app');
+    const hash = createHash('sha256')
+      .update(new X509Certificate(readFileSync(file)).raw)
+      .digest('hex');
+    const fingerprint = hash.toUpperCase().replaceAll(/..(?!$)/g, '$&:');
+    expect((await cert('show', file)).out).toContain(`  SHA-256    ${fingerprint}`);
+    expect(JSON.parse((await cert('show', file, '--json')).out.join(''))).toMatchObject({ fingerprint });
   });
 
   test('warns of a key or an authority beside it that does not fit', async () => {
