@@ -237,7 +237,7 @@ export class RoleProcess {
       const request =
         ca === undefined
           ? get(`http://${this.member.http}/readyz`, options, onResponse)
-          : getSecurely(`https://${this.member.http}/readyz`, { ...options, ca }, onResponse);
+          : getSecurely(`https://${this.member.http}/readyz`, { ...options, ca, minVersion: 'TLSv1.3' }, onResponse);
       request.on('timeout', () => request.destroy(new Error('no answer within 2000 ms')));
       request.on('error', (error: NodeJS.ErrnoException) => {
         resolve(error.code === 'ECONNREFUSED' ? 'is starting' : messageOf(error));

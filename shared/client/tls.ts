@@ -27,7 +27,7 @@ export function securedBy(files: TlsFiles | undefined): Secured | undefined {
 }
 
 function open(files: TlsFiles): Secured {
-  const certificates = new Certificates({ files });
+  const certificates = new Certificates({ files, use: 'client' });
   const byHost = new Map<string, ChannelCredentials>();
   return {
     credentials: (host) => {

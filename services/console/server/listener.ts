@@ -40,6 +40,7 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
     () =>
       new Certificates({
         files: { cert, key, clientsCa: users?.ca },
+        use: 'server',
         onRenewed: () => {
           server.setSecureContext(tls());
           // A connection is checked only in its handshake, and would outlast the authority of its user.

@@ -137,6 +137,8 @@ function notSent(address: string, details: string, tlsSetting: string): string {
   if (NO_GRPC.test(details))
     return `what listens at ${address} does not speak gRPC: is it a member's HTTP port, or another program's?`;
   const [, last = details] = LAST_ERROR.exec(details) ?? [];
+  if (/alert protocol version|unsupported protocol/.test(details))
+    return `no TLS connection to ${address}: it does not speak TLS 1.3; if it is a proxy, turn that version on there`;
   if (/certificate|expected, and/.test(last))
     return `no TLS connection to ${address}: ${shortened(last.replace(/^Error: /, ''), 200)}`;
   // There is no error where the other end closed the connection.

@@ -5,13 +5,15 @@
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, rootCertificates } from 'node:tls';
-import type { PeerCertificate } from 'node:tls';
-import { experimental } from '@grpc/grpc-js';
-import type { ChannelCredentials } from '@grpc/grpc-js';
+import type { PeerCertificate, SecureContextOptions } from 'node:tls';
+import { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
-import { canSignInTls13, countDamaged, isValidNow, leadsToRoot } from './chain.ts';
+import { canSignInTls13, countDamaged, hasHugeUsages, isValidNow, leadsToRoot } from './chain.ts';
+import { RenewedCredentials } from './credentials.ts';
+import { faultInHandshake } from './trial.ts';
+import type { Use } from './trial.ts';
 
 /** PEM files. Without a certificate and its key, this process shows none. */
 export interface CertificateFiles {
@@ -33,8 +35,8 @@ export interface CertificatesOptions {
   readonly files: CertificateFiles;
   /** Why a certificate is not for this process. Default: every one is. */
   readonly check?: (certificate: X509Certificate) => string | undefined;
-  /** A member is both server and client, and `ca` signs its certificate, too. Clients may have an authority of their own. */
-  readonly isMember?: boolean;
+  /** `ca` signs the certificate of a member, too. Others may have an authority of their own. */
+  readonly use: Use;
   /** New files are in use. */
   readonly onRenewed?: () => void;
   /** New files cannot be used, and why. Called once for each reason. */
@@ -45,14 +47,9 @@ export interface CertificatesOptions {
 const READ_MS = 5_000;
 const MEMBER_USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.5.7.3.2' };
 
-type Identity = Parameters<Parameters<experimental.CertificateProvider['addIdentityCertificateListener']>[0]>[0];
-type Authorities = Parameters<Parameters<experimental.CertificateProvider['addCaCertificateListener']>[0]>[0];
-
 export class Certificates {
   readonly #options: CertificatesOptions;
   readonly #timer: NodeJS.Timeout;
-  readonly #authoritiesUsers = new Set<(update: Authorities) => void>();
-  readonly #identityUsers = new Set<(update: Identity) => void>();
   #loaded: Loaded;
   /** Why the files could not be used when they were last read, and what was said of it. */
   #trouble: string | undefined;
@@ -102,31 +99,30 @@ export class Certificates {
     const results = new Map<string, PromiseSettledResult<Buffer>>();
     for (const file of new Set([ca, clientsCa, cert, key]))
       if (file !== undefined) results.set(file, (await Promise.allSettled([readAside(file)]))[0]);
-    this.#isReading = false;
-    if (this.#isClosed) return;
-    this.#renew((file) => {
+    const isRenewed = await this.#renew((file) => {
       const result = results.get(file);
       if (result?.status === 'fulfilled') return result.value;
       throw result?.reason;
     });
+    this.#isReading = false;
+    if (isRenewed) this.#options.onRenewed?.();
   }
 
-  #renew(readFile: (file: string) => Buffer): void {
+  /** Whether new files were taken. */
+  async #renew(readFile: (file: string) => Buffer): Promise<boolean> {
     try {
       const loaded = this.#load(readFile, this.#loaded);
       const isNew = !isSame(loaded, this.#loaded);
-      if (isNew) this.#requireUsable(loaded);
+      if (isNew) await this.#requireUsable(loaded);
       this.#trouble = undefined;
       this.#said = undefined;
-      if (!isNew) return;
+      if (!isNew || this.#isClosed) return false;
       this.#loaded = loaded;
+      return true;
     } catch (error) {
-      this.#note(messageOf(error));
-      return;
+      if (!this.#isClosed) this.#note(messageOf(error));
+      return false;
     }
-    for (const use of this.#authoritiesUsers) use({ caCertificate: this.ca });
-    for (const use of this.#identityUsers) use(this.#identity);
-    this.#options.onRenewed?.();
   }
 
   #note(trouble: string): void {
@@ -140,24 +136,10 @@ export class Certificates {
    * they are then.
    */
   credentials(check: (certificate: PeerCertificate) => Error | undefined): ChannelCredentials {
-    const provider: experimental.CertificateProvider = {
-      addCaCertificateListener: (use) => {
-        this.#authoritiesUsers.add(use);
-        use({ caCertificate: this.ca });
-      },
-      removeCaCertificateListener: (use) => this.#authoritiesUsers.delete(use),
-      addIdentityCertificateListener: (use) => {
-        this.#identityUsers.add(use);
-        use(this.#identity);
-      },
-      removeIdentityCertificateListener: (use) => this.#identityUsers.delete(use),
-    };
-    return experimental.createCertificateProviderChannelCredentials(
-      provider,
-      this.own === undefined ? null : provider,
-      {
+    return new RenewedCredentials(() =>
+      ChannelCredentials.createFromSecureContext(createSecureContext(tlsOf(this.#loaded)), {
         checkServerIdentity: (_, certificate) => check(certificate),
-      },
+      }),
     );
   }
 
@@ -166,26 +148,28 @@ export class Certificates {
     clearInterval(this.#timer);
   }
 
-  get #identity(): Identity {
-    const { own } = this;
-    return own === undefined ? null : { certificate: own.cert, privateKey: own.key };
-  }
-
   /** Throws if others would refuse the new files. Open connections would hide that until some restart. */
-  #requireUsable({ own, ca }: Loaded): void {
+  async #requireUsable(loaded: Loaded): Promise<void> {
+    const { own, ca } = loaded;
     const old = this.own;
     if (own === undefined || old === undefined) return;
-    const { files, isMember = false } = this.#options;
+    const { files, use } = this.#options;
     const what = `the certificate in ${files.cert ?? ''} (tls.cert)`;
     if (!own.cert.equals(old.cert) && !isValidNow(own.x509))
       throw refusal(
         `${what} is valid from ${own.x509.validFrom} to ${own.x509.validTo}, and not now: issue another, or correct the clock`,
       );
+    const [hasAuthority, hadAuthority] = [leadsToRoot(own.cert, ca), leadsToRoot(old.cert, this.ca)];
     // Where the old one did not lead to these authorities either, the others may trust other ones.
-    if (isMember && !leadsToRoot(own.cert, ca, isValidNow) && leadsToRoot(old.cert, this.ca, () => true))
+    if (use === 'member' && hadAuthority && !hasAuthority)
       throw refusal(
-        `${what} is not signed by an authority in ${files.ca ?? ''} (tls.ca) that is valid now: add its authority there, and intermediate ones after the certificate`,
+        `${what} is not signed by an authority in ${files.ca ?? ''} (tls.ca): add its authority there, and intermediate ones after the certificate`,
       );
+    const fault = await faultInHandshake(tlsOf(loaded), use, hasAuthority);
+    if (fault === undefined) return;
+    // A certificate that fails already, as after it has expired, is no reason to go on with the old authorities.
+    if (own.cert.equals(old.cert) && fault === (await faultInHandshake(tlsOf(this.#loaded), use, hadAuthority))) return;
+    throw refusal(`a trial handshake with ${what} fails: ${fault}`);
   }
 
   #load(readFile: (file: string) => Buffer, old?: Loaded): Loaded {
@@ -212,11 +196,12 @@ export class Certificates {
     const wrong = this.#options.check?.(x509);
     if (wrong !== undefined)
       throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
-    if (!canSignInTls13(x509))
+    requireFitForTls(cert, x509, files.cert);
+    if (this.#options.use === 'member') requireMemberUsages(x509, files.cert);
+    if (/BEGIN ENCRYPTED |Proc-Type: 4,ENCRYPTED/.test(key.toString('latin1')))
       throw refusal(
-        `TLS 1.3 cannot use the key of the certificate in ${files.cert} (tls.cert): issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
+        `the key in ${files.key} (tls.key) is encrypted, and Synod takes no passphrase: decrypt it with openssl pkey`,
       );
-    if (this.#options.isMember === true) requireMemberUsages(x509, files.cert);
     try {
       createSecureContext({ cert, key });
       // OpenSSL compares the two only if they are of one algorithm.
@@ -230,6 +215,10 @@ export class Certificates {
     }
     return { ca, clientsCa, own: { cert, key, x509 } };
   }
+}
+
+function tlsOf({ ca, own }: Loaded): SecureContextOptions {
+  return { ca, cert: own?.cert, key: own?.key, minVersion: 'TLSv1.3' };
 }
 
 /** A file may hold hundreds of them, so it is checked only if it has changed. */
@@ -253,6 +242,24 @@ function certificateOf(pem: Buffer, file: string): X509Certificate {
       `${file} holds a certificate that is damaged or cut off, and TLS would ignore those after it: remove or replace it`,
     );
   return first;
+}
+
+function requireFitForTls(cert: Buffer, x509: X509Certificate, file: string): void {
+  if (!canSignInTls13(x509))
+    throw refusal(
+      `TLS 1.3 cannot use the key of the certificate in ${file} (tls.cert): issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
+    );
+  if (hasHugeUsages(cert))
+    throw refusal(
+      `a certificate in ${file} (tls.cert) has extended key usages of 512 bytes or more, which can end Node 20: issue one with only the usages that it needs`,
+    );
+  try {
+    createSecureContext({ cert });
+  } catch (error) {
+    throw refusal(
+      `TLS refuses a certificate in ${file} (tls.cert): ${messageOf(error)}; use no signatures with SHA-1 or MD5, and no RSA keys below 2,048 bits`,
+    );
+  }
 }
 
 function requireMemberUsages(x509: X509Certificate, file: string): void {

@@ -1,8 +1,10 @@
-/** Whether others would take a certificate. Node checks that only in a handshake. */
+/** What can be said of certificates without a handshake: at a start, or where their authority is not known. */
 import { X509Certificate } from 'node:crypto';
 
 const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
 const PEM = new RegExp(`${BEGIN.source}[^-]+-----END [A-Z0-9 ]+-----`, 'g');
+/** In DER: the id of the extended key usages, perhaps `critical`, and a value of 512 bytes or more. */
+const HUGE_USAGES = /0603551d25(?:0101..)?04(?:82(?!0[01])|83)/;
 const SIGNING_KEYS = new Set(['rsa', 'rsa-pss', 'ed25519', 'ed448', 'prime256v1', 'secp384r1', 'secp521r1']);
 
 /** The certificates in a file that can be read. Only PEM counts: `X509Certificate` also reads DER, which TLS ignores. */
@@ -27,16 +29,21 @@ export function canSignInTls13({ publicKey }: X509Certificate): boolean {
   return SIGNING_KEYS.has(type === 'ec' ? (details?.namedCurve ?? '') : type);
 }
 
+/** Node 20 ends the process when it converts a usage with a very long id, also for `keyUsage`. So this looks at the bytes. */
+export function hasHugeUsages(file: Buffer): boolean {
+  return certificatesInPem(file).some(({ raw }) => HUGE_USAGES.test(raw.toString('hex')));
+}
+
 export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {
   const now = Date.now();
   return Date.parse(validFrom) <= now && now <= Date.parse(validTo);
 }
 
-/** Whether signatures lead from the first certificate in `cert` to a root in `ca`, over authorities in either file that `counts` takes. */
-export function leadsToRoot(cert: Buffer, ca: Buffer, counts: (authority: X509Certificate) => boolean): boolean {
+/** Whether signatures lead from the first certificate in `cert` to a root in `ca`, over authorities in either file, valid or not. */
+export function leadsToRoot(cert: Buffer, ca: Buffer): boolean {
   const [own, ...intermediates] = certificatesInPem(cert);
   const trusted = certificatesInPem(ca);
-  const untried = new Set([...trusted, ...intermediates].filter(counts));
+  const untried = new Set([...trusted, ...intermediates]);
   const leads = (from: X509Certificate): boolean =>
     (trusted.includes(from) && from.subject === from.issuer) ||
     [...untried].some((by) => from.checkIssued(by) && from.verify(by.publicKey) && untried.delete(by) && leads(by));

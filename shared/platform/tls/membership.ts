@@ -67,7 +67,7 @@ export class TlsMembership implements Membership {
         clientsCa: config['tls.clients.ca'],
       },
       check: (certificate) => this.#checkOwn(certificate),
-      isMember: true,
+      use: 'member',
       onRenewed: () => {
         log.info({ expires: new Date(this.certificates.expiresAt) }, 'new certificates are in use');
         onRenewed();

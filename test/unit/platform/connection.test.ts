@@ -6,8 +6,10 @@ import type { OutgoingHttpHeaders, Settings } from 'node:http2';
 import { connect as dial, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import { gzipSync } from 'node:zlib';
+import { createServer as createTlsServer } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
+import { securedBy } from '../../../shared/client/tls.ts';
 import { GRACE_MS } from '../../../shared/platform/grpc/guarded-credentials.ts';
 import { connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../../../shared/platform/grpc/connection.ts';
@@ -97,6 +99,11 @@ test.each([
   jest.useRealTimers();
   await call;
   await until(() => !isOpen());
+});
+
+test('a server without TLS 1.3 is reported as such', async () => {
+  const connection = await connectTo(createTlsServer({ maxVersion: 'TLSv1.2' }), { secured: securedBy({}) });
+  await expect(askStatus(connection)).rejects.toThrow('does not speak TLS 1.3');
 });
 
 test('the outcome of a call is unknown if its answer has the status OK and no message', async () => {

@@ -1,16 +1,25 @@
 /** Goal: certificates are renewed while a process runs, and what is wrong with new ones is said and not used. Method: files, and no clock. */
-import { X509Certificate, createPrivateKey, generateKeyPairSync } from 'node:crypto';
+import { X509Certificate, createPrivateKey, generateKeyPairSync, sign } from 'node:crypto';
+import { once } from 'node:events';
 import fs, { mkdtempSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import type { AddressInfo } from 'node:net';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { Server, TLSSocket, createServer } from 'node:tls';
+import type { TlsOptions } from 'node:tls';
+import { Client } from '@grpc/grpc-js';
 import { afterEach, beforeAll, beforeEach, expect, jest, test } from '@jest/globals';
-import { Certificate, PublicKeyInfo } from 'pkijs';
+import { BitString } from 'asn1js';
+import { AlgorithmIdentifier, Certificate, Extension, PublicKeyInfo } from 'pkijs';
 import { issue, makeAuthority } from '../../../services/cli/cert/authority.ts';
 import type { Pair } from '../../../services/cli/cert/authority.ts';
 import { makePair } from '../../../services/cli/cert/x509.ts';
+import { boundHandshakes } from '../../../shared/grpc-server/handshakes.ts';
 import { Lifecycle } from '../../../shared/platform/lifecycle.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
+import type { Use } from '../../../shared/platform/tls/trial.ts';
 import { silentLog } from '../../support/silent-log.ts';
+import { ODD_USAGE, padding } from '../grpc-server/certificate.ts';
 
 let authority: Pair;
 let [first, second]: Pair[] = [];
@@ -43,12 +52,12 @@ const writePair = ({ certificate, key }: Pair): void => {
 };
 
 /** The certificates in the folder, and what is said of them. */
-function open(isMember = true): { readonly certificates: Certificates; readonly said: string[] } {
+function open(use: Use = 'member'): { readonly certificates: Certificates; readonly said: string[] } {
   const said: string[] = [];
   const certificates = new Certificates({
     files: { ca: file('ca'), cert: file('cert'), key: file('key') },
     check: ({ subjectAltName = '' }) => (subjectAltName.includes('acceptor/1') ? undefined : 'it is of somebody else'),
-    isMember,
+    use,
     onRenewed: () => said.push('renewed'),
     onTrouble: (why) => said.push(why),
   });
@@ -198,6 +207,28 @@ function authorityOf(name: string, daysLeft: number, above?: Pair): Promise<Pair
   return makePair({ ...content, subject: ['shop', name], use: 'authority' }, signer);
 }
 
+const critical = (extnID: string, hex: string): Extension =>
+  new Extension({ extnID, critical: true, extnValue: Uint8Array.from(Buffer.from(hex, 'hex')).buffer });
+/** For an authority that may have others below it. */
+const ANY_DEPTH = critical('2.5.29.19', '30030101ff');
+const UNKNOWN = critical('1.2.3', '0500');
+const ONLY_SERVERS = critical('2.5.29.37', '300a06082b06010505070301');
+const ONLY_CLIENTS = critical('2.5.29.37', '300a06082b06010505070302');
+
+/** The pair with these extensions in the place of its own of the same kinds, signed again. */
+function changed(pair: Pair, by: Pair, extensions: readonly Extension[], hash = 'sha256'): Pair {
+  const made = Certificate.fromBER(new X509Certificate(pair.certificate).raw);
+  const kept = made.extensions!.filter((own) => extensions.every(({ extnID }) => extnID !== own.extnID));
+  made.extensions = [...kept, ...extensions];
+  if (hash === 'sha1') made.signature = new AlgorithmIdentifier({ algorithmId: '1.2.840.10045.4.1' });
+  made.signatureAlgorithm = made.signature;
+  made.signatureValue = new BitString({ valueHex: sign(hash, new Uint8Array(made.encodeTBS().toBER()), by.key) });
+  return { ...pair, certificate: new X509Certificate(Buffer.from(made.toSchema(true).toBER())).toString() };
+}
+
+const padded = (bytes: number): Pair =>
+  changed(second!, authority, [Extension.fromBER(new Uint8Array(padding(bytes)))]);
+
 /** What is said when the files are read twice more. */
 async function news({ certificates, said }: ReturnType<typeof open>): Promise<string[]> {
   for (let i = 0; i < 2; i++) await certificates.reread();
@@ -230,7 +261,7 @@ test.each([
   expect(await news(member)).toEqual([expect.stringContaining(`lacks the extended key usage ${usage}:`)]);
   expect(member.certificates.own?.cert.toString()).toBe(first!.certificate);
   expect(open).toThrow(`lacks the extended key usage ${usage}:`);
-  expect(() => open(false)).not.toThrow();
+  expect(() => open('client')).not.toThrow();
 });
 
 test('a certificate of another authority of the same name is taken only once that authority is trusted', async () => {
@@ -255,25 +286,26 @@ test('the authority is replaced in three steps, and the last is not taken before
 });
 
 test('an intermediate authority may be in either file, and must be valid and lead to a root', async () => {
-  const [member, middle] = [open(), await authorityOf('middle', 30, authority)];
+  const root = changed(authority, authority, [ANY_DEPTH]);
+  const [member, middle] = [open(), await authorityOf('middle', 30, root)];
   const pair = await issue(middle, MEMBER);
   writePair(pair);
   write('ca', middle.certificate);
   expect(await news(member)).toEqual([expect.stringContaining('is not signed')]);
-  write('ca', authority.certificate + middle.certificate);
+  write('ca', root.certificate + middle.certificate);
   expect(await news(member)).toEqual(['renewed']);
-  write('ca', authority.certificate);
+  write('ca', root.certificate);
   write('cert', pair.certificate + middle.certificate);
   expect(await news(member)).toEqual(['renewed']);
-  const expired = await authorityOf('expired', -1, authority);
+  const expired = changed(await authorityOf('expired', -1, root), root, [ANY_DEPTH]);
   const below = await authorityOf('below', 30, expired);
   const { certificate, key } = await issue(below, MEMBER);
   writePair({ certificate: certificate + below.certificate + expired.certificate, key });
-  expect(await news(member)).toEqual([expect.stringContaining('is not signed')]);
+  expect(await news(member)).toEqual([expect.stringContaining('CERT_HAS_EXPIRED')]);
 });
 
 test('a client, and a member that never trusted its own authority, take a certificate of another one', async () => {
-  const [client, other] = [open(false), await makeAuthority({ cluster: 'shop' })];
+  const [client, other] = [open('client'), await makeAuthority({ cluster: 'shop' })];
   writePair(await issue(other, MEMBER));
   expect(await news(client)).toEqual(['renewed']);
   const member = open();
@@ -286,4 +318,139 @@ test('an authority in DER, which TLS would ignore, is refused', async () => {
   write('ca', new X509Certificate(authority.certificate).raw);
   expect(await news(member)).toEqual([expect.stringContaining('but one in DER')]);
   expect(open).toThrow('but one in DER');
+});
+
+test.each([
+  ['that its root does not allow', [], [], 'PATH_LENGTH_EXCEEDED'],
+  ['for servers only', [ANY_DEPTH], [ONLY_SERVERS], 'a server refuses it'],
+  ['for clients only', [ANY_DEPTH], [ONLY_CLIENTS], 'a client refuses it'],
+  ['for other hosts', [ANY_DEPTH], [critical('2.5.29.30', '3009a007300582036f7267')], 'permitted subtree violation'],
+])('a member takes no certificate of an intermediate authority %s', async (_, ofRoot, ofMiddle, why) => {
+  const [member, middle] = [open(), await authorityOf('middle', 30, authority)];
+  const { certificate, key } = await issue(middle, MEMBER);
+  write('ca', changed(authority, authority, ofRoot).certificate);
+  writePair({ certificate: certificate + changed(middle, authority, ofMiddle).certificate, key });
+  expect(await news(member)).toEqual([expect.stringContaining(why)]);
+  expect(member.certificates.own?.cert.toString()).toBe(first!.certificate);
+  write('ca', changed(authority, authority, [ANY_DEPTH]).certificate);
+  write('cert', certificate + middle.certificate);
+  expect(await news(member)).toEqual(['renewed']);
+});
+
+test.each([
+  ['an unknown critical extension', UNKNOWN, 'unhandled critical extension', 'member client server'],
+  ['a key that may only encrypt', critical('2.5.29.15', '03020520'), 'INVALID_PURPOSE', 'member client'],
+  ['the usage of servers only', ONLY_SERVERS, 'clientAuth|INVALID_PURPOSE', 'member client'],
+  ['the usage of clients only', ONLY_CLIENTS, 'serverAuth|INVALID_PURPOSE', 'member server'],
+  ['10 KiB of padding', Extension.fromBER(new Uint8Array(padding(10_240))), 'limit of 10240', 'member client'],
+])('a certificate with %s is taken only by those for whom it works', async (_, extension, why, refusing) => {
+  const all = (['member', 'client', 'server'] as const).map((use) => [use, open(use)] as const);
+  writePair(changed(second!, authority, [extension]));
+  for (const [use, each] of all)
+    expect([use, await news(each)]).toEqual([use, [refusing.includes(use) ? expect.stringMatching(why) : 'renewed']]);
+});
+
+test('a signature with SHA-1 is reported as such', async () => {
+  const member = open();
+  writePair(changed(second!, authority, [], 'sha1'));
+  expect(await news(member)).toEqual([expect.stringMatching(/too weak.*SHA-1/)]);
+});
+
+test.each(['pkcs8', 'sec1'] as const)(
+  'an encrypted key in %s is reported as such, and no other start helps',
+  async (type) => {
+    const member = open();
+    write(
+      'key',
+      createPrivateKey(first!.key).export({ type, format: 'pem', cipher: 'aes-128-cbc', passphrase: 'word' }),
+    );
+    expect(await news(member)).toEqual([expect.stringContaining('is encrypted')]);
+    expect(open).toThrow(expect.objectContaining({ code: 'FAILED_PRECONDITION' }));
+  },
+);
+
+test('a usage on which Node 20 ends the process is refused, wherever it is in the chain', async () => {
+  const odd = changed(second!, authority, [Extension.fromBER(new Uint8Array(ODD_USAGE))]);
+  for (const before of ['', second!.certificate]) {
+    writePair(first!);
+    const member = open();
+    writePair({ ...odd, certificate: before + odd.certificate });
+    expect(await news(member)).toEqual([expect.stringContaining('can end Node 20')]);
+  }
+});
+
+test('the trial handshake lets Node convert no certificate, which can end Node 20', async () => {
+  const [member, convert] = [open(), jest.spyOn(TLSSocket.prototype, 'getPeerCertificate')];
+  writePair(second!);
+  expect([await news(member), convert.mock.calls.length]).toEqual([['renewed'], 0]);
+});
+
+test('a trial handshake that does not end is given up, and tried again', async () => {
+  const member = open();
+  writePair(second!);
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'performance'] });
+  const deaf = jest.spyOn(Server.prototype, 'emit').mockImplementation(() => {
+    setImmediate(() => jest.runOnlyPendingTimers());
+    return true;
+  });
+  const said = await news(member).finally(() => jest.useRealTimers());
+  deaf.mockRestore();
+  expect([said, await news(member)]).toEqual([[expect.stringContaining('does not end within')], ['renewed']]);
+});
+
+test('a certificate that does not work any more keeps no new authority out', async () => {
+  const root = await authorityOf('root', 30);
+  write('ca', root.certificate);
+  writePair(await issue(root, { ...MEMBER, from: inDays(-9), days: 8 }));
+  const member = open();
+  write('ca', root.certificate + authority.certificate);
+  expect(await news(member)).toEqual(['renewed']);
+});
+
+test('an authority with which the certificate in use would fail is not taken', async () => {
+  const member = open();
+  write('ca', changed(authority, authority, [UNKNOWN]).certificate);
+  expect(await news(member)).toEqual([expect.stringContaining('unhandled critical extension')]);
+});
+
+/** How the handshake of a channel ends at a server with our limits: with the version of TLS, or with an error. */
+async function handshakeOf({ certificates }: ReturnType<typeof open>, options: TlsOptions = {}): Promise<unknown> {
+  const { certificate: cert, key } = first!;
+  const server = createServer({ cert, key, ca: authority.certificate, requestCert: true, ...options });
+  boundHandshakes(server);
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  const { port } = server.address() as AddressInfo;
+  const client = new Client(
+    `127.0.0.1:${port}`,
+    certificates.credentials(() => undefined),
+    { 'grpc.ssl_target_name_override': 'localhost' },
+  );
+  client.getChannel().getConnectivityState(true);
+  const end = await new Promise((resolve) => {
+    server.on('tlsClientError', ({ message }) => resolve(message));
+    server.on('secureConnection', (socket) => {
+      resolve(socket.getProtocol());
+      socket.destroy();
+    });
+  });
+  client.close();
+  server.close();
+  return end;
+}
+
+test('the largest chain that is taken passes the limit of a server, and one with 32 bytes more does not', async () => {
+  const member = open();
+  let bytes = 8_192;
+  for (let step = 1_024; step >= 1; step /= 2) {
+    writePair(padded(bytes + step));
+    if ((await news(member)).includes('renewed')) bytes += step;
+  }
+  expect(await handshakeOf(member)).toBe('TLSv1.3');
+  writePair(padded(bytes + 32));
+  expect(await handshakeOf(open())).toMatch('more than 10240 bytes');
+});
+
+test('a channel makes no connection below TLS 1.3', async () => {
+  expect(await handshakeOf(open(), { maxVersion: 'TLSv1.2' })).toMatch('unsupported protocol');
+  expect(await handshakeOf(open())).toBe('TLSv1.3');
 });

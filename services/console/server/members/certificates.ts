@@ -66,6 +66,7 @@ async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Pro
     ca,
     cert,
     key,
+    minVersion: 'TLSv1.3',
     ALPNProtocols: ['h2'],
     checkServerIdentity: () => undefined,
   });
