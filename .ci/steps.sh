@@ -10,7 +10,8 @@ failed=0
 broken=()
 outputs=()
 temp="$(mktemp -d)"
-trap 'rm -rf "$temp"' EXIT
+aside_pid=
+trap '[ -z "$aside_pid" ] || kill "$aside_pid" 2>/dev/null; rm -rf "$temp"' EXIT
 
 # step NAME SECONDS COMMAND…  One check: it passes or it fails, and the next one runs in either case.
 step() {
@@ -32,12 +33,33 @@ step() {
 
 # jest_step NAME SECONDS COMMAND…  Runs jest (the command takes its arguments) and counts every test by itself.
 jest_step() {
-  local name="$1" limit="$2" began=$SECONDS report="$temp/jest.json" counts code
+  local name="$1" limit="$2" began=$SECONDS report="$temp/jest.json"
   shift 2
   echo "── $name"
   rm -f "$report"
   timeout --kill-after=10 "$limit" "$@" --json --outputFile="$report" >"$temp/stdout"
-  code=$?
+  count_tests "$name" "$limit" "$began" "$report" $?
+}
+
+# begin_aside NAME SECONDS COMMAND…  The same in the background, on the processor time that the next steps leave. One at a time.
+begin_aside() {
+  aside=("$1" "$2" "$SECONDS" "$temp/aside.json")
+  timeout --kill-after=10 "$2" nice -n 15 "${@:3}" --json --outputFile="$temp/aside.json" >/dev/null 2>"$temp/aside" &
+  aside_pid=$!
+}
+
+# Waits for what begin_aside began, prints its output, and counts its tests.
+end_aside() {
+  echo "── ${aside[0]}"
+  wait "$aside_pid"
+  local code=$?
+  aside_pid=
+  cat "$temp/aside"
+  count_tests "${aside[@]}" "$code"
+}
+
+count_tests() {
+  local name="$1" limit="$2" began="$3" report="$4" code="$5" counts
   # A suite that could not be loaded has no tests to count; it counts as one that failed. So does a run without a report,
   # and one that ended badly although every test passed. The names follow, so that the end of a run says what to look at.
   local said=()
