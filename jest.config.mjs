@@ -11,7 +11,12 @@ export default {
   transform: {
     '^.+\\.ts$': [
       '@swc/jest',
-      { jsc: { target: 'es2022', parser: { syntax: 'typescript' } }, module: { type: 'es6' } },
+      {
+        jsc: { target: 'es2022', parser: { syntax: 'typescript' } },
+        module: { type: 'es6' },
+        // Beside the code: inline, every test file would parse and keep the maps of all that it imports.
+        sourceMaps: true,
+      },
     ],
   },
 };

@@ -5,9 +5,11 @@
  * - It counts the processes that a file starts, of which its kind allows so many (files.mjs).
  * - Where SYNOD_TEST_SECONDS names a file, it writes there what each took: processor time, children included.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { ChildProcess } from 'node:child_process';
 import { appendFileSync, readFileSync } from 'node:fs';
 import { relative } from 'node:path';
+import { runInContext } from 'node:vm';
 import { TestEnvironment } from 'jest-environment-node';
 import { processesMax } from './files.mjs';
 
@@ -28,8 +30,28 @@ for (const name of Object.keys(process.env))
 // Roles refuse a data folder that its group can write.
 process.umask(0o022);
 
+/**
+ * In jest's context each use of a global calls into Node and through a proxy; a constant of the same name does not.
+ * A test cannot replace these, so clocks and timers are not among them.
+ */
+const FAST_GLOBALS = `const {
+  Array, ArrayBuffer, BigInt, Boolean, Buffer, DataView, Error, Float64Array, Int32Array, JSON, Map, Math, Number, Object, Promise,
+  Reflect, RegExp, Set, String, Symbol, Uint8Array, Uint16Array, Uint32Array, WeakMap, WeakSet, globalThis,
+} = this;`;
+
 const SECONDS_FILE = process.env.SYNOD_TEST_SECONDS;
 const spawn = ChildProcess.prototype.spawn;
+
+/**
+ * Jest makes an AsyncLocalStorage for each file and never disables it. Node 20 visits all that are enabled for every promise, so
+ * each file would slow down those after it. They are noted here, and disabled when their file ends.
+ */
+const storages = new Set();
+const run = AsyncLocalStorage.prototype.run;
+AsyncLocalStorage.prototype.run = function (...args) {
+  storages.add(this);
+  return run.apply(this, args);
+};
 
 export default class CountingEnvironment extends TestEnvironment {
   #file;
@@ -45,6 +67,7 @@ export default class CountingEnvironment extends TestEnvironment {
 
   async setup() {
     await super.setup();
+    runInContext(FAST_GLOBALS, this.context);
     const count = () => this.#processes++;
     ChildProcess.prototype.spawn = function (...args) {
       count();
@@ -65,6 +88,8 @@ export default class CountingEnvironment extends TestEnvironment {
   async teardown() {
     ChildProcess.prototype.spawn = spawn;
     await super.teardown();
+    for (const storage of storages) storage.disable();
+    storages.clear();
     if (SECONDS_FILE !== undefined) {
       const seconds = (processorSeconds() - this.#began).toFixed(1);
       appendFileSync(SECONDS_FILE, `  '${this.#file}': ${seconds}, // ${this.#processes} processes\n`);
