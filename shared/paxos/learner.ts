@@ -21,8 +21,18 @@ import { FINISH_SLOTS, IN_VAIN_STEPS, LEARNER_DEFAULTS, type LearnerOptions } fr
 import type { Fetch, Fetched, Head, ToLearner, Votes } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import type { Machine, Moment, NoteEffect } from './step.ts';
-import { assertOneChosen, bytesOf, differ, isChosen, Named, voterOf, withFewVotes, type Tally } from './tally.ts';
-import { overLimit } from './vote-memory.ts';
+import {
+  assertOneChosen,
+  bytesOf,
+  differ,
+  everybody,
+  isChosen,
+  Named,
+  voterOf,
+  withFewVotes,
+  type Tally,
+} from './tally.ts';
+import { VoteMemory } from './vote-memory.ts';
 
 export type LearnerEvent =
   /** From the acceptor at this position in the configuration. `isDropped`: the head stands for votes that had no room, and names no floor. */
@@ -52,8 +62,6 @@ export type LearnerEvent =
   | { readonly kind: 'stopped'; readonly log: string }
   /** The log was ended, and is forgotten. */
   | { readonly kind: 'ended'; readonly log: string }
-  /** Many votes have come: if those that wait take too much memory, some are forgotten (R14). */
-  | { readonly kind: 'measure' }
   /** `full`: logs whose values could not be taken now, so that it is no use to ask for them. */
   | { readonly kind: 'tick'; readonly full?: readonly string[] };
 
@@ -89,6 +97,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   #fetches = new Fetches();
   /** Bytes of the values that the tallies of all logs hold. */
   #heldBytes = 0;
+  readonly #voteMemory = new VoteMemory();
   #out: LearnerEffect[] = [];
   #now = 0;
   /** The acceptor that is asked for values. Rotates if that does not help. */
@@ -123,6 +132,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
       this.#out.push({ kind: 'stopped', log: name, slot: this.#log(name).next, why: error.message });
       this.#stop(name);
     }
+    for (const log of this.#voteMemory.excess(this.#touched, this.#options.heldBytes)) this.#forgetVotes(log);
     return this.#out;
   }
 
@@ -189,9 +199,6 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
         return this.#stop(event.log);
       case 'ended':
         return this.#forget(event.log);
-      case 'measure':
-        for (const log of overLimit(this.#touched, this.#options.heldBytes)) this.#forgetVotes(log);
-        return;
       case 'tick':
         return this.#onTick(new Set(event.full));
       default:
@@ -264,14 +271,20 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     to: number,
   ): void {
     const bit = 1 << acceptor;
+    const values = votes.batch === undefined ? undefined : this.#voteMemory.keep(votes.batch);
     log.tallies.update(from, to, (old, a, b) => {
-      const batch = votes.batch?.slice(a - votes.first, b - votes.first);
+      this.#voteMemory.onTally();
+      const batch = values?.slice(a - votes.first, b - votes.first);
       const tallies = old ?? [];
       const mine = tallies.find((t) => sameBallot(t.ballot, votes.ballot) && t.identity === identity);
       if (mine?.batch === undefined && batch !== undefined) this.#hold(log, batch.bytes.length);
       // A set of acceptors, so that a repeated vote counts once (R9).
-      const voters = (mine?.voters ?? 0) | bit;
-      const next: Tally = { ballot: votes.ballot, identity, voters, batch: mine?.batch ?? batch };
+      const next: Tally = {
+        ballot: votes.ballot,
+        identity,
+        voters: (mine?.voters ?? 0) | bit,
+        batch: mine?.batch ?? batch,
+      };
       if (mine?.batch !== undefined && batch !== undefined)
         assert(
           mine.batch.equals(batch),
@@ -311,12 +324,12 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
   }
 
   #takeChosen(log: LearnerLog, from: number, batch: Batch, ballot: Ballot): void {
-    const everybody = (1 << this.#quorum.size) - 1;
     log.tallies.update(from, from + batch.count, (old, a, b) => {
-      const part = batch.slice(a - from, b - from);
+      this.#voteMemory.onTally();
+      const part = this.#voteMemory.keep(batch.slice(a - from, b - from));
       const identity = isFast(ballot) ? identityOfOne(part) : undefined;
       // A chosen value stays chosen, so it needs no more votes.
-      const taken: Tally = { ballot, identity, voters: everybody, batch: part };
+      const taken: Tally = { ballot, identity, voters: everybody(this.#quorum), batch: part };
       this.#hold(log, -bytesOf(old ?? []));
       const rival = (old ?? []).find((t) => isChosen(t, this.#quorum));
       assert(
@@ -464,7 +477,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (step > 0 && step % 4 === 0) this.#source = (this.#source + 1) % this.#quorum.size;
     log.askedFrom = from;
     const source = chosen === undefined ? this.#source : voterOf(chosen, this.#source, this.#quorum.size);
-    const sources = step >= 2 ? (1 << this.#quorum.size) - 1 : 1 << source;
+    const sources = step >= 2 ? everybody(this.#quorum) : 1 << source;
     this.#fetches.onAsked(log.name, sources, this.#now);
     for (let acceptor = 0; acceptor < this.#quorum.size; acceptor++) {
       const values = (sources & (1 << acceptor)) !== 0;

@@ -13,6 +13,11 @@ export interface Tally {
   readonly batch: Batch | undefined;
 }
 
+/** All acceptors, as a set of voters. */
+export function everybody({ size }: QuorumSystem): number {
+  return (1 << size) - 1;
+}
+
 export function bytesOf(tallies: readonly Tally[]): number {
   return tallies.reduce((sum, { batch }) => sum + (batch?.bytes.length ?? 0), 0);
 }

@@ -9,11 +9,29 @@ import type { LearnerLog } from './learner-log.ts';
 const TALLY_BYTES = 1024;
 
 /** The memory is measured after votes that may have taken so much of it. */
-export const MEASURE_AFTER_BYTES = 32 * 1024 * 1024;
+const MEASURE_AFTER_BYTES = 32 * 1024 * 1024;
+const NONE: readonly LearnerLog[] = [];
 
-/** About the most memory that a vote for so many slots adds, if its batch is `kept`. */
-export function memoryOfVote(count: number, batch: Batch | undefined): number {
-  return count * TALLY_BYTES + 2 * (batch?.bytes.length ?? 0);
+export class VoteMemory {
+  #unmeasuredBytes = 0;
+
+  /** A tally was made or changed. */
+  onTally(): void {
+    this.#unmeasuredBytes += TALLY_BYTES;
+  }
+
+  /** The batch as tallies may hold it: in a buffer of at most twice its size. */
+  keep(batch: Batch): Batch {
+    this.#unmeasuredBytes += 2 * batch.bytes.length;
+    return batch.kept();
+  }
+
+  /** The logs whose votes must go now. It looks at them only after many votes. */
+  excess(logs: Iterable<LearnerLog>, heldBytes: number): readonly LearnerLog[] {
+    if (this.#unmeasuredBytes < MEASURE_AFTER_BYTES) return NONE;
+    this.#unmeasuredBytes = 0;
+    return overLimit(logs, heldBytes);
+  }
 }
 
 interface Measured {
@@ -22,10 +40,10 @@ interface Measured {
 }
 
 /**
- * The logs whose votes must go. Those whose next slot no second acceptor has named may keep half of `heldBytes`, and the others one and
+ * Logs whose next slot no second acceptor has named may keep half of `heldBytes`, and the others one and
  * a half times as much as `heldBytes`. So logs that one acceptor makes up displace no others.
  */
-export function overLimit(logs: Iterable<LearnerLog>, heldBytes: number): LearnerLog[] {
+function overLimit(logs: Iterable<LearnerLog>, heldBytes: number): LearnerLog[] {
   const confirmed: Measured[] = [];
   const unconfirmed: Measured[] = [];
   for (const log of logs)

@@ -10,7 +10,6 @@ import { RETENTION_LOG } from '../../machine/machines.ts';
 import type { Learner, LearnerEffect, LearnerEvent } from '../../paxos/learner.ts';
 import type { Fetch, ToLearner } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
-import { MEASURE_AFTER_BYTES, memoryOfVote } from '../../paxos/vote-memory.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { ChosenBatch } from '../../replica/types.ts';
@@ -84,8 +83,6 @@ export class Applier {
   readonly #work = new Map<string, Work>();
   #queuedBytes = 0;
   #dropped = 0;
-  /** The memory that votes may have taken since the machine last measured it. */
-  #unmeasuredBytes = 0;
   #isScheduled = false;
   #isStopped = false;
   /** Logs that are being replaced by a copy. What is chosen meanwhile is dropped, and learned again (R14). */
@@ -199,19 +196,12 @@ export class Applier {
   /** What is about a log that was ended does not reach the machine: it would begin to learn that log again. */
   post(event: LearnerEvent): void {
     if (event.kind === 'ended' || !('log' in event) || !this.#store.isGone(event.log)) this.#inbox.post(event);
-    if (event.kind === 'chosen') this.#mayHold(memoryOfVote(event.batch.count, event.batch));
   }
 
   /** A message from the acceptor at this position in the configuration. */
   heard(from: number, message: ToLearner): void {
-    if (message.kind !== 'votes') {
+    if (message.kind !== 'votes' || !(this.#isFullFor(message.log) || this.lacksSpace(message.log))) {
       this.#inbox.post({ kind: 'acceptor', from, message });
-      return;
-    }
-    if (!this.#isFullFor(message.log) && !this.lacksSpace(message.log)) {
-      const batch = message.batch?.kept();
-      this.#inbox.post({ kind: 'acceptor', from, message: batch === undefined ? message : { ...message, batch } });
-      this.#mayHold(memoryOfVote(message.count, batch));
       return;
     }
     // R14: the values stay at the acceptors. The machine only learns that they exist.
@@ -224,13 +214,6 @@ export class Applier {
       message: { kind: 'head', log, highest, watermark, floor: 0 },
       isDropped: true,
     });
-  }
-
-  #mayHold(bytes: number): void {
-    this.#unmeasuredBytes += bytes;
-    if (this.#unmeasuredBytes < MEASURE_AFTER_BYTES) return;
-    this.#unmeasuredBytes = 0;
-    this.#inbox.post({ kind: 'measure' });
   }
 
   /** Resolves when the queue has room for this log. */

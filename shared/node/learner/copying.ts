@@ -254,7 +254,7 @@ function noSpaceError(log: string): SynodError {
 }
 
 function readChosen(part: CatchUpBatch): { first: number; batch: Batch; ballot: Ballot } {
-  const batch = readBatch(part.first, part.count, part.values, 'batch').kept();
+  const batch = readBatch(part.first, part.count, part.values, 'batch');
   return { first: part.first, batch, ballot: readBallot(part.ballot, 'batch.ballot') };
 }
 

@@ -1,5 +1,5 @@
 /** Goal: nothing that was learned is passed over, however slow the machine is. Method: a clock that goes on whenever it is read. */
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { Machines } from '../../../services/learner/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
@@ -18,6 +18,7 @@ import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
 import type { Votes } from '../../../shared/paxos/messages.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { VoteMemory } from '../../../shared/paxos/vote-memory.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { AskResponse, ExecuteResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -422,6 +423,15 @@ describe('votes that wait for a quorum', () => {
       if (isNamed) rig.applier.heard(2, { kind: 'head', log: `log ${i}`, highest: 0, watermark: 0, floor: 0 });
     }
     expect([isHeld(rig, `log ${probed}`), isHeld(rig, 'small')]).toEqual([expected, true]);
+  });
+
+  test('are not measured again and again for votes that only claim many slots', async () => {
+    const { applier, run } = await rigOf(0);
+    const counting = jest.spyOn(VoteMemory.prototype, 'onTally');
+    for (const count of [19_000, 2 ** 30]) applier.heard(0, { ...vote('wide'), count });
+    run();
+    expect(counting).toHaveBeenCalledTimes(1);
+    counting.mockRestore();
   });
 
   test('are forgotten without values too, and are fetched again', async () => {
