@@ -5,6 +5,7 @@
 import { bytesEqual } from '../base/batch.ts';
 import { copyOf, joined, partOf } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import { toHex } from '../machine/bytes.ts';
 import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Row } from '../machine/state-machine.ts';
@@ -22,6 +23,15 @@ export const COPY_LAYOUT = 1;
 
 /** Limits for a value that comes in pieces, all of which wait in memory. */
 export const VALUE_MAX = { bytes: 64 * 1024 * 1024, pieces: 65_536 } as const;
+/** Rows of these kinds are read many at a time. A session with a full window has about 14 KiB, and entries come in one message. */
+const ROW_BYTES_MAX: Readonly<Record<number, number>> = {
+  [KINDS.state]: 4 * 1024,
+  [KINDS.checkpoint]: 4 * 1024,
+  [KINDS.session]: 32 * 1024,
+  [KINDS.batch]: 2 * LIMITS.messageBytesMax,
+};
+/** Rows are written once so many bytes have come together: those that are mended from here may be far larger than their message. */
+const COMMIT_BYTES = 8 * 1024 * 1024;
 /** Rows in one part, however short they are: a message has a limit on its fields. */
 const PART_ROWS_MAX = 10_000;
 
@@ -133,6 +143,7 @@ export class CopyIn {
    */
   async add(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
+    let bytes = 0;
     for (const piece of rows) {
       if (piece.key.length > KEY_BYTES_MAX)
         throw this.#fault(`has a key of ${String(piece.key.length)} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
@@ -142,6 +153,10 @@ export class CopyIn {
       this.#check(row);
       if (row.kind === KINDS.state) this.#state = row.value;
       else changes.push({ key: keys.content(row.kind, this.#number, row.key), value: row.value });
+      bytes += row.value.length;
+      if (bytes < COMMIT_BYTES) continue;
+      bytes = 0;
+      await this.#ports.rows.commit(changes.splice(0));
     }
     await this.#ports.rows.commit(changes);
   }
@@ -204,6 +219,11 @@ export class CopyIn {
     const { kind, value } = row;
     if (value.length === 0 || (kind !== KINDS.state && !CONTENT_KINDS.includes(kind)))
       throw this.#fault(`has a row of kind ${String(kind)} that belongs to no log`);
+    const bytesMax = ROW_BYTES_MAX[kind] ?? Infinity;
+    if (value.length > bytesMax)
+      throw this.#fault(
+        `has a row (${nameOfKind(kind)}) of ${String(value.length)} bytes; the limit is ${String(bytesMax)}`,
+      );
     const missing = this.#contents.add(kind, row);
     if (missing !== undefined) throw this.#fault(missing);
   }

@@ -15,7 +15,7 @@ import type { Passed, Row, WritableRows } from '../../../shared/machine/state-ma
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { Changes } from '../../../shared/replica/changes.ts';
-import { inParts, VALUE_MAX } from '../../../shared/replica/copies.ts';
+import { CopyIn, inParts, VALUE_MAX, type CopiedRow } from '../../../shared/replica/copies.ts';
 import { StoreDamage } from '../../../shared/replica/damage.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
@@ -227,17 +227,34 @@ test('a row that is longer than a message is copied in pieces', async () => {
 });
 
 describe('the rows of a copy', () => {
-  const piece = (bytes: number, keyBytes = 1) =>
-    ({ kind: KINDS.machine, key: new Uint8Array(keyBytes), value: new Uint8Array(bytes), more: true }) as const;
+  const piece = (bytes: number, keyBytes = 1): CopiedRow => ({
+    kind: KINDS.machine,
+    key: new Uint8Array(keyBytes),
+    value: new Uint8Array(bytes),
+    more: true,
+  });
+  const session = (bytes: number): CopiedRow => ({ ...piece(bytes, 16), kind: KINDS.session, more: false });
 
   test.each([
     ['the bytes of a value', () => [piece(VALUE_MAX.bytes)], piece(1)],
     ['the pieces of a value', () => Array.from({ length: VALUE_MAX.pieces }, () => piece(0)), piece(0)],
     ['the bytes of a key', () => [piece(1, 1_900)], piece(1, 1_901)],
+    ['the bytes of a session', () => [session(32_768)], session(32_769)],
   ])('have a limit on %s', async (_name, within, beyond) => {
     const copy = (await openOn(new MemoryDisk())).copyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) });
     await copy.add(within());
     await expect(copy.add([beyond])).rejects.toThrow('the limit');
+  });
+
+  test('that are mended from here are written a few at a time', async () => {
+    const counts: number[] = [];
+    const ports = {
+      own: () => new Uint8Array(2 ** 22),
+      rows: { commit: ({ length }: unknown[]) => counts.push(length) },
+    };
+    const copy = new CopyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) }, 1, ports as never);
+    await copy.add(Array.from({ length: 5 }, () => ({ ...piece(0), more: false })));
+    expect(counts).toEqual([3, 2, 1]);
   });
 
   test('are sent 10,000 at a time, however short they are', () => {
