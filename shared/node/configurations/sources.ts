@@ -3,6 +3,7 @@
  * and a phase-2 quorum of it; or one complete member of its own.
  */
 import { messageOf, SynodError } from '../../base/errors.ts';
+import { LIMITS } from '../../base/limits.ts';
 import { fromClosed, fromComplete } from '../../paxos/acceptor/inheritance.ts';
 import type { Window } from '../../paxos/acceptor/inheritance.ts';
 import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
@@ -15,6 +16,9 @@ import type { Peer } from './peer.ts';
 
 /** The position of a source that is complete in the heir's own configuration. */
 const COMPLETE = -1;
+
+/** Generous: a member inherits the logs of several acceptors, so it can have more than the limit for new ones (R14). */
+const NAMES_MAX = { logs: 4 * (LIMITS.logsMax + LIMITS.ownLogsMax), tombstones: 2 * LIMITS.endedLogsMax };
 
 /** Answers by the position of their source in the configuration before. */
 type Answers<T> = ReadonlyMap<number, T>;
@@ -50,7 +54,10 @@ export class Sources {
 
   /** All that there is to inherit. Rejects if too few answer. */
   async list(): Promise<Omit<Names, 'source'>> {
-    const lists = [...(await this.#ask((peer) => namesAt(peer, this.#own.number))).values()];
+    let isWanted = true;
+    const answers = await this.#ask((peer) => namesAt(peer, this.#own.number, () => isWanted));
+    isWanted = false;
+    const lists = [...answers.values()];
     const all = (of: 'logs' | 'tombstones'): string[] => [...new Set(lists.flatMap((list) => list[of]))];
     return { logs: all('logs'), tombstones: all('tombstones') };
   }
@@ -121,15 +128,22 @@ export class Sources {
 }
 
 /** Both lists must come from the same journal: a log that only one source has ended would be in neither if another one named the tombstones. */
-async function namesAt(peer: Peer, number: number): Promise<Names> {
+async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Promise<Names> {
   const [logs, tombstones]: [string[], string[]] = [[], []];
   let source: Source | undefined;
   for (const names of [logs, tombstones])
     for (let more = true; more;) {
+      if (!isWanted()) throw new SynodError('CANCELLED', 'enough others have named their logs');
       const page = await peer.list({ number, tombstones: names === tombstones, after: names.at(-1) ?? '' });
       source ??= page.source;
       if (page.source.disk !== source.disk || page.source.configuration !== source.configuration)
         throw new SynodError('ABORTED', 'it went on to another journal while it named its logs');
+      const namesMax = names === logs ? NAMES_MAX.logs : NAMES_MAX.tombstones;
+      if (names.length + page.names.length > namesMax)
+        throw new SynodError(
+          'RESOURCE_EXHAUSTED',
+          `it names more than ${String(namesMax)} logs, which no acceptor has`,
+        );
       for (const name of page.names) names.push(name);
       more = page.more;
     }

@@ -530,3 +530,36 @@ describe('a disk that went back to before a change', () => {
     expect(await cluster.find([1, 3])).toBe('-');
   });
 });
+
+describe('an acceptor whose list of logs never ends', () => {
+  const first = firstOf([1, 2, 3], 'majority');
+  const PAGE = Array.from({ length: 10_000 }, () => 'made up');
+
+  /** The list of a new member, and how many pages it took from acceptor 3. */
+  async function listed(honest: number[]): Promise<{ list: unknown; pages: number }> {
+    let pages = 0;
+    const sources = new Sources(first, nextOf(first, [5, 6, 7]), ({ acceptor, disk }) => {
+      const source = { disk, configuration: first.id };
+      const list = (): Promise<unknown> => {
+        if (acceptor === 3 && ++pages < 1_000) return Promise.resolve({ source, names: PAGE, more: true });
+        return honest.includes(acceptor) ? Promise.resolve({ source, names: [], more: false }) : refuse();
+      };
+      return { list } as unknown as Peer;
+    });
+    const list = await sources.list().catch(String);
+    await new Promise(setImmediate);
+    return { list, pages };
+  }
+
+  test('is not asked any further once enough others have answered', async () => {
+    const { list, pages } = await listed([1, 2]);
+    expect(list).toEqual({ logs: [], tombstones: [] });
+    expect(pages).toBeLessThan(20);
+  });
+
+  test('is given up at a limit if they have not', async () => {
+    const { list, pages } = await listed([1]);
+    expect(list).toContain('acceptor 3: it names more than 420000 logs');
+    expect(pages).toBe(43);
+  });
+});
