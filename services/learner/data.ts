@@ -118,9 +118,13 @@ export class Data {
     return this.full ?? 'they are being applied';
   }
 
-  /** Bytes of the store's file. */
+  /** Bytes of the store's file; 0 if the system cannot tell, so that the rest of a status still comes. */
   get bytes(): number {
-    return this.#file === undefined ? 0 : (statSync(this.#file, { throwIfNoEntry: false })?.size ?? 0);
+    try {
+      return this.#file === undefined ? 0 : statSync(this.#file).size;
+    } catch {
+      return 0;
+    }
   }
 
   async close(): Promise<void> {

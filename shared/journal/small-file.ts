@@ -65,7 +65,12 @@ async function makeSpare(disk: Disk, temporary: string): Promise<void> {
 }
 
 async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, syncs: boolean): Promise<void> {
-  const file = await disk.open(temporary, 'create');
+  const file = await disk.open(temporary, 'create').catch(async (error: unknown) => {
+    if (!(error instanceof SynodError) || error.code !== 'FAILED_PRECONDITION') throw error;
+    // It is no file, and a draft has no value. A folder cannot be removed: then the second try says what to do.
+    await disk.remove(temporary).catch(() => undefined);
+    return disk.open(temporary, 'create');
+  });
   try {
     await file.write(0, bytes);
     await file.truncate(bytes.length);

@@ -16,6 +16,7 @@ import { join, resolve } from 'node:path';
 import { SynodError } from '../base/errors.ts';
 import { diskErrorCode } from '../ports/disk.ts';
 import { folderError } from './disk-error.ts';
+import { isThere } from './whole-file.ts';
 
 export interface FolderLock {
   /** Lets the folder go. */
@@ -48,9 +49,9 @@ export async function lockFolder(
   }
   let looking = Promise.resolve();
   const look = async (): Promise<void> => {
-    if (fs.existsSync(join(folder, held.name))) return;
     try {
-      const next = await take(folder, fd);
+      if (isThere(join(folder, held.name))) return;
+      const next = await take(folder, fd, held.name);
       await close(held.server);
       held = next;
     } catch (error) {
@@ -88,7 +89,7 @@ export async function lockToRead(path: string): Promise<FolderLock> {
   const folder = resolve(path);
   const fd = fs.openSync(folder, 'r');
   try {
-    await refuseIfHeld(folder, undefined, (name) => socketAddress(folder, fd, name));
+    await refuseIfHeld(folder, [], (name) => socketAddress(folder, fd, name));
   } finally {
     fs.closeSync(fd);
   }
@@ -100,8 +101,8 @@ interface Socket {
   readonly server: net.Server;
 }
 
-/** Listens in the folder under a new name, unless somebody else does. */
-async function take(folder: string, fd: number): Promise<Socket> {
+/** Listens in the folder under a new name, unless somebody else does. `before`: this process's last name, which may come back. */
+async function take(folder: string, fd: number, before?: string): Promise<Socket> {
   const name = `lock.${randomBytes(6).toString('hex')}.sock`;
   const address = (of: string): string => socketAddress(folder, fd, of);
   const server = net.createServer((socket) => socket.destroy());
@@ -109,9 +110,9 @@ async function take(folder: string, fd: number): Promise<Socket> {
     await listen(server, address(name));
     fs.chmodSync(join(folder, name), 0o600);
     handOver(join(folder, name), fs.fstatSync(fd));
-    await refuseIfHeld(folder, name, address);
+    await refuseIfHeld(folder, before === undefined ? [name] : [name, before], address);
     // Somebody who looked between our bind and our listen may have taken us for dead.
-    if (!fs.existsSync(join(folder, name))) throw new HeldError(folder);
+    if (!isThere(join(folder, name))) throw new HeldError(folder);
   } catch (error) {
     await close(server);
     if (error instanceof SynodError) throw error;
@@ -143,10 +144,11 @@ function socketAddress(folder: string, fd: number, name: string): string {
   );
 }
 
-/** `own`: the name of this process's lock. Without one, the locks of the dead stay. */
-async function refuseIfHeld(folder: string, own: string | undefined, address: (name: string) => string): Promise<void> {
-  for (const name of fs.readdirSync(folder)) {
-    if (name === own || !NAME.test(name)) continue;
+/** `own`: the names of this process's locks. Without any, the locks of the dead stay. */
+async function refuseIfHeld(folder: string, own: readonly string[], address: (name: string) => string): Promise<void> {
+  for (const entry of fs.readdirSync(folder, { withFileTypes: true })) {
+    const { name } = entry;
+    if (entry.isDirectory() || own.includes(name) || !NAME.test(name)) continue;
     const answer = await knock(address(name));
     if (answer === 'forbidden')
       throw new HeldError(
@@ -154,7 +156,7 @@ async function refuseIfHeld(folder: string, own: string | undefined, address: (n
         `the lock ${join(folder, name)} belongs to another user, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
       );
     if (answer === 'alive') throw new HeldError(folder);
-    if (own !== undefined) fs.rmSync(join(folder, name), { force: true });
+    if (own.length > 0) fs.rmSync(join(folder, name), { force: true });
   }
 }
 

@@ -28,5 +28,8 @@ function isFolder(path: string): boolean {
 
 /** Whether the folder of a member is there, and holds more than a lock and what systems leave in folders. Throws the errors of the system. */
 export function holdsData(folder: string): boolean {
-  return existsSync(folder) && readdirSync(folder).some((name) => !isNoMatter(name) && !name.startsWith('lock.'));
+  return (
+    statSync(folder, { throwIfNoEntry: false }) !== undefined &&
+    readdirSync(folder).some((name) => !isNoMatter(name) && !name.startsWith('lock.'))
+  );
 }

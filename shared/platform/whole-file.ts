@@ -29,6 +29,11 @@ export function requireFile(path: string): void {
   throw notAFile(path);
 }
 
+/** Whether something has this name. Throws if the system cannot tell, where `existsSync` would say no. */
+export function isThere(path: string): boolean {
+  return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+}
+
 export function notAFile(path: string): SynodError {
   return new SynodError(
     'FAILED_PRECONDITION',

@@ -2,12 +2,12 @@
  * The files of an LMDB store, looked at before LMDB opens them. LMDB maps its file into memory and takes it for whole: a copy that was
  * cut off, a file of another program, or one that cannot be opened would end the process without a word.
  */
-import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { StoreDamage } from '../../replica/damage.ts';
-import { requireFile } from '../whole-file.ts';
+import { isThere, requireFile } from '../whole-file.ts';
 
 const MAGIC = 0xbeefc0de;
 /** Where the fields of a head stand in the first bytes of its page: numbers of this machine's order and 64 bits (`MDB_meta`). */
@@ -24,12 +24,12 @@ const PAGE_BYTES_MAX = 65_536;
  * needs. Nothing is changed.
  */
 export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
-  if (!existsSync(folder)) return;
+  if (!isThere(folder)) return;
   requireLmdbFiles(folder);
   const open: number[] = [];
   const tryOpen = (name: string, mode: 'r' | 'r+'): number => {
     const file = join(folder, name);
-    const fd = existsSync(file) ? openSync(file, mode) : openSync(folder, 'r');
+    const fd = isThere(file) ? openSync(file, mode) : openSync(folder, 'r');
     open.push(fd);
     return fd;
   };
@@ -43,7 +43,7 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
     }
     tryOpen('data.mdb', 'r');
     const data = tryOpen('data.mdb', isReadOnly ? 'r' : 'r+');
-    const damage = existsSync(join(folder, 'data.mdb')) ? damageOf(data) : undefined;
+    const damage = isThere(join(folder, 'data.mdb')) ? damageOf(data) : undefined;
     if (damage !== undefined) throw new StoreDamage(folder, damage);
   } finally {
     for (const fd of open) closeSync(fd);

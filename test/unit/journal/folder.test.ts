@@ -1,5 +1,5 @@
 /** The journal and its lock in a real folder, with a real second process. */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { ChildProcess } from 'node:child_process';
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
@@ -168,6 +168,21 @@ describe('the lock of a folder', () => {
     await expect(lockFolder(folder)).rejects.toThrow(/another process/);
     await first.release();
     expect(fs.readdirSync(folder)).toEqual([]);
+  });
+
+  test('a lock that was out of sight for a moment is not taken for that of another process, nor is a folder', async () => {
+    const lost: Error[] = [];
+    jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate'] });
+    const lock = await lockFolder(folder, (error) => lost.push(error));
+    const [name = ''] = fs.readdirSync(folder);
+    fs.renameSync(join(folder, name), join(folder, 'away'));
+    jest.advanceTimersToNextTimer();
+    fs.renameSync(join(folder, 'away'), join(folder, name));
+    await lock.release();
+    jest.useRealTimers();
+    expect(lost).toEqual([]);
+    fs.mkdirSync(join(folder, 'lock.abc.sock'));
+    await (await lockFolder(folder)).release();
   });
 
   test('whoever lost it to another process is told', async () => {

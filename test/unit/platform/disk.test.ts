@@ -4,9 +4,11 @@ import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } 
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { readSmallFile, writeSmallFile } from '../../../shared/journal/small-file.ts';
 import { folderError } from '../../../shared/platform/disk-error.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
-import { makeFolder } from '../../../shared/platform/make-folder.ts';
+import { holdsData, makeFolder } from '../../../shared/platform/make-folder.ts';
+import { isThere } from '../../../shared/platform/whole-file.ts';
 import type { Disk } from '../../../shared/ports/disk.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-disk-'));
@@ -32,6 +34,21 @@ test.each(['folder', 'pipe', 'link'])(
       });
   },
 );
+
+test('a broken link in place of the draft of a small file is replaced, and a folder is named', async () => {
+  symlinkSync(join(folder, 'nowhere'), join(folder, 'small.new'));
+  await writeSmallFile(disk, 'small', Uint8Array.of(7));
+  expect(await readSmallFile(disk, 'small', (record) => [...record])).toEqual([7]);
+  mkdirSync(join(folder, 'other.new'));
+  await expect(writeSmallFile(disk, 'other', Uint8Array.of(7))).rejects.toThrow('other.new is not a file');
+});
+
+test('a name that the system cannot look up is not taken for missing', () => {
+  expect([isThere(join(folder, 'file')), isThere(join(folder, 'nowhere'))]).toEqual([true, false]);
+  symlinkSync('loop', join(folder, 'loop'));
+  expect(() => isThere(join(folder, 'loop', 'x'))).toThrow('ELOOP');
+  expect(() => holdsData(join(folder, 'loop'))).toThrow('ELOOP');
+});
 
 test('a file is opened', async () => {
   const file = await disk.open('file', 'write');
