@@ -1,12 +1,18 @@
 /**
  * Varints and byte strings in protobuf's encoding, for the formats of this module and of the learner's store. A varint is a JavaScript
- * number here, so values above 2^53 throw.
+ * number here, so values above 2^53 − 1 throw, when they are written and when they are read.
  */
 import { briefBytes } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
 
+function requireVarint(n: number): void {
+  if (!Number.isSafeInteger(n) || n < 0)
+    throw new RangeError(`${String(n)} has no varint: only whole numbers from 0 to 2^53 − 1 have one`);
+}
+
 /** Bytes of the varint of a whole number from 0 to 2^53 − 1. */
 export function varintSize(n: number): number {
+  requireVarint(n);
   let size = 1;
   for (let rest = n; rest > 127; rest = Math.floor(rest / 128)) size++;
   return size;
@@ -14,7 +20,7 @@ export function varintSize(n: number): number {
 
 /** Writes the varint of `n` at `at`; returns the position after it. Throws RangeError for a number that has none. */
 export function putVarint(bytes: Uint8Array, at: number, n: number): number {
-  if (!(n >= 0)) throw new RangeError(`${String(n)} has no varint`);
+  requireVarint(n);
   let rest = n;
   while (rest > 0x7fffffff) {
     bytes[at++] = (rest % 128) | 128;

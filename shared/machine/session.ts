@@ -160,14 +160,14 @@ export class Session {
   static read(from: ByteReader, window: number): Session {
     const client = from.hex(16);
     const used = from.varint();
-    const session = new Session(client, used - from.varint(), used);
+    const session = new Session(client, writable(used - from.varint(), from), used);
     session.floor = from.varint();
     const count = from.varint();
     if (count > window) throw from.fault(`has a window of ${String(count)} numbers; the limit is ${String(window)}`);
     let sequence = session.floor;
     for (let i = 0; i < count; i++) {
       sequence += from.varint();
-      session.record(sequence, used - from.varint(), NO_SUM);
+      session.record(writable(sequence, from), writable(used - from.varint(), from), NO_SUM);
     }
     return session;
   }
@@ -183,4 +183,10 @@ export class Session {
     if (sequence > (numbers.at(-1) ?? this.floor)) return numbers.length;
     return partitionPoint(numbers, (number) => number < sequence, this.#from);
   }
+}
+
+/** A sum or a difference of two varints may have none itself. */
+function writable(n: number, from: ByteReader): number {
+  if (Number.isSafeInteger(n) && n >= 0) return n;
+  throw from.fault(`holds a session with the number ${String(n)}, which is not between 0 and 2^53 − 1`);
 }

@@ -52,6 +52,8 @@ export const STORE_MACHINE = 'store.*';
 const PAUSE = 200;
 /** Clients may raise alarms for any member, so somebody has to stop them. */
 const ALARMS_MAX = 100;
+/** So that the revisions after it can be stored, too. */
+const FIRST_REVISION_MAX = 2 ** 53 - 2 ** 48;
 
 export const store: StateMachine = {
   version: STORE_VERSION,
@@ -64,7 +66,7 @@ export const store: StateMachine = {
     const command = readCommand(bytes);
     if (command.version >= 2) yield* beginCounting(rows);
     const head = readHead(rows);
-    head.round = Math.max(head.round, Number(command.round));
+    head.round = Math.max(head.round, Math.min(Number(command.round), Number.MAX_SAFE_INTEGER));
     const clock = new Clock(head, { clock: Number(command.clock), elapsedMs: Number(command.elapsedMs) });
     const { version } = command;
     const work = new Work(rows, version >= 3 ? command.budget : undefined);
@@ -163,7 +165,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return undefined;
     }
     case 'begin':
-      begin(head, Number(request.value));
+      begin(head, Math.min(Number(request.value), FIRST_REVISION_MAX));
       return undefined;
     case 'publish':
       setMember(rows, request.value);
