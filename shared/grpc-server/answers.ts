@@ -29,14 +29,14 @@ export class Answers {
     else this.#shares.delete(caller);
   }
 
-  /** Why no further answer may wait for this caller; undefined if one may. Others cannot take the half of a trusted caller. */
+  /** Why no further answer may wait for this caller; undefined if one may. Trusted callers have as much room again. */
   refusal(caller: string, bytesMax: number, isTrusted = false): string | undefined {
     const share = this.#shares.get(caller);
     if (share !== undefined && share.bytes >= bytesMax / 2) {
       share.wasRefused = true;
       return `${share.bytes} bytes of answers wait here for this caller to take them; requests.size.max is ${bytesMax}, of which one caller gets half`;
     }
-    if (isTrusted || this.#counted < bytesMax) return undefined;
+    if (this.#counted < (isTrusted ? 2 : 1) * bytesMax) return undefined;
     return `${this.#bytes} bytes of answers wait here to be taken; requests.size.max is ${bytesMax}`;
   }
 

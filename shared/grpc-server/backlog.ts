@@ -27,13 +27,19 @@ export class Backlog {
 
   /** A message of so many bytes waits. */
   add(stream: WaitingStream, length: number, now: number): void {
-    const waiting = this.#streams.get(stream) ?? { bytes: 0, since: now };
-    this.#streams.set(stream, waiting);
-    waiting.bytes += MESSAGE_BYTES + length;
-    this.#bytes += MESSAGE_BYTES + length;
+    this.adjust(stream, MESSAGE_BYTES + length, now);
   }
 
-  /** The caller has taken it. */
+  /** So many more bytes wait behind its messages, or fewer. */
+  adjust(stream: WaitingStream, bytes: number, now: number): void {
+    const waiting = this.#streams.get(stream) ?? { bytes: 0, since: now };
+    this.#streams.set(stream, waiting);
+    waiting.bytes += bytes;
+    this.#bytes += bytes;
+    if (waiting.bytes <= 0) this.delete(stream);
+  }
+
+  /** The caller has taken a message. */
   taken(stream: WaitingStream, length: number, now: number): void {
     const bytes = (this.#streams.get(stream)?.bytes ?? 0) - MESSAGE_BYTES - length;
     this.delete(stream);

@@ -27,6 +27,8 @@ export class Places {
   readonly #byAddress = new Map<string, Set<Place>>();
   /** Those that have no place yet, and why not, in the order in which they came. */
   readonly #guests = new Map<Place, Reason>();
+  /** Those that were taken although none was free. */
+  readonly #reserve = new Set<Place>();
 
   /** `refuse` ends a connection. */
   constructor(limits: ServerLimits, refuse: (socket: Socket, reason: Reason) => void) {
@@ -50,7 +52,7 @@ export class Places {
     socket.once('close', () => {
       this.#forget(place);
     });
-    if (reason === undefined) this.take(place);
+    if (reason === undefined) this.#take(place);
     else this.#invite(place, reason);
     return place;
   }
@@ -61,8 +63,25 @@ export class Places {
     return undefined;
   }
 
-  /** Whether or not one is free. */
-  take(place: Place): void {
+  /** A trusted guest gets a place of the reserve, if need be from the address that has most. Returns why it gets none. */
+  claimReserve(guest: Place): Reason | undefined {
+    const { reserveMax } = this.#limits;
+    if (this.#reserve.size >= reserveMax) {
+      const reason: Reason = {
+        refusal: 'members.connections.max',
+        why: `members have ${this.#reserve.size} connections beyond the other limits, and this address has most; members.connections.max is ${reserveMax}`,
+      };
+      const losers = whoGivesWay([...this.#reserve, guest], () => 1, reserveMax);
+      const loser = losers.find((each) => each.isIdle()) ?? losers.at(-1) ?? guest;
+      if (loser === guest) return reason;
+      this.#driveOut(loser, reason);
+    }
+    this.#reserve.add(guest);
+    this.#take(guest);
+    return undefined;
+  }
+
+  #take(place: Place): void {
     this.#guests.delete(place);
     this.#taken.add(place);
     this.#byAddress.set(place.address, (this.#byAddress.get(place.address) ?? new Set<Place>()).add(place));
@@ -76,7 +95,7 @@ export class Places {
       if (loser === undefined) return reason;
       this.#driveOut(loser, { ...reason, why: `another caller needs its place: ${reason.why}` });
     }
-    this.take(guest);
+    this.#take(guest);
     return undefined;
   }
 
@@ -111,6 +130,7 @@ export class Places {
   #forget(place: Place): void {
     this.#guests.delete(place);
     this.#taken.delete(place);
+    this.#reserve.delete(place);
     const same = this.#byAddress.get(place.address);
     same?.delete(place);
     if (same?.size === 0) this.#byAddress.delete(place.address);

@@ -13,6 +13,7 @@ export class Room implements Held, Iterable<Connection> {
   readonly answers = new Answers();
   socketBytes = 0;
   readonly backlog = new Backlog();
+  readonly trustedBacklog = new Backlog();
   readonly turns = new Turns();
   /** Answers by HTTP/1 that wait to be taken, and how often there was no room for another one. */
   readonly http1Answers = new Answers();

@@ -10,10 +10,11 @@ const DESCRIPTORS = descriptorsIn(ownLimits());
 export function connectionLimits(
   wanted = SERVER_LIMITS.connectionsMax,
   descriptors = DESCRIPTORS,
-): Pick<ServerLimits, 'connectionsMax' | 'guestsMax'> {
+): Pick<ServerLimits, 'connectionsMax' | 'guestsMax' | 'reserveMax'> {
   return {
     connectionsMax: Math.min(wanted, Math.ceil(descriptors / 4)),
     guestsMax: Math.min(SERVER_LIMITS.guestsMax, Math.ceil(descriptors / 16)),
+    reserveMax: Math.min(SERVER_LIMITS.reserveMax, Math.ceil(descriptors / 32)),
   };
 }
 

@@ -17,6 +17,7 @@ import { InvariantError } from '../../base/assert.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { Shares } from '../../base/shares.ts';
 import type { PacedStream } from '../../grpc-server/grpc-js.ts';
+import type { Refusal } from '../../grpc-server/limits.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller } from '../../wire/codec/header.ts';
 import { decodedBytesOf } from '../../wire/raw.ts';
@@ -25,8 +26,11 @@ import type { Status } from '../../wire/status.ts';
 import { realRandom } from '../clock.ts';
 import { Slices } from '../shared-work.ts';
 import { CallContext, sourceOf, StreamContext } from './context.ts';
+import { MemberPlaces } from './member-places.ts';
+import type { MemberLimits } from './member-places.ts';
 import type { BidiHandler, ServerStreamHandler, UnaryHandler } from './methods.ts';
 import { Places, RequestMemory } from './places.ts';
+import type { Holding } from './places.ts';
 
 /** A gRPC status as grpc-js takes it. */
 interface SentStatus {
@@ -55,6 +59,10 @@ export interface GuardOptions {
   readonly streamsMax: number;
   /** Memory that the requests of clients hold while their calls are in progress. Default 128 MiB. */
   readonly requestBytesMax: number;
+  /** The same three for members. Default: those of `MemberPlaces`. */
+  readonly memberLimits?: Partial<MemberLimits>;
+  /** Called when a member meets a limit. */
+  readonly onRefused?: (refusal: Refusal) => void;
   /** Deadline of a unary call whose caller gave none, in milliseconds. Default 5,000. */
   readonly deadlineMs: number;
   /** Milliseconds after which a stream ends, give or take a tenth, so that not all callers come back at once. Undefined: never. */
@@ -76,9 +84,9 @@ export interface GuardOptions {
 
 interface Admitted {
   readonly caller: Caller | undefined;
-  /** Undefined: it needs none. */
+  /** Undefined for a member, whose place is part of `memory`. */
   readonly place: string | undefined;
-  readonly memory: RequestMemory;
+  readonly memory: Holding;
 }
 
 type Decode<Req> = (bytes: Buffer) => Req;
@@ -90,7 +98,8 @@ type StatusError = Error & SentStatus;
 export class Guard {
   readonly #options: GuardOptions;
   readonly #streams = new Set<StreamContext>();
-  /** Members' calls need no places, so that clients cannot shut members out. */
+  readonly #members: MemberPlaces;
+  /** Those of clients. */
   readonly #places: { readonly calls: Places; readonly streams: Places };
   /** Unary calls whose handlers are at work, with what answers each. */
   readonly #calls = new BusyMap<{ readonly context: CallContext; readonly answer: (error: unknown) => void }>();
@@ -105,6 +114,7 @@ export class Guard {
   constructor(options: GuardOptions) {
     this.#options = options;
     this.#memory = new Shares(options.requestBytesMax);
+    this.#members = new MemberPlaces(options.memberLimits, options.onRefused);
     this.#places = {
       calls: new Places('calls', options.callsMax),
       streams: new Places('streams', options.streamsMax),
@@ -175,6 +185,7 @@ export class Guard {
     return (stream) => {
       this.#open(stream, 0, (context, { place }) => {
         if (place !== undefined) this.#pace(stream as PacedStream, place, context);
+        else if (isForMembers(stream.getPath())) this.#members.awaitHello(stream, context.fail);
         return handler(stream, context);
       });
     };
@@ -263,7 +274,7 @@ export class Guard {
       return;
     }
     const { caller, place, memory } = admitted;
-    // Members bound their own queues, and clients must not be able to have their streams ended.
+    // Clients must not be able to have the streams of members ended.
     if (place === undefined && 'isTrusted' in stream) stream.isTrusted = true;
     let hasFailed = false;
     const context: StreamContext = new StreamContext(stream, Number(stream.getDeadline()), caller, (error) => {
@@ -343,12 +354,13 @@ export class Guard {
   /** The caller and whose place it took, or why the call is refused. */
   #admit(call: CallHead, what: 'calls' | 'streams', bytes: number): Admitted | SynodError {
     if (this.#draining) return new SynodError('UNAVAILABLE', 'this server is stopping');
-    let memory: RequestMemory | undefined;
+    let memory: Holding | undefined;
     try {
       const caller = this.#options.admit?.(call);
       const isMember = isForMembers(call.getPath()) || this.#options.isMember?.(call, caller) === true;
       const place = isMember ? undefined : sourceOf(call, caller);
-      memory = new RequestMemory(this.#memory, place);
+      memory =
+        place === undefined ? this.#members.take(what, call.getPeer(), caller) : new RequestMemory(this.#memory, place);
       memory.take(bytes);
       memory.take(call.headerBytes ?? 0);
       if (place !== undefined) this.#places[what].take(place);
@@ -412,7 +424,7 @@ function isPromise<T>(value: T | Promise<T>): value is Promise<T> {
 }
 
 /** A request that could not be decoded comes as the error that says why, in the request's place (`served` in `wire`). */
-function readable<Req>(request: Req, memory: RequestMemory): Req {
+function readable<Req>(request: Req, memory: Holding): Req {
   if (request instanceof SynodError) throw request;
   memory.take(decodedBytesOf(request));
   return request;

@@ -34,21 +34,27 @@ export class Places {
 /** What each request may hold whatever others do, so that nobody can have ordinary ones refused. Their number has a limit. */
 const FREE_BYTES = 8 * 1024;
 
-/** The memory that one request holds, out of what all of them share. */
-export class RequestMemory {
+/** What one call holds until its work has ended. */
+export interface Holding {
+  /** Throws RESOURCE_EXHAUSTED if there is no room for so many more bytes. */
+  take(bytes: number): void;
+  giveBack(): void;
+}
+
+/** The memory that one request of a client holds, out of what all of them share. */
+export class RequestMemory implements Holding {
   readonly #all: Shares;
-  readonly #caller: string | undefined;
+  readonly #caller: string;
   #bytes = 0;
 
-  /** `caller`: undefined for a member, whose requests are not counted. */
-  constructor(all: Shares, caller: string | undefined) {
+  constructor(all: Shares, caller: string) {
     this.#all = all;
     this.#caller = caller;
   }
 
   /** Throws RESOURCE_EXHAUSTED if there is no room for so many more. */
   take(bytes: number, outcome: SynodError['outcome'] = 'none'): void {
-    if (this.#caller === undefined || bytes <= FREE_BYTES) return;
+    if (bytes <= FREE_BYTES) return;
     if (!this.#all.take(this.#caller, bytes))
       throw new SynodError(
         'RESOURCE_EXHAUSTED',
@@ -59,7 +65,7 @@ export class RequestMemory {
   }
 
   giveBack(): void {
-    if (this.#caller !== undefined && this.#bytes > 0) this.#all.giveBack(this.#caller, this.#bytes);
+    if (this.#bytes > 0) this.#all.giveBack(this.#caller, this.#bytes);
     this.#bytes = 0;
   }
 }

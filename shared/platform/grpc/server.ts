@@ -80,6 +80,9 @@ export async function serve(options: ServeOptions): Promise<RunningServer> {
     onInvariant: throwLater,
     ...options,
     streamAgeMsMax: ageMsMax,
+    onRefused: (refusal) => {
+      server.countRefusal?.(refusal);
+    },
   });
   const { around, limits = {}, log, secured, hasPlace, room, http1 } = options;
   if (options.transport === 'grpc-js' && (around !== undefined || secured !== undefined)) {

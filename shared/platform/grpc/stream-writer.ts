@@ -8,6 +8,8 @@
 export interface WritableFrames<Frame> {
   write(frame: Frame, callback: (error?: Error | null) => void): boolean;
   end(): void;
+  /** So many more bytes wait here because the stream is full, or fewer: a server limits the sum over its streams. */
+  countQueued?(bytes: number): void;
 }
 
 export interface StreamWriterOptions<Message, Frame> {
@@ -37,6 +39,7 @@ export class StreamWriter<Message, Frame> {
   #head = 0;
   #waitingBytes = 0;
   #sentBytes = 0;
+  #countedBytes = 0;
   #scheduled = false;
   #overflowing = false;
   #state: 'open' | 'ending' | 'closed' = 'open';
@@ -68,6 +71,7 @@ export class StreamWriter<Message, Frame> {
     this.#waiting.push(message);
     this.#waitingBytes += bytes;
     this.#schedule();
+    this.#count();
     return true;
   }
 
@@ -85,6 +89,13 @@ export class StreamWriter<Message, Frame> {
     this.#head = 0;
     this.#waitingBytes = 0;
     this.#sentBytes = 0;
+    this.#count();
+  }
+
+  #count(): void {
+    const more = (this.#sentBytes >= this.#windowBytes ? this.#waitingBytes : 0) - this.#countedBytes;
+    this.#countedBytes += more;
+    if (more !== 0) this.#stream.countQueued?.(more);
   }
 
   #schedule(): void {
@@ -106,6 +117,7 @@ export class StreamWriter<Message, Frame> {
         this.#onWritten(bytes);
       });
     }
+    this.#count();
     if (this.#state === 'ending' && this.#head === this.#waiting.length) {
       this.#state = 'closed';
       this.#stream.end();

@@ -8,7 +8,7 @@ import type { Route } from '../../grpc-server/call.ts';
 import { Services } from '../../grpc-server/grpc-js.ts';
 import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import { LIMIT_NAMES, SERVER_LIMITS } from '../../grpc-server/limits.ts';
-import type { Refusal, ServerLimits } from '../../grpc-server/limits.ts';
+import type { LimitSetting, Refusal, ServerLimits } from '../../grpc-server/limits.ts';
 import type { Room } from '../../grpc-server/relief.ts';
 import { GrpcServer } from '../../grpc-server/server.ts';
 import type { GrpcServerOptions } from '../../grpc-server/server.ts';
@@ -26,6 +26,8 @@ export interface Transport {
   readonly renew?: () => void;
   /** Clients of a balancer connect again. Only our own server has it. */
   readonly refer?: () => void;
+  /** Counts what was refused above it. Only our own server has it. */
+  readonly countRefusal?: (refusal: Refusal) => void;
   /** What it counts; undefined for grpc-js, which does not say. */
   readonly counts?: TransportCounts;
 }
@@ -62,7 +64,7 @@ export interface SecuredServer
 }
 
 /** The settings of a role that say what its callers may use. */
-export type LimitSettings = Readonly<Record<Exclude<Refusal, 'protocol' | 'tls'>, number>>;
+export type LimitSettings = Readonly<Record<LimitSetting, number>>;
 
 /** Connections of clients that have no call for so long are ended. Milliseconds. */
 const IDLE_MS_MAX = 300_000;
@@ -105,6 +107,7 @@ export function ownTransport(
   });
   const services = new Services({
     backlog: room?.backlog ?? new Backlog(),
+    trustedBacklog: room?.trustedBacklog ?? new Backlog(),
     bytesMax: answerBytesMax,
     onShed: () => {
       server.countRefusal('requests.size.max');
@@ -128,6 +131,7 @@ export function ownTransport(
     refer: () => {
       server.refer();
     },
+    countRefusal: server.countRefusal.bind(server),
     counts: server,
   };
 }

@@ -1,6 +1,6 @@
 /** Goal: callers that do not read their streams hold a bounded part of the memory, and those that read go on. */
 import { EventEmitter } from 'node:events';
-import { expect, jest, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { InvariantError } from '../../../shared/base/assert.ts';
@@ -10,6 +10,7 @@ import type { Route } from '../../../shared/grpc-server/call.ts';
 import { FLAG, FRAME } from '../../../shared/grpc-server/frames.ts';
 import { Services } from '../../../shared/grpc-server/grpc-js.ts';
 import { Guard } from '../../../shared/platform/grpc/guard.ts';
+import { StreamWriter } from '../../../shared/platform/grpc/stream-writer.ts';
 import { statusOf } from '../../../shared/wire/status.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { FakeCaller, makeHub, turn } from './fake-caller.ts';
@@ -33,10 +34,10 @@ const METHOD = {
 /** So many streams, whose caller takes nothing until it says so. */
 function open(
   count: number,
-  { bytesMax = 30_000, isMember = false, name = 'reader' } = {},
+  { bytesMax = 30_000, isMember = false, name = 'reader', memberLimits = {}, path = METHOD.path } = {},
 ): { backlog: Backlog; caller: FakeCaller; streams: Stream[]; hub: FakeHub } {
   const backlog = new Backlog();
-  const services = new Services({ backlog, bytesMax });
+  const services = new Services({ backlog, trustedBacklog: new Backlog(), bytesMax });
   const streams: Stream[] = [];
   const guard = new Guard({
     toStatus: statusOf,
@@ -48,18 +49,23 @@ function open(
     log: silentLog,
     onInvariant: () => undefined,
     isMember: () => isMember,
+    memberLimits,
+    onRefused: (refusal) => hub.refused(refusal),
   });
-  services.addService({ talk: METHOD }, { talk: guard.bidi((stream: Stream) => void streams.push(stream)) });
-  const hub = makeHub(services.routes);
+  services.addService(
+    { talk: { ...METHOD, path } },
+    { talk: guard.bidi((stream: Stream) => void streams.push(stream)) },
+  );
+  const hub: FakeHub = makeHub(services.routes);
   const caller = FakeCaller.greeted(hub, name);
-  caller.send(TAKES_NOTHING, ...Array.from({ length: count }, (_, at) => call(2 * at + 1, METHOD.path)));
+  caller.send(TAKES_NOTHING, ...Array.from({ length: count }, (_, at) => call(2 * at + 1, path)));
   return { backlog, caller, streams, hub };
 }
 
 test.each([
   ['streams with one unread message each end once there is no room', {}, [0, 1, 5]],
   ['control: they stay without a limit', { bytesMax: Infinity }, [0, 1, 2, 3, 4, 5]],
-  ['those of members stay', { isMember: true }, [0, 1, 2, 3, 4, 5]],
+  ['so do those of members', { isMember: true }, [0, 1, 5]],
 ])('%s', async (_, options, left) => {
   const { streams } = open(6, options);
   for (const stream of streams) stream.write(Buffer.alloc(10_000));
@@ -157,4 +163,65 @@ test.each([
   expect(toStatus).toHaveBeenCalledTimes(statuses);
   fail(new InvariantError('broken'));
   expect(onInvariant).toHaveBeenCalledTimes(1);
+});
+
+afterEach(() => {
+  jest.useRealTimers();
+});
+
+test('the unread messages of members are apart from those of clients', () => {
+  const { streams, backlog } = open(1, { isMember: true });
+  streams[0]!.write(Buffer.alloc(10_000));
+  expect(backlog.bytes).toBe(0);
+});
+
+test.each([
+  ['what waits in the queue behind the stream of a member counts as unread', false],
+  ['control: it counts no more once it is read', true],
+])('%s', async (_, reads) => {
+  const { streams, caller } = open(1, { isMember: true });
+  const writer = new StreamWriter<Buffer, Buffer>(streams[0]!, {
+    frame: (all) => Buffer.concat(all),
+    bytesOf: ({ length }) => length,
+    queueBytesMax: Infinity,
+    windowBytes: 1,
+    onOverflow: () => undefined,
+  });
+  for (let i = 1; i <= 12; i++) {
+    writer.write(Buffer.alloc(5_000));
+    await turn();
+    if (reads && i % 3 === 0) caller.send(frame(FRAME.window, 0, 1, uint32(15_015)));
+  }
+  expect(streams[0]!.destroyed).toBe(!reads);
+});
+
+test('the answers that wait for members have a limit over all their connections', () => {
+  const route: Route = { kind: 'single', handle: (_request, served) => served.respond(Buffer.alloc(10_000)) };
+  const hub = makeHub(new Map([[METHOD.path, route]]), { unfinishedBytesMax: 20_000 });
+  for (let i = 0; i < 10; i++)
+    FakeCaller.greeted({ ...hub, admit: () => true }, `member ${i}`).send(
+      TAKES_NOTHING,
+      call(1, METHOD.path),
+      frame(FRAME.data, FLAG.endStream, 1, Buffer.alloc(5)),
+    );
+  expect(hub.room.answers.bytes).toBe(4 * 10_005);
+});
+
+test('a member gets half of the streams of members, and another when one has ended', () => {
+  const { streams, hub, caller } = open(3, { isMember: true, memberLimits: { streams: 4 } });
+  expect([streams.length, hub.refusals]).toEqual([2, ['members.streams.max']]);
+  caller.send(frame(FRAME.reset, 0, 1, uint32(8)), call(7, METHOD.path), call(9, METHOD.path));
+  expect(streams).toHaveLength(3);
+});
+
+test('the stream of a member ends if no hello comes, and stays after a late one', async () => {
+  jest.useFakeTimers({ doNotFake: ['setImmediate', 'queueMicrotask', 'nextTick', 'performance'] });
+  const { streams, hub, caller } = open(2, { path: '/synod.v1.AcceptorService/Session' });
+  for (const stream of streams) stream.on('data', () => undefined);
+  jest.advanceTimersByTime(9_000);
+  caller.send(frame(FRAME.data, 0, 3, Buffer.alloc(5)));
+  await turn();
+  jest.advanceTimersByTime(60_000);
+  await turn();
+  expect([streams.map(({ destroyed }) => destroyed), hub.refusals]).toEqual([[true, false], ['members.hello.time']]);
 });

@@ -1,0 +1,42 @@
+/** Goal: what members hold at a server is bounded, and a faulty one leaves room for the others. */
+import { EventEmitter } from 'node:events';
+import type { Socket } from 'node:net';
+import { expect, test } from '@jest/globals';
+import { SERVER_LIMITS } from '../../../shared/grpc-server/limits.ts';
+import { Places } from '../../../shared/grpc-server/places.ts';
+import { MemberPlaces } from '../../../shared/platform/grpc/member-places.ts';
+
+test.each([
+  ['another address', '192.0.2.2:1', undefined],
+  ['a number in its certificate', '192.0.2.1:3', { role: 'learner', id: 2, name: 'learner 2' } as const],
+])('a second connection gets a member no more calls, and one with %s still finds a place', (_, peer, caller) => {
+  const places = new MemberPlaces({ calls: 2 });
+  places.take('calls', '192.0.2.1:1', undefined);
+  expect(() => places.take('calls', '192.0.2.1:2', undefined)).toThrow('members.calls.max is 2');
+  expect(() => places.take('calls', peer, caller)).not.toThrow();
+});
+
+test('the bytes of requests are limited, and given back once', () => {
+  const places = new MemberPlaces({ 'requests.size': 200 });
+  const first = places.take('calls', '192.0.2.1:1', undefined);
+  const second = places.take('streams', '192.0.2.1:1', undefined);
+  first.take(100);
+  first.giveBack();
+  second.take(100);
+  first.giveBack();
+  expect(() => second.take(1)).toThrow('members.requests.size.max is 200');
+});
+
+test('a member that has filled the reserve of connections gets no more, and loses one to another member', () => {
+  const ended: unknown[] = [];
+  const places = new Places({ ...SERVER_LIMITS, connectionsMax: 0, reserveMax: 2 }, ({ remotePort }) => {
+    ended.push(remotePort);
+  });
+  const refusals = [1, 1, 1, 2].map((host, remotePort) => {
+    const socket = Object.assign(new EventEmitter(), { remoteAddress: `192.0.2.${host}`, remotePort });
+    const place = places.accept(socket as unknown as Socket, true)!;
+    place.isIdle = () => false;
+    return places.claimReserve(place)?.refusal;
+  });
+  expect([refusals, ended]).toEqual([[undefined, undefined, 'members.connections.max', undefined], [1]]);
+});
