@@ -4,11 +4,12 @@
  */
 import { bytesEqual } from '../base/batch.ts';
 import { copyOf, joined, partOf } from '../base/bytes.ts';
-import { SynodError } from '../base/errors.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { toHex } from '../machine/bytes.ts';
 import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Row } from '../machine/state-machine.ts';
+import { checkSteeringRow } from '../machine/steering-rows.ts';
 import { Contents } from './contents.ts';
 import { readState } from './head.ts';
 import type { LogEntry } from './head.ts';
@@ -224,6 +225,11 @@ export class CopyIn {
       throw this.#fault(
         `has a row (${nameOfKind(kind)}) of ${String(value.length)} bytes; the limit is ${String(bytesMax)}`,
       );
+    try {
+      if (kind === KINDS.machine) checkSteeringRow(this.#header.log, row);
+    } catch (error) {
+      throw this.#fault(`has a row that its state machine cannot read: ${messageOf(error)}`);
+    }
     const missing = this.#contents.add(kind, row);
     if (missing !== undefined) throw this.#fault(missing);
   }

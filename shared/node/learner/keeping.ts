@@ -143,9 +143,11 @@ export class Keeping {
       if (more) this.#parts.store.requireWhole(RETENTION_LOG);
       for (let after: string | undefined; more;) {
         const page = decodeJson(this.#parts.store.ask(RETENTION_LOG, encodeJson({ after }))) as RetentionList;
+        const known = all.size;
         for (const { log, ...limits } of page.logs) all.set(log, limits);
         after = page.logs.at(-1)?.log;
-        ({ more } = page);
+        // Rows that a faulty learner gave may lead back to an earlier page.
+        more = page.more && all.size > known;
       }
       this.#retention = all;
     });

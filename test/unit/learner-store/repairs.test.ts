@@ -257,6 +257,19 @@ describe('the rows of a copy', () => {
     expect(counts).toEqual([3, 2, 1]);
   });
 
+  test.each([
+    ['retention', 'orders', '{"below":3,"later":true}', ['no JSON', '{}', '{"below":0.5}', '{"below":3,"log":""}']],
+    ['stores', '~', '{"last":2,"revision":0}', ['null', '{"last":"2","revision":0}']],
+    ['stores', 'a', '{"name":"a","number":2,"port":10,"from":1}', ['{"name":7,"number":2,"port":10,"from":1}']],
+  ])('of %s are refused if the learner could not act on that of "%s"', async (machine, key, sound, unsound) => {
+    const header = { log: `synod.machine.${machine}`, next: 1, digest: new Uint8Array(0) };
+    const copy = (await openOn(new MemoryDisk())).copyIn(header);
+    const add = (value: string): Promise<void> =>
+      copy.add([{ kind: KINDS.machine, key: Buffer.from(key), value: Buffer.from(value), more: false }]);
+    await add(sound);
+    for (const value of unsound) await expect(add(value)).rejects.toThrow('its state machine cannot read');
+  });
+
   test('are sent 10,000 at a time, however short they are', () => {
     const rows = Array.from({ length: 10_001 }, () => piece(1));
     expect([...inParts(rows, 2 ** 20)].map(({ length }) => length)).toEqual([10_000, 1]);
