@@ -156,6 +156,7 @@ export const USUAL = {
   'test/unit/base/busy-map.test.ts': 1,
   'test/unit/platform/connection.test.ts': 1,
   'test/unit/learner-store/repairs.test.ts': 4,
+  'test/unit/platform/output.test.ts': 3,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,

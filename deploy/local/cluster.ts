@@ -490,6 +490,8 @@ export async function main(argv: readonly string[]): Promise<void> {
   const say = (line: string): void => {
     standardOutput().write(`${line}\n`);
   };
+  // Node's own warnings go there: a write that fails must end nothing.
+  standardError();
   const abort = new AbortController();
   const asked = stopRequest(abort);
   let cluster: Cluster;

@@ -75,12 +75,24 @@ const MAY_PASS: readonly string[] = ['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'INTER
 
 /** Runs a role's start. An error that is written for people ends the process with its text, another with its stack. */
 export function runMain(main: () => Promise<void>): void {
-  main().catch((error: unknown) => {
-    const refused = error instanceof SynodError && !MAY_PASS.includes(error.code);
-    const text =
-      error instanceof SynodError ? error.message : error instanceof Error ? String(error.stack) : messageOf(error);
-    end(text, refused ? EXIT.refused : EXIT.failed);
-  });
+  // Node's warnings and some libraries write there directly. From here on, a write that fails ends nothing.
+  standardError();
+  const onIdle = (): void => {
+    end(
+      'the start waits for something that can never happen, such as an `await` at the top of a module (--machines)',
+      EXIT.refused,
+    );
+  };
+  process.once('beforeExit', onIdle);
+  main().then(
+    () => process.off('beforeExit', onIdle),
+    (error: unknown) => {
+      const refused = error instanceof SynodError && !MAY_PASS.includes(error.code);
+      const text =
+        error instanceof SynodError ? error.message : error instanceof Error ? String(error.stack) : messageOf(error);
+      end(text, refused ? EXIT.refused : EXIT.failed);
+    },
+  );
 }
 
 function end(why: string, code: number): never {

@@ -230,6 +230,32 @@ test('a file has all lines of both streams, once and in order, as soon as its pr
   expect([status, read]).toEqual([78, numbered(100).join('')]);
 });
 
+test('a start survives a standard error that cannot be written, and does not end with code 0 if it never finishes', async () => {
+  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+  const script = `
+    const { runMain } = await import(${JSON.stringify(here('../../../shared/platform/main.ts'))});
+    runMain(async () => {
+      await new Promise((done) => process.stdin.on('end', done).resume());
+      process.stderr.write('a warning', (error) => console.log(error?.code));
+      await new Promise(() => undefined);
+    });
+  `;
+  const args = [
+    '--no-warnings',
+    '--import',
+    here('../learner-store/typescript.mjs'),
+    '--input-type=module',
+    '-e',
+    script,
+  ];
+  const child = spawn(process.execPath, args);
+  let said = '';
+  child.stdout.on('data', (text: Buffer) => (said += text.toString()));
+  child.stderr.once('close', () => child.stdin.end()).destroy();
+  const code = await new Promise((resolve) => child.once('close', resolve));
+  expect([code, said]).toEqual([78, 'EPIPE\n']);
+});
+
 test('the reason for an end is left as one sentence where somebody asks for it, and nowhere else', () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-reason-'));
   const file = join(folder, 'termination-log');
