@@ -52,8 +52,7 @@ export function exitCodeOf(error: unknown): number {
   if (error instanceof PartialError) return error.exitCode;
   if (error instanceof UsageError) return EXIT.usage;
   if (error instanceof ClientError && error.unreachable && error.outcome === 'none') return EXIT.unreachable;
-  if (error instanceof SynodError && error.outcome === 'unknown') return EXIT.unknown;
-  return EXIT.refused;
+  return error instanceof SynodError && error.outcome === 'none' ? EXIT.refused : EXIT.unknown;
 }
 
 /** One line for a person, or one JSON object. */

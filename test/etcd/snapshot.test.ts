@@ -12,6 +12,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { StoreClient } from '../../shared/client/store/client.ts';
+import { errorLine, exitCodeOf } from '../../services/cli/exit.ts';
 import { checkSnapshot, saveSnapshot } from '../../services/cli/store/snapshot-file.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
 import { isWhole, paddingAfter, SNAPSHOT_START, SnapshotReader, writeRecord } from '../../shared/store/snapshot.ts';
@@ -182,4 +183,16 @@ test('a snapshot that breaks off and is asked for again is in the file once', as
   } finally {
     rmSync(folder, { recursive: true });
   }
+});
+
+test('a snapshot that cannot be written names its file, and has changed nothing', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-snapshot-'));
+  const path = join(folder, 'backup');
+  const full = new Error('ENOSPC');
+  const saving = saveSnapshot({ using: () => Promise.reject(full) }, path, new AbortController().signal);
+  const error: unknown = await saving.catch((thrown: unknown) => thrown);
+  rmSync(folder, { recursive: true });
+  expect([errorLine(error, false), exitCodeOf(error)]).toEqual([expect.stringContaining(`${path}: ENOSPC`), 1]);
+  // The control: an error that nobody foresaw has an unknown outcome, in its text and in its exit code.
+  expect([errorLine(full, false), exitCodeOf(full)]).toEqual([expect.stringContaining('outcome unknown'), 3]);
 });

@@ -28,8 +28,9 @@ export async function saveSnapshot(
   const file = await open(part, 'a', 0o600).catch((error: unknown) => {
     throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
   });
+  let size: number;
   try {
-    const size = await client.using(async (connection) => {
+    size = await client.using(async (connection) => {
       // Another learner may have sent a part of a snapshot.
       await file.truncate();
       const stream = connection.serverStream(MaintenanceService.snapshot, {});
@@ -44,12 +45,15 @@ export async function saveSnapshot(
     });
     await file.sync();
     await rename(part, place);
-    await syncFolder(dirname(place));
-    return size;
+  } catch (error) {
+    if (error instanceof SynodError) throw error;
+    throw new SynodError('FAILED_PRECONDITION', `the snapshot cannot be written to ${place}: ${messageOf(error)}`);
   } finally {
     await file.close();
     await rm(part, { force: true });
   }
+  await syncFolder(dirname(place));
+  return size;
 }
 
 /** The file that a name leads to. Throws UsageError for a device or a pipe: a file would take its place, and nobody would find it again. */
