@@ -121,6 +121,18 @@ test('where pages are served, a client that speaks HTTP/1 alone gets them, and o
   expect((await raw.next(FRAME.data)).payload.toString()).toBe('\0\0\0\0\u0001x');
 });
 
+test('where pages are served, a caller that leaves without a word is let go, and is not counted as refused', async () => {
+  const { open, server } = await serve({}, { onHttp1: (socket) => socket.end('page') });
+  const probe = open({});
+  await new Promise((resolve) =>
+    probe
+      .once('secureConnect', () => probe.end())
+      .resume()
+      .once('close', resolve),
+  );
+  expect(server.refusals.get('first.request.time') ?? 0).toBe(0);
+});
+
 test('a client that speaks no TLS gets no connection, and others are served', async () => {
   const { open, port } = await serve();
   const plain = new RawClient(connectPlain(port, '127.0.0.1'));
