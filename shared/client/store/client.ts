@@ -271,9 +271,17 @@ export class StoreClient {
     }
     if (!mayPass(error)) return false;
     if (error.silent) this.#connections.get(address ?? '')?.renewIfStuck();
+    // The only address may be that of a balancer, which chooses a learner for each connection.
+    if (this.#addresses.length === 1 && isStoppedThere(error)) this.#leave(address ?? '');
     // Calls that fail together must not skip the address that would answer.
     if (address === this.#addresses[this.#at]) this.skip();
     return true;
+  }
+
+  /** Calls that fail together renew once: the new connection does not stand yet. */
+  #leave(address: string): void {
+    const connection = this.#connections.get(address);
+    if (connection?.isUp === true) connection.renew();
   }
 
   /** Asks the next address from now on. */

@@ -2,10 +2,15 @@
  * Goal: a client whose only address is that of a balancer leaves a learner at which its log is stopped.
  * Method: attempts that are refused as a learner refuses them; each connection stands for one learner.
  */
+import { once } from 'node:events';
+import { createServer } from 'node:http2';
+import type { AddressInfo } from 'node:net';
 import { expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
+import { StoreClient } from '../../../shared/client/store/client.ts';
 import type { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 
@@ -45,4 +50,21 @@ test('other refusals, and clients with other addresses, keep their connections (
   expect(await call(new SynodError('FAILED_PRECONDITION', 'another cluster'), 1)).toEqual(['FAILED_PRECONDITION', 1]);
   expect(await call(new SynodError('UNAVAILABLE', 'no quorum'), 1)).toEqual(['DEADLINE_EXCEEDED', 1]);
   expect(await call(STOPPED, 2, true, ['127.0.0.1:1', '127.0.0.1:2'])).toEqual(['FAILED_PRECONDITION', 2]);
+});
+
+test.each([
+  ['connects anew if its log is stopped at this learner', STOPPED.message, false],
+  ['keeps its connection after other refusals (negative control)', 'no quorum', true],
+])("a store's client %s", async (_name, message, isKept) => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = `127.0.0.1:${String((server.address() as AddressInfo).port)}`;
+  const client = new StoreClient({ addresses: [address], tls: undefined, user: undefined, timeoutMs: 600_000 });
+  const connection = await client
+    .persist({ effect: 'none' }, (each) => Promise.resolve({ each }))
+    .then(({ each }) => each);
+  client.recover(new ClientError('UNAVAILABLE', message, 'none'), address);
+  expect(connection.isUp).toBe(isKept);
+  await client.end();
+  server.close();
 });
