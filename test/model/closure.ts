@@ -13,7 +13,7 @@ export interface Emission {
 
 export interface Closure {
   readonly emissions: readonly Emission[];
-  /** What is told to a client or applied: nobody else hears of it, but it must be true. */
+  /** What is told to a client or applied: nobody else hears of it, but it must be true. Each once, by its shortest way. */
   readonly claims: readonly { readonly claim: Claim; readonly deeds: readonly number[] }[];
   readonly marks: readonly string[];
   readonly broken: { readonly complaint: string; readonly deeds: readonly number[] } | undefined;
@@ -66,6 +66,12 @@ export class Closures {
         if (!reached.has(step.to)) reached.set(step.to, deeds);
       }
     }
-    return { emissions: [...emissions.values()], claims, marks: [...marks], broken };
+    return { emissions: [...emissions.values()], claims: distinct(claims), marks: [...marks], broken };
   }
+}
+
+function distinct(claims: Closure['claims']): Closure['claims'] {
+  const firstOf = ({ slot, value }: Claim): number =>
+    claims.findIndex(({ claim }) => claim.slot === slot && claim.value === value);
+  return claims.filter(({ claim }, at) => firstOf(claim) === at);
 }

@@ -31,7 +31,7 @@ export function makeCopy(fault?: PlantedFault): { readonly folder: string; reado
     for (const file of FOLDERS.flatMap(sources)) {
       const target = join(folder, file.replace(/\.ts$/, '.js'));
       mkdirSync(dirname(target), { recursive: true });
-      writeFileSync(target, transpile(plant(file, readFileSync(join(ROOT, file), 'utf8'), fault)));
+      writeFileSync(target, transpileOnce(plant(file, readFileSync(join(ROOT, file), 'utf8'), fault)));
     }
   } catch (error) {
     remove();
@@ -55,6 +55,15 @@ function plant(file: string, text: string, fault: PlantedFault | undefined): str
     planted = planted.replace(edit.find, () => edit.replace);
   }
   return planted;
+}
+
+/** By source text: copies differ in one file at most. */
+const transpiled = new Map<string, string>();
+
+function transpileOnce(text: string): string {
+  const code = transpiled.get(text) ?? transpile(text);
+  transpiled.set(text, code);
+  return code;
 }
 
 function transpile(text: string): string {

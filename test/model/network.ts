@@ -5,7 +5,7 @@
 import { canonical } from './canonical.ts';
 import type { Out } from './deeds.ts';
 import type { Step } from './locals.ts';
-import { valuesIn, type Packet } from './record.ts';
+import { reportedIn, valuesIn, type Packet } from './record.ts';
 import type { Cast, World } from './world.ts';
 
 export class Network {
@@ -50,7 +50,7 @@ export class Network {
     const known = this.#ids.get(key);
     if (known !== undefined) return known;
     const id = this.packets.length;
-    this.packets.push({ id, from, to, body, values: valuesIn(body) });
+    this.packets.push({ id, from, to, body, values: valuesIn(body), reported: reportedIn(body) });
     this.#ids.set(key, id);
     const hear = { kind: 'hear', from: this.#cast.positionOf(from), body } as const;
     this.deeds.push(to < 0 ? -1 : this.#cast.deeds.id(hear));

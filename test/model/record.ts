@@ -17,11 +17,22 @@ export interface Packet {
   readonly body: Body;
   /** The values of an Accept or of a vote, slot for slot. */
   readonly values: readonly string[];
+  /** The votes that a promise reports, by slot. */
+  readonly reported: readonly (readonly ChosenAt[] | undefined)[];
 }
 
 export function valuesIn(body: Body): readonly string[] {
   if (body.kind === 'accept') return valuesOf(body.batch);
   return body.kind === 'votes' && body.batch !== undefined ? valuesOf(body.batch) : [];
+}
+
+export function reportedIn(body: Body): Packet['reported'] {
+  const reported: ChosenAt[][] = [];
+  for (const { ballot, first, batch } of body.kind === 'promised' ? body.votes : []) {
+    if (ballot.round < 0) continue; // an inherited value is no vote
+    for (const [i, value] of valuesOf(batch).entries()) (reported[first + i] ??= []).push({ ballot, value });
+  }
+  return reported;
 }
 
 /** How many acceptors choose a value at a ballot of either kind, counted by the checker itself. */
@@ -38,7 +49,7 @@ interface ChosenAt {
 }
 
 /** The votes that a packet speaks of for a slot: a vote told to learners, an answer to an Accept, a report in a promise. */
-function votesOf(sent: readonly Packet[], { body, values }: Packet, slot: number): ChosenAt[] {
+function votesOf(sent: readonly Packet[], { body, values, reported }: Packet, slot: number): readonly ChosenAt[] {
   switch (body.kind) {
     case 'votes':
       return isIn(body, slot) ? [{ ballot: body.ballot, value: values[slot - body.first] ?? '' }] : [];
@@ -54,10 +65,7 @@ function votesOf(sent: readonly Packet[], { body, values }: Packet, slot: number
         ? [{ ballot: body.ballot, value: textOf(body.voted) }]
         : [];
     case 'promised':
-      return body.votes
-        .filter((vote) => vote.ballot.round >= 0) // an inherited value is no vote
-        .filter((vote) => isIn({ first: vote.first, count: vote.batch.count }, slot))
-        .map((vote) => ({ ballot: vote.ballot, value: valuesOf(vote.batch)[slot - vote.first] ?? '' }));
+      return reported[slot] ?? [];
     default:
       return [];
   }
@@ -67,35 +75,37 @@ function isIn(range: { readonly first: number; readonly count: number }, slot: n
   return range.first <= slot && slot < range.first + range.count;
 }
 
+/** Field by field, so that a mistake in the shipped order of ballots does not reach the count. */
+function isSameBySight(a: Ballot, b: Ballot): boolean {
+  return a.round === b.round && a.proposer === b.proposer && a.incarnation === b.incarnation && a.kind === b.kind;
+}
+
 function identityBySight(value: string): string {
   return createHash('sha256').update(value, 'latin1').digest('hex').slice(0, 32);
 }
 
 /** The values that Accepts at this ballot have for the slot. */
 function sentAt(sent: readonly Packet[], ballot: Ballot, slot: number): string[] {
-  const found = new Set<string>();
+  const found: string[] = [];
   for (const { body, values } of sent) {
     if (body.kind !== 'accept' || !sameBallot(body.ballot, ballot)) continue;
     const value = values[slot - body.first];
-    if (value !== undefined) found.add(value);
+    if (value !== undefined && !found.includes(value)) found.push(value);
   }
-  return [...found];
+  return found;
 }
 
 /** What one slot was chosen as, at every ballot at which a phase-2 quorum of acceptors voted for one value. */
 export function chosenAt(sent: readonly Packet[], slot: number, needed: Needed): ChosenAt[] {
-  const voters = new Map<string, ChosenAt & { mask: number }>();
+  const tallies: (ChosenAt & { mask: number })[] = [];
   for (const packet of sent) {
     for (const { ballot, value } of votesOf(sent, packet, slot)) {
-      const key = `${formatBallot(ballot)} ${value}`;
-      const tally = voters.get(key) ?? { ballot, value, mask: 0 };
-      tally.mask |= 1 << packet.from;
-      voters.set(key, tally);
+      const tally = tallies.find((each) => each.value === value && isSameBySight(each.ballot, ballot));
+      if (tally === undefined) tallies.push({ ballot, value, mask: 1 << packet.from });
+      else tally.mask |= 1 << packet.from;
     }
   }
-  return [...voters.values()].filter(
-    ({ mask, ballot }) => bitCount(mask) >= (ballot.kind === FAST ? needed.fast : needed.phase2),
-  );
+  return tallies.filter(({ mask, ballot }) => bitCount(mask) >= (ballot.kind === FAST ? needed.fast : needed.phase2));
 }
 
 export interface Verdict {
@@ -181,8 +191,8 @@ function judgeChoice(sent: readonly Packet[], out: Packet, needed: Needed, fault
   if (sent.includes(out)) return FINE;
   const marks: string[] = [];
   for (const slot of slotsOf(out)) {
-    const before = chosenAt(sent, slot, needed);
     const after = chosenAt([...sent, out], slot, needed);
+    if (after.length === 0) continue;
     const rival = after.find((chosen) => chosen.value !== after[0]?.value);
     if (rival !== undefined)
       return wrong(`agreement: ${String(after[0]?.value)} and ${rival.value} are both chosen in slot ${slot}`);
@@ -191,8 +201,8 @@ function judgeChoice(sent: readonly Packet[], out: Packet, needed: Needed, fault
       return wrong(
         `agreement: ${String(after[0]?.value)} is chosen in slot ${slot}, and ${earlier} was before the change`,
       );
-    if (earlier !== undefined && after.length > 0) marks.push('a value is chosen in two configurations');
-    if (after.length > before.length) marks.push(...marksOf(after, slot));
+    if (earlier !== undefined) marks.push('a value is chosen in two configurations');
+    if (after.length > chosenAt(sent, slot, needed).length) marks.push(...marksOf(after, slot));
   }
   return marks.length === 0 ? FINE : { complaint: undefined, marks };
 }
