@@ -88,13 +88,20 @@ describe('small things', () => {
     const fifo = new Fifo<number>();
     const model: number[] = [];
     const prng = new Prng(1);
+    const given: (number | undefined)[] = [];
+    const wanted: (number | undefined)[] = [];
     for (let i = 0; i < 20_000; i++) {
       if (prng.chance(0.52)) {
         fifo.push(i);
         model.push(i);
-      } else expect(fifo.shift()).toBe(model.shift());
-      expect([fifo.length, fifo.peek()]).toEqual([model.length, model[0]]);
+      } else {
+        given.push(fifo.shift());
+        wanted.push(model.shift());
+      }
+      given.push(fifo.length, fifo.peek());
+      wanted.push(model.length, model[0]);
     }
+    expect(given.findIndex((each, at) => each !== wanted[at])).toBe(-1);
     expect(fifo.toArray()).toEqual(model);
     expect(fifo.drain()).toEqual(model);
     expect(fifo.shift()).toBeUndefined();
