@@ -64,6 +64,9 @@ const REFUSED = 'Stream refused by server';
 /** What it says where the connection ended, and also where it gave the connection up because a ping had no answer in time. */
 const DROPPED = 'Connection dropped';
 
+/** What it passes on from the socket, or from HTTP/2, where a call broke off. */
+const BROKEN = /^((read|write) E[A-Z]+$|Write (error|failed)|Received RST_STREAM)/;
+
 /** What a server of ours says of a method that it does not have (`shared/grpc-server/requests.ts`). Others say so without an outcome. */
 const NO_METHOD = 'there is no method ';
 
@@ -103,6 +106,13 @@ export function errorReader(
       return new ClientError(
         error.code,
         `the connection to ${address} ended, or a ping had no answer in time: one of its ends, or the network, is down or overloaded`,
+        error.outcome,
+        { address, cause: error },
+      );
+    if (status.get(OUTCOME_TRAILER) === undefined && BROKEN.test(status.details))
+      return new ClientError(
+        error.code,
+        `the call to ${address} broke off (${error.message}): the process there may have ended, or the network has failed`,
         error.outcome,
         { address, cause: error },
       );

@@ -2,6 +2,7 @@
 import { expect, test } from '@jest/globals';
 import { errorReader } from '../../../shared/client/errors.ts';
 
+const INTERNAL = 13;
 const UNAVAILABLE = 14;
 
 test.each([
@@ -26,4 +27,17 @@ test('a connection that was dropped is named, with what may be the cause', () =>
   expect(messageOf('Connection dropped')).toMatch(/^the connection to a:1 .*ping.*overloaded/);
   // The control: what a member says stays as it is.
   expect(messageOf('no quorum')).toBe('no quorum');
+});
+
+test.each([
+  [UNAVAILABLE, 'read ECONNRESET'],
+  [UNAVAILABLE, 'read ETIMEDOUT'],
+  [UNAVAILABLE, 'Write error: write EPIPE'],
+  [INTERNAL, 'Received RST_STREAM with code 2 (Internal server error)'],
+])('a call that broke with code %i and "%s" names the address, and may have taken effect', (code, details) => {
+  const error = errorReader('a:1')({ code, details, get: () => undefined });
+  expect(error.message).toContain(`the call to a:1 broke off (${details})`);
+  expect(error.outcome).toBe('unknown');
+  // The control: with an outcome, these are a member's words.
+  expect(errorReader('a:1')({ code, details, get: () => 'none' }).message).toBe(details);
 });
