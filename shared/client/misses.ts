@@ -1,6 +1,6 @@
 /** What the failed attempts of one call or stream say about the addresses. */
 import type { Connection } from '../platform/grpc/connection.ts';
-import { isOtherRole, worthRetrying } from './errors.ts';
+import { isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import type { Routes } from './routes.ts';
 
@@ -10,6 +10,8 @@ const DOUBLINGS_MAX = 3;
 export class Misses {
   readonly #routes: Routes;
   readonly #otherRoles = new Set<Connection>();
+  /** The last error of each address. */
+  readonly #last = new Map<string, ClientError>();
   /** Consecutive attempts that found no member of the role. */
   #absent = 0;
   /** Attempts that ran out of time. */
@@ -20,6 +22,7 @@ export class Misses {
   }
 
   add(connection: Connection, error: ClientError): void {
+    this.#last.set(connection.address, error);
     if (isOtherRole(error)) this.#otherRoles.add(connection);
     if (error.code === 'DEADLINE_EXCEEDED') this.#late++;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
@@ -27,6 +30,7 @@ export class Misses {
 
   /** A member answered. */
   reset(): void {
+    this.#last.clear();
     this.#otherRoles.clear();
     this.#absent = 0;
     this.#late = 0;
@@ -40,6 +44,13 @@ export class Misses {
   /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */
   mayPass(last: ClientError): boolean {
     return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
+  }
+
+  /** What a learner said, if all were tried and the log is stopped at each one that could be reached. */
+  get stoppedEverywhere(): ClientError | undefined {
+    const all = [...this.#last.values()];
+    const said = all.filter((error) => !error.unreachable);
+    return all.length >= this.#routes.size && said.every(isStoppedThere) ? said[0] : undefined;
   }
 
   /** This connection was refused, and no other address has a member either. */

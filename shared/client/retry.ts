@@ -96,6 +96,8 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     routes.failed(log, connection, last);
     // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
     const waitMs = tries < routes.size || last.leader !== undefined ? 0 : backoff.next();
+    // A stopped log may go on, so it gets its time. But an attempt that the deadline cuts short would leave the outcome unknown.
+    if (options.isOnce === true && clock.now() + waitMs + WAIT_MS_MAX >= end) throwIfStopped(misses);
     if (clock.now() + waitMs >= end) throw timeIsOver(options, tries, reason ?? last, outcome, nobody);
     if (waitMs > 0) await sleep(clock, waitMs, signal);
   }
@@ -139,6 +141,12 @@ export function sleep(clock: Clock, ms: number, signal: AbortSignal | undefined)
 function throwIfGivenUp({ signal, routes }: RetryOptions, outcome: Outcome): void {
   if (signal?.aborted === true) throw abortedError(outcome);
   if (routes.closed.aborted) throw closedError(outcome);
+}
+
+/** Each learner says UNAVAILABLE of a command, because another one may take it. */
+function throwIfStopped({ stoppedEverywhere: cause }: Misses): void {
+  if (cause !== undefined)
+    throw new ClientError('FAILED_PRECONDITION', cause.message, 'none', { address: cause.address, cause });
 }
 
 function timeIsOver(

@@ -3,6 +3,7 @@ import { expect, test } from '@jest/globals';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
+import { stoppedError } from '../../../shared/replica/damage.ts';
 
 const WHY = 'connected to 1 of 3 acceptors';
 const ADDRESS = '127.0.0.1:1';
@@ -164,4 +165,44 @@ test('attempts get more time once every proposer was too late, so a slow cluster
   );
   expect(given).toEqual([100, 100, 200, 200, 400, 400, 800, 800, 800]);
   routes.close();
+});
+
+const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'R11: others differ' }).message;
+const SAYS_STOPPED = { code: 'FAILED_PRECONDITION', outcome: 'none', message: STOPPED };
+
+test.each([
+  ['says so if the other one has stopped it too', STOPPED, Infinity, SAYS_STOPPED],
+  ['says so if the other one is down', 'down', Infinity, SAYS_STOPPED],
+  ['runs out of time if the other one has another reason', WHY, Infinity, { code: 'DEADLINE_EXCEEDED' }],
+  ['succeeds if the log goes on in time', STOPPED, 2_000, { slot: 3 }],
+])('a command whose log is stopped at a learner %s', async (_, other, goesOnAt, expected) => {
+  let now = 0;
+  const after = (ms: number, run: () => void): (() => void) => {
+    now += ms;
+    queueMicrotask(run);
+    return () => undefined;
+  };
+  const routes = new Routes('learner', [ADDRESS, '127.0.0.1:2'], 0);
+  const ended = await withRetries(
+    {
+      ...{
+        routes,
+        log: 'a',
+        timeoutMs: 5_000,
+        attemptMs: 500,
+        failFast: false,
+        timeoutName: 'timeoutMs',
+        isOnce: true,
+      },
+      clock: { now: () => now, after },
+      connect: () => Promise.resolve(),
+    },
+    ({ connection: { address } }) => {
+      if (now >= goesOnAt) return Promise.resolve({ slot: 3 });
+      const text = address === ADDRESS ? STOPPED : other;
+      return Promise.reject(new ClientError('UNAVAILABLE', text, 'none', { address, unreachable: text === 'down' }));
+    },
+  ).catch((error: unknown) => error);
+  routes.close();
+  expect(ended).toMatchObject(expected);
 });
