@@ -6,6 +6,9 @@ import { dirname, join } from 'node:path';
 import type { RolePorts } from '../../shared/platform/host.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
+import { DISPUTED } from '../../shared/platform/disputed.ts';
+import type { Disputed } from '../../shared/platform/disputed.ts';
+import { KeptList } from '../../shared/platform/kept-list.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { watchFile } from '../../shared/platform/watched.ts';
 import type { FolderLock } from '../../shared/platform/journal-lock.ts';
@@ -32,6 +35,7 @@ interface Full {
 export class Data {
   readonly store: LearnerStore;
   readonly versions: KeptVersions;
+  readonly disputed: KeptList<Disputed>;
   readonly #lock: FolderLock;
   readonly #file: string | undefined;
   readonly #full: Full;
@@ -41,10 +45,11 @@ export class Data {
     lock: FolderLock,
     file: string | undefined,
     full: Full,
-    versions: KeptVersions,
+    { folder, log }: { readonly folder?: string; readonly log: DataPorts['log'] },
   ) {
     this.store = store;
-    this.versions = versions;
+    this.versions = new KeptVersions(folder, log);
+    this.disputed = new KeptList(folder, DISPUTED, log);
     this.#lock = lock;
     this.#file = file;
     this.#full = full;
@@ -60,7 +65,7 @@ export class Data {
     if (rows !== undefined) {
       const store = await LearnerStore.open(rows, { identity, machineOf, newHash: () => createHash('sha256') });
       const noLock = { release: () => Promise.resolve() };
-      return new Data(store, noLock, undefined, { why: undefined }, new KeptVersions(undefined, log));
+      return new Data(store, noLock, undefined, { why: undefined }, { log });
     }
     await openFolder(data);
     const lock = await lockFolder(data, (error) => {
@@ -89,13 +94,7 @@ export class Data {
           : watchFile(file, (reason) => {
               onFatal(reason, undefined);
             });
-      return new Data(
-        store,
-        { release: () => lock.release().finally(unwatch) },
-        file,
-        full,
-        new KeptVersions(data, log),
-      );
+      return new Data(store, { release: () => lock.release().finally(unwatch) }, file, full, { folder: data, log });
     } catch (error) {
       takeBack();
       await lock.release();
@@ -128,6 +127,7 @@ export class Data {
     if (this.full === undefined) await this.store.close();
     this.checked();
     await this.versions.close();
+    await this.disputed.close();
     await this.#lock.release();
   }
 }

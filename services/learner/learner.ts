@@ -37,6 +37,7 @@ import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
 import type { VirtualTime } from './etcd/server.ts';
 import { Stores } from './etcd/stores.ts';
+import { keepDisputes } from './disputes.ts';
 import { Finishing } from './finishing.ts';
 import { Forgetting } from './forgetting.ts';
 import { Machines } from './machines.ts';
@@ -236,6 +237,7 @@ class LearnerProcess implements RunningLearner {
     host.every(COUNT_MS, () => {
       this.#peers.count();
       this.#peers.keepVersions();
+      keepDisputes(this.#node, this.#data.disputed);
       this.#askOthers();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
@@ -268,6 +270,7 @@ class LearnerProcess implements RunningLearner {
         this.#node.silence();
         this.#acceptors.close();
         this.#peers.keepVersions();
+        keepDisputes(this.#node, this.#data.disputed);
         this.#peers.close();
         this.#finishing.close();
         this.#client.close();

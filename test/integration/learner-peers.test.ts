@@ -5,6 +5,8 @@
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, test } from '@jest/globals';
+import type { Io } from '../../services/cli/io.ts';
+import { run } from '../../services/cli/program.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
@@ -112,6 +114,34 @@ describe('digests', () => {
     const second = await cluster.startLearner(2);
     await until(() => applied(second) === 600);
     await until(() => agreed().filter((slot) => slot === 600).length === 2);
+  });
+
+  test('that differed are named by a restore, also after a restart, until another learner agrees', async () => {
+    const restoreSays = async (...flags: string[]): Promise<string> => {
+      await cluster.stopLearner(1);
+      const said: string[] = [];
+      const note = (line: string): unknown => said.push(line);
+      const io = { out: note, err: note, env: {}, signal: new AbortController().signal } as unknown as Io;
+      expect(await run(['cluster', 'restore', join(cluster.folder, 'learner-1'), ...flags], io)).toBe(0);
+      return said.join('\n');
+    };
+    cluster = await TestCluster.start(2);
+    const sound = await cluster.startLearner(1);
+    await cluster.startLearner(2, {}, await planted(2));
+    voteMany(100);
+    await doubtOf(sound);
+    const into = ['--into', join(cluster.folder, 'new'), '--cluster', 'new', '--yes'];
+    expect(await restoreSays(...into)).toContain('DISPUTED: x, at slot 100');
+    expect(await restoreSays('--dry-run', '--without', 'x')).not.toContain('DISPUTED');
+    await cluster.stopLearner(2);
+    await cluster.startLearner(1);
+    expect(JSON.parse(await restoreSays('--dry-run', '--json'))).toMatchObject({ disputed: { x: 100 } });
+    // The control: the other learner begins again on an empty disk.
+    for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 100);
+    await cluster.startLearner(1);
+    await cluster.startLearner(2);
+    await until(() => agreed().filter((slot) => slot === 100).length === 2);
+    expect(await restoreSays('--dry-run')).not.toContain('DISPUTED');
   });
 
   test('of one among three that differs stop the log at that one, and it goes on at the others', async () => {

@@ -24,6 +24,12 @@ import { shellText, showName } from '../../../shared/view/text.ts';
 /** Logs that are listed for a person; `--json` lists all. */
 const LOGS_SHOWN = 40;
 
+/** No refusal: of two learners that differ, the right one has the dispute too. */
+const ABOUT_DISPUTES = [
+  "There, this learner's state differed from that of others, and no majority has upheld it. A restore makes it final.",
+  'Unless you know that it is right, restore from a learner without such a line, or leave the log out with --without LOG.',
+];
+
 export async function restoreCluster(folder: string, options: RestoreOptions, io: Io): Promise<number> {
   const plan = options.dryRun === true ? undefined : planOf(options);
   const isJson = options.json === true;
@@ -38,7 +44,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
     const { identity } = source.store;
     if (plan === undefined) {
       const damaged = damagedIn(source);
-      if (isJson) io.out(JSON.stringify({ from: identity, logs: Object.fromEntries(source.ends), damaged }));
+      if (isJson) io.out(JSON.stringify({ from: identity, ...logsOf(source), damaged }));
       else
         for (const line of [
           ...holdings(folder, identity, source),
@@ -111,7 +117,7 @@ function lastListed({ store, ends }: Source): number {
   }
 }
 
-function holdings(folder: string, identity: StoreIdentity, { ends }: Source): string[] {
+function holdings(folder: string, identity: StoreIdentity, { ends, disputed }: Source): string[] {
   const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
   const stores = [...ends]
@@ -133,6 +139,8 @@ function holdings(folder: string, identity: StoreIdentity, { ends }: Source): st
       ? []
       : [`and ${String(more.length)} logs more, with ${String(slots)} slots in all (--json lists all)`]),
     ...(own === 0 ? [] : [`and ${String(own)} of Synod's own`]),
+    ...disputed.map(([log, slot]) => `DISPUTED: ${showName(log)}, at slot ${String(slot)}`),
+    ...(disputed.length === 0 ? [] : ABOUT_DISPUTES),
   ];
 }
 
@@ -181,7 +189,11 @@ function next(plan: Plan, learner: number): string[] {
   ];
 }
 
-function resultOf(plan: Plan, learner: number, from: StoreIdentity, { ends }: Source): object {
+function resultOf(plan: Plan, learner: number, from: StoreIdentity, source: Source): object {
   const { into, cluster, configuration, acceptors, quorum } = plan;
-  return { from, cluster, configuration, acceptors, quorum, learner, into, logs: Object.fromEntries(ends) };
+  return { from, cluster, configuration, acceptors, quorum, learner, into, ...logsOf(source) };
+}
+
+function logsOf({ ends, disputed }: Source): object {
+  return { logs: Object.fromEntries(ends), disputed: Object.fromEntries(disputed) };
 }

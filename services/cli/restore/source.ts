@@ -1,7 +1,10 @@
 /** The learner's folder that a cluster is restored from: read, held, and never changed. */
 import { existsSync, statSync } from 'node:fs';
-import { SynodError } from '../../../shared/base/errors.ts';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { DISPUTED } from '../../../shared/platform/disputed.ts';
+import type { Disputed } from '../../../shared/platform/disputed.ts';
+import { readList } from '../../../shared/platform/kept-list.ts';
 import { readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { lockToRead } from '../../../shared/platform/journal-lock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
@@ -13,6 +16,8 @@ export interface Source {
   readonly ends: ReadonlyMap<string, number>;
   /** The tombstones of logs that were ended. */
   readonly ended: readonly string[];
+  /** Logs whose digests differed from those of other learners, and at which slot. */
+  readonly disputed: readonly Disputed[];
   readonly close: () => Promise<void>;
 }
 
@@ -27,6 +32,7 @@ export async function openSource(folder: string, without: readonly string[]): Pr
     throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
   const lock = await lockToRead(folder);
   try {
+    const disputed = disputedIn(folder);
     const store = await readLearnerStore(folder, without);
     const ends = new Map(
       [...store.logs()]
@@ -38,6 +44,7 @@ export async function openSource(folder: string, without: readonly string[]): Pr
       store,
       ends: new Map([...ends].sort(([a], [b]) => (a < b ? -1 : 1))),
       ended: ends.has(RETENTION_LOG) ? [...store.tombstones()] : [],
+      disputed: disputed.filter(([log]) => ends.has(log)),
       close: async () => {
         await store.close();
         await lock.release();
@@ -46,5 +53,16 @@ export async function openSource(folder: string, without: readonly string[]): Pr
   } catch (error) {
     await lock.release();
     throw error;
+  }
+}
+
+function disputedIn(folder: string): Disputed[] {
+  try {
+    return readList(folder, DISPUTED);
+  } catch (error) {
+    throw new SynodError(
+      'DATA_LOSS',
+      `${folder}/${DISPUTED.file}, ${DISPUTED.what}, cannot be read: ${messageOf(error)}. Restore from another learner, or move the file away`,
+    );
   }
 }
