@@ -27,7 +27,6 @@ import { StoreDamage } from '../../shared/replica/damage.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { headerIn, writeHeader, writeOrigin } from '../../shared/wire/codec/header.ts';
 import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
-import { CLUSTER_HEADER } from '../../shared/wire/status.ts';
 import { AbsentDisks } from './absent.ts';
 import { AcceptorStreams } from './acceptors.ts';
 import { Commands } from './commands.ts';
@@ -222,8 +221,7 @@ class LearnerProcess implements RunningLearner {
     await host.serve({
       services: [this.#service()],
       facing: 'clients',
-      // A subscriber must not go on from its slot in another cluster, also if it has heard no value yet.
-      streamHeaders: { [CLUSTER_HEADER]: this.#config.cluster },
+      cluster: this.#config.cluster,
       onInvariant: (error) => {
         this.#fatal(error);
       },

@@ -154,6 +154,7 @@ class ProposerProcess implements RunningProposer {
       }),
       // Clients and proposers use the same port. Limits for clients would also cut the long streams of proposers.
       facing: 'roles',
+      cluster: this.#config.cluster,
       toStatus: (error) => statusOf(error, error instanceof RefusedError ? error.leader : undefined),
     });
     this.links.start();

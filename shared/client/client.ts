@@ -52,6 +52,7 @@ import { counterOf } from './counter.ts';
 import { readEntry } from './entries.ts';
 import { ClientError } from './errors.ts';
 import { BEHIND_OPENINGS, Line, Lines, OPENINGS_MAX } from './large-values.ts';
+import { withFirstCluster } from './first-cluster.ts';
 import { Lookout } from './lookout.ts';
 import { Opening } from './opening.ts';
 import type { Patience } from './opening.ts';
@@ -200,8 +201,8 @@ export class SynodClient {
     };
     const { proposers, learners, stores, findStores, tls } = placesOf(options, member === undefined);
     this.#member = member;
-    this.#header = member?.header ?? clientHeader(options.cluster);
-    const towards = member?.towards ?? { secured: securedBy(tls) };
+    const { header, towards } = member ?? withFirstCluster(clientHeader(options.cluster), { secured: securedBy(tls) });
+    this.#header = header;
     this.#proposers = new Routes('proposer', proposers, realRandom.next(), realClock, towards);
     this.#lookout = new Lookout(this.#proposers, this.#header);
     this.#learners = new Routes('learner', learners, realRandom.next(), realClock, towards);

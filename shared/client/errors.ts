@@ -38,6 +38,11 @@ export function isOtherRole(error: ClientError): boolean {
   return error.code === 'UNIMPLEMENTED';
 }
 
+/** What answered is of another cluster than the request names. The text is that of `checkHeader`. */
+export function isOtherCluster(error: ClientError): boolean {
+  return error.code === 'FAILED_PRECONDITION' && error.message.startsWith('the message is for cluster ');
+}
+
 /** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */
 export function isStoppedThere(error: ClientError): boolean {
   return /^log ".*" is stopped at slot \d+ of this learner/.test(error.message);

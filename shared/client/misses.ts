@@ -1,6 +1,6 @@
 /** What the failed attempts of one call or stream say about the addresses. */
 import type { Connection } from '../platform/grpc/connection.ts';
-import { isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
+import { isOtherCluster, isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import type { Routes } from './routes.ts';
 
@@ -14,6 +14,8 @@ export class Misses {
   readonly #last = new Map<string, ClientError>();
   /** Consecutive attempts that found no member of the role. */
   #absent = 0;
+  /** Attempts that met another cluster. Not addresses: of a cluster that was replaced, some may never answer again. */
+  #foreign = 0;
   /** Attempts that ran out of time. */
   #late = 0;
 
@@ -24,6 +26,7 @@ export class Misses {
   add(connection: Connection, error: ClientError): void {
     this.#last.set(connection.address, error);
     if (isOtherRole(error)) this.#otherRoles.add(connection);
+    if (isOtherCluster(error)) this.#foreign++;
     if (error.code === 'DEADLINE_EXCEEDED') this.#late++;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
   }
@@ -33,6 +36,7 @@ export class Misses {
     this.#last.clear();
     this.#otherRoles.clear();
     this.#absent = 0;
+    this.#foreign = 0;
     this.#late = 0;
   }
 
@@ -43,6 +47,7 @@ export class Misses {
 
   /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */
   mayPass(last: ClientError): boolean {
+    if (isOtherCluster(last)) return this.#foreign < this.#routes.size;
     return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
   }
 

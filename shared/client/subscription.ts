@@ -1,14 +1,13 @@
 /** A subscription that survives failures: it continues at another learner, and never returns a slot twice. */
-import type { ClientReadableStream, Metadata } from '@grpc/grpc-js';
+import type { ClientReadableStream } from '@grpc/grpc-js';
 import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import type { SubscribeResponse } from '../wire/gen/synod/v1/learner_service.ts';
-import { CLUSTER_HEADER } from '../wire/status.ts';
 import { readEntry } from './entries.ts';
-import { ClientError, closedError, isStoppedThere, messagesOf } from './errors.ts';
+import { ClientError, closedError, isOtherCluster, isStoppedThere, messagesOf } from './errors.ts';
 import { Misses } from './misses.ts';
 import { asClientError, sleep } from './retry.ts';
 import { CONNECT_MS, reach } from './routes.ts';
@@ -26,7 +25,7 @@ export interface SubscriptionOptions extends SubscribeOptions {
 
 /**
  * Every entry from `from` on, in order. Ends when the signal is aborted; throws a ClientError if no learner can serve it, if it meets
- * another cluster than it began in, or if the client is closed. A slow reader delays the learner, not this process: at most one message is read ahead.
+ * another cluster than that of its client, or if the client is closed. A slow reader delays the learner, not this process: at most one message is read ahead.
  */
 export async function* subscription(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
   const { routes, signal } = options;
@@ -48,7 +47,6 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
   const { routes, signal } = options;
   const backoff = new Backoff(10, 1_000, realRandom);
   const misses = new Misses(routes);
-  const cluster = new FirstCluster(options.header);
   let next = options.from ?? 0;
   /** When it lost the last learner that served it; undefined while one does. An idle log sends nothing, however long it is served. */
   let lostAt = (options.failFast ? -Infinity : realClock.now()) as number | undefined;
@@ -63,8 +61,7 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
     try {
       await reach(connection, CONNECT_MS, signal);
       if (aborted(signal)) return;
-      stream = open(connection, { ...options, header: cluster.header }, next).once('metadata', (headers: Metadata) => {
-        cluster.hear(headers);
+      stream = open(connection, options, next).once('metadata', () => {
         routes.answered(connection);
         onServed();
       });
@@ -82,13 +79,17 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
     } catch (error) {
       if (aborted(signal)) return;
       const last = asClientError(error, connection.address);
+      if (isOtherCluster(last)) {
+        routes.failed('', connection, last);
+        throw withSlots(last, next);
+      }
       misses.add(connection, last);
       lostAt ??= realClock.now();
       const isNobodyThere = misses.isNobodyThere(last) && realClock.now() - lostAt > options.timeoutMs;
       const isOver = !misses.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
       // The reader must hear that its log is stopped, but its next subscription should not begin there.
       if (!isOver || isStoppedThere(last)) routes.failed('', connection, last);
-      if (isOver) throw cluster.explain(last, next);
+      if (isOver) throw last;
     } finally {
       stream?.cancel();
     }
@@ -96,37 +97,10 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
   }
 }
 
-/** The cluster in which a subscription began. Requests name it, so that learners of another one refuse to go on from its slots. */
-class FirstCluster {
-  header: Header;
-  /** The caller has named a cluster itself. */
-  readonly #isGiven: boolean;
-  /** The cluster of the learner that answered last; empty if it names none. */
-  #last = '';
-
-  constructor(header: Header) {
-    this.header = header;
-    this.#isGiven = header.cluster !== '';
-  }
-
-  hear(headers: Metadata): void {
-    this.#last = String(headers.get(CLUSTER_HEADER)[0] ?? '');
-    if (this.header.cluster === '') this.header = { ...this.header, cluster: this.#last };
-  }
-
-  /** The learner's own refusal points to a setting that this caller has not made. */
-  explain(error: ClientError, next: number): ClientError {
-    const { cluster } = this.header;
-    if (this.#isGiven || error.code !== 'FAILED_PRECONDITION' || [cluster, ''].includes(this.#last)) return error;
-    const { address } = error;
-    return new ClientError(
-      'FAILED_PRECONDITION',
-      `the learner at ${address} is of cluster ${this.#last}, and this subscription began in cluster ${cluster}: slots below ${String(next)} may hold other values there. ` +
-        'If the cluster was restored, subscribe again, at the latest from the end of the log that the restore printed. Otherwise check the addresses of the learners',
-      'none',
-      { address },
-    );
-  }
+/** The refusal of another cluster, with what it means for a reader. */
+function withSlots({ code, message, address }: ClientError, next: number): ClientError {
+  const advice = `Slots below ${String(next)} may hold other values at ${address}: after a restore, subscribe at the latest from the end of the log that it printed`;
+  return new ClientError(code, `${message}. ${advice}`, 'none', { address });
 }
 
 function open(

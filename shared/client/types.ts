@@ -18,7 +18,7 @@ export interface ClientOptions {
   readonly stores?: readonly string[];
   /** The user as whom the client logs in to a store that has users. Default: nobody, or the user of the certificate. */
   readonly user?: { readonly name: string; readonly password: string } | undefined;
-  /** The cluster id. Proposers and learners of another cluster refuse the call. It is not checked for the store, but a client stays with the first store that answers. Default: not checked. */
+  /** The cluster id. Proposers and learners of another cluster refuse the call. It is not checked for the store, but a client stays with the first store that answers. Default: the id of the first proposer or learner that answers; after a restore, connect again. */
   readonly cluster?: string;
   /** Time limit for a call with all its attempts, unless the call sets one. Milliseconds, default 5,000. */
   readonly timeoutMs?: number;

@@ -101,7 +101,7 @@ export interface RolePages extends Pick<ArrivalOptions, 'others' | 'reaches' | '
 /** What a role serves by gRPC. */
 export type RoleServices = Pick<
   ServeOptions,
-  'facing' | 'services' | 'toStatus' | 'onInvariant' | 'onAnswered' | 'streamHeaders'
+  'facing' | 'services' | 'toStatus' | 'onInvariant' | 'onAnswered' | 'cluster'
 >;
 
 /** How a role ends. */

@@ -10,7 +10,7 @@ import { InvariantError } from '../base/assert.ts';
 export const OUTCOME_TRAILER = 'synod-outcome';
 /** host:port of the proposer to try instead. */
 export const LEADER_TRAILER = 'synod-leader';
-/** In the headers of a learner's streams: the id of its cluster. */
+/** The id of a proposer's or learner's cluster: in the headers of its streams, and of answers to calls that have this header too. */
 export const CLUSTER_HEADER = 'synod-cluster';
 
 /** The numbers of gRPC's codes. */

@@ -45,6 +45,7 @@ export class TestCluster {
   readonly #folder = mkdtempSync(join(tmpdir(), 'synod-proposer-'));
   readonly #disks = new Map<number, MemoryDisk>();
   readonly #connections = new Map<string, Connection>();
+  #id = CLUSTER;
   readonly #faults: boolean;
   readonly #quorum: string;
   readonly #hostOf: HostOf;
@@ -65,17 +66,20 @@ export class TestCluster {
    * the name by which the others call a member; default: its address.
    */
   static async start({
+    id = CLUSTER,
     faults = false,
     acceptors = 3,
     quorum = 'majority',
     hostOf = () => '127.0.0.1',
   }: {
+    id?: string;
     faults?: boolean;
     acceptors?: number;
     quorum?: string;
     hostOf?: HostOf;
   } = {}): Promise<TestCluster> {
     const cluster = new TestCluster(faults, quorum, hostOf);
+    cluster.#id = id;
     const ports = await freePorts(acceptors + 3);
     const addresses = (from: number, to: number): Map<number, string> =>
       new Map(ports.slice(from, to).map((port, i) => [i + 1, `127.0.0.1:${String(port)}`]));
@@ -258,7 +262,7 @@ export class TestCluster {
         .map(([each, address]) => `${String(each)}=${address.replace('127.0.0.1', this.#hostOf(of, each))}`)
         .join(',');
     return {
-      cluster: CLUSTER,
+      cluster: this.#id,
       id: String(id),
       listen: (this.#addresses[role].get(id) ?? '').replace('127.0.0.1', ip),
       http: '127.0.0.1:0',

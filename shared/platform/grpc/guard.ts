@@ -21,6 +21,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Caller } from '../../wire/codec/header.ts';
 import { decodedBytesOf } from '../../wire/raw.ts';
 import { isForMembers } from '../../wire/rights.ts';
+import { CLUSTER_HEADER } from '../../wire/status.ts';
 import type { Status } from '../../wire/status.ts';
 import { realRandom } from '../clock.ts';
 import { Slices } from '../shared-work.ts';
@@ -59,8 +60,8 @@ export interface GuardOptions {
   readonly deadlineMs: number;
   /** Milliseconds after which a stream ends, give or take a tenth, so that not all callers come back at once. Undefined: never. */
   readonly streamAgeMsMax: number | undefined;
-  /** What the headers of every stream say. Default: nothing. */
-  readonly streamHeaders?: Readonly<Record<string, string>>;
+  /** The id for `CLUSTER_HEADER`. Default: none is sent. */
+  readonly cluster?: string;
   readonly log: Log;
   /** Called with a broken invariant. The process must end. Default: it reaches `uncaughtException`. */
   readonly onInvariant: (error: InvariantError) => void;
@@ -129,6 +130,9 @@ export class Guard {
         return;
       }
       const { caller, place, memory } = admitted;
+      // Only on request: an answer without headers of its own is cheaper to send.
+      if (this.#options.cluster !== undefined && call.metadata.get(CLUSTER_HEADER).length > 0)
+        call.sendMetadata(this.#headers());
       const answer = this.#answerOnce(call, callback);
       const context = new CallContext(call, answer.deadline, caller);
       const number = ++this.#lastCall;
@@ -288,10 +292,8 @@ export class Guard {
     stream.on('error', (error: Error) => {
       this.#options.log.debug({ method: path, error: messageOf(error) }, 'stream ended with an error');
     });
-    const headers = new Metadata();
-    for (const [name, value] of Object.entries(this.#options.streamHeaders ?? {})) headers.set(name, value);
     // Headers at once, so that the caller knows that it is connected before there is anything to say.
-    stream.sendMetadata(headers);
+    stream.sendMetadata(this.#headers());
     handle(
       () => run(context, admitted),
       (error) => {
@@ -300,6 +302,12 @@ export class Guard {
         if (error !== undefined) context.fail(error);
       },
     );
+  }
+
+  #headers(): Metadata {
+    const headers = new Metadata();
+    if (this.#options.cluster !== undefined) headers.set(CLUSTER_HEADER, this.#options.cluster);
+    return headers;
   }
 
   /** A message in line keeps its stream in memory, and so its place: otherwise streams that are given up at once could fill the line. */

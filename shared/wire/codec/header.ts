@@ -125,6 +125,9 @@ export function readClientHeader(wire: WireHeader | undefined): Header {
   return readHeader(wire);
 }
 
+const FIRST_CLUSTER =
+  '. Without that setting, a client stays with the first cluster that answered: if that was restored or made anew, connect again';
+
 /**
  * Refuses another cluster, another configuration (R7), roles that may not call this method, and a member that its certificate does not
  * name. Roles must name cluster and configuration; a client's are checked only if they are given.
@@ -143,7 +146,7 @@ export function checkHeader(
   if (cluster !== expected.cluster && !(free && cluster === ''))
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the message is for cluster ${JSON.stringify(shortened(cluster, 100))}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting`,
+      `the message is for cluster ${JSON.stringify(shortened(cluster, 100))}, and this is ${JSON.stringify(expected.cluster)}: check the endpoints and the cluster setting${free ? FIRST_CLUSTER : ''}`,
     );
   if (configuration !== expected.configuration && !(free && configuration === '') && expected.hasChanged !== true)
     throw new SynodError(

@@ -747,7 +747,10 @@ describe('reading', () => {
     [
       'ends at another cluster, whose slots may hold other values',
       'new',
-      { code: 'FAILED_PRECONDITION', message: expect.stringMatching(/of cluster new, .* began in cluster old/) },
+      {
+        code: 'FAILED_PRECONDITION',
+        message: expect.stringMatching(/cluster "old", and this is "new".*Slots below 1 /),
+      },
     ],
   ])('a subscription %s', async (_, later, expected) => {
     for (let i = 0; i < 2; i++) log.apply(Buffer.alloc(16), 1, i, Buffer.from(String(i)));

@@ -322,7 +322,8 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
           headers.set('synod-cluster', fake.cluster);
           stream.sendMetadata(headers);
           if (![fake.cluster, ''].includes(stream.request.header?.cluster ?? '')) {
-            stream.emit('error', statusOf({ code: 9, outcome: 'none' }));
+            const message = `the message is for cluster "${stream.request.header?.cluster ?? ''}", and this is "${fake.cluster}"`;
+            stream.emit('error', statusOf({ code: 9, outcome: 'none', message }));
             return;
           }
         }
