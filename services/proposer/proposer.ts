@@ -118,6 +118,7 @@ class ProposerProcess implements RunningProposer {
     });
     this.#streams = new ProposeStreams({
       ...clients,
+      leaderOf: (log) => this.#leaderForClients(log),
       open: (log, client, origin, ms) => this.#propose.open(log, client, origin, ms),
       queueBytesMax: config['stream.queue.bytes'],
     });
@@ -314,23 +315,34 @@ class ProposerProcess implements RunningProposer {
     ];
   }
 
+  /** True, or why not. */
+  #reachesAcceptors(): true | string {
+    const { links } = this;
+    const { machine } = this.node;
+    const isLed = (): boolean => machine.ledCount > 0 || machine.peers().some((peer) => peer.alive && peer.led > 0);
+    const { connected } = links.acceptors;
+    const { quorum } = machine;
+    // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need not go elsewhere.
+    if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
+    if (machine.failedProbes >= FAILED_PROBES_MAX)
+      return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name}); see synodctl status`;
+    if (quorum.isPhase2(connected) && quorum.isPhase1(connected)) return true;
+    return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
+  }
+
+  /** An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait here. */
+  #leaderForClients(log: string): number | undefined {
+    const leader = this.node.machine.leaderOf(log);
+    return leader === this.#config.id && this.#reachesAcceptors() !== true ? undefined : leader;
+  }
+
   #readiness(): Omit<RolePages, 'status'> {
     const { links, node } = this;
     const { machine } = node;
-    const isLed = (): boolean => machine.ledCount > 0 || machine.peers().some((peer) => peer.alive && peer.led > 0);
     return {
       checks: {
         running: () => (machine.isDraining ? 'it is stopping' : true),
-        acceptors: () => {
-          const { connected } = links.acceptors;
-          const { quorum } = machine;
-          // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need not go elsewhere.
-          if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
-          if (machine.failedProbes >= FAILED_PROBES_MAX)
-            return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name}); see synodctl status`;
-          if (quorum.isPhase2(connected) && quorum.isPhase1(connected)) return true;
-          return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
-        },
+        acceptors: () => this.#reachesAcceptors(),
         learners: () => {
           if (links.learners.reachable > 0) return true;
           const trouble = links.learnersTrouble;

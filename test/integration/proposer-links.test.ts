@@ -11,8 +11,10 @@ import { encodePeerHello } from '../../shared/wire/codec/peers.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.ts';
+import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import type { ProposeStreamResponse } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { raw } from '../../shared/wire/raw.ts';
-import { TestCluster } from '../support/proposer.ts';
+import { CLIENT, TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 
 let cluster: TestCluster;
@@ -25,6 +27,24 @@ afterEach(async () => {
 });
 
 describe('acceptors', () => {
+  test('an idle leader that has lost them does not name itself to clients', async () => {
+    const { links, node } = await cluster.startProposer(1);
+    const session = await cluster.openSession(1, 'x');
+    const named = (): Promise<number | undefined> =>
+      new Promise((resolve, reject) => {
+        const stream = cluster.client(1).bidi(ProposerServiceService.proposeStream);
+        stream.on('error', reject).on('data', ({ welcome }: ProposeStreamResponse) => {
+          resolve(welcome?.leader);
+        });
+        stream.end({ hello: { header: undefined, log: 'x', protocol: 0, client: CLIENT, session }, proposals: [] });
+      });
+    await cluster.ready();
+    expect(await named()).toBe(1);
+    await Promise.all([1, 2, 3].map((id) => cluster.stopAcceptor(id)));
+    await until(() => links.acceptors.connected === 0);
+    expect([node.machine.leaderOf('x'), await named()]).toEqual([1, undefined]);
+  });
+
   test('two addresses that lead to one acceptor are one vote (R9): there is no quorum of them', async () => {
     const [one = '', two = ''] = [1, 2].map((id) => cluster.acceptors.get(id)?.address);
     // The first start needs all acceptors.
