@@ -643,12 +643,17 @@ export class SynodClient {
   ): Promise<ProposeResponse> {
     return this.#try(log, options, async (attempt) => {
       const request = { ...proposal, header: this.#header, log, retry: attempt.retry };
-      const sent = proposeOnce(attempt, request, options);
-      // An attempt that is left goes on, and would report progress after the answer.
-      const answer = await (options.onProgress === undefined ? this.#attended(attempt, request, sent) : sent);
-      // The next proposal goes to the leader that this answer names. A decree has none.
-      if (!proposal.decree) this.#proposers.leads(log, attempt.connection, answer);
-      return answer;
+      let isOver = false;
+      // An attempt that is left goes on, and must not report progress after the answer.
+      const sent = proposeOnce(attempt, request, options, () => isOver);
+      try {
+        const answer = await this.#attended(attempt, request, sent);
+        // The next proposal goes to the leader that this answer names. A decree has none.
+        if (!proposal.decree) this.#proposers.leads(log, attempt.connection, answer);
+        return answer;
+      } finally {
+        isOver = true;
+      }
     });
   }
 
@@ -714,7 +719,12 @@ function callTuning(attempt: Attempt, options: CallOptions): { timeoutMs: number
 }
 
 /** One attempt of a proposal. Uses a stream if the caller wants its progress. */
-function proposeOnce(attempt: Attempt, request: ProposeRequest, options: ProgressOptions): Promise<ProposeResponse> {
+function proposeOnce(
+  attempt: Attempt,
+  request: ProposeRequest,
+  options: ProgressOptions,
+  isOver: () => boolean,
+): Promise<ProposeResponse> {
   const { connection } = attempt;
   const { onProgress, signal } = options;
   const tuning = callTuning(attempt, options);
@@ -726,6 +736,7 @@ function proposeOnce(attempt: Attempt, request: ProposeRequest, options: Progres
     };
     signal?.addEventListener('abort', cancel, { once: true });
     stream.on('data', ({ progress, answer }: ProposeWithProgressResponse) => {
+      if (isOver()) return;
       try {
         for (const each of progress) {
           const told = readTold(each);

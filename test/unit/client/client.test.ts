@@ -3,6 +3,7 @@
  * Method: the real client against fake members over real gRPC on loopback; faults are planted one by one.
  */
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { once } from 'node:events';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { Commands } from '../../../services/learner/commands.ts';
 import { clientHeader, connectMember } from '../../../shared/client/client.ts';
@@ -154,6 +155,24 @@ describe('one proposal', () => {
     await Promise.all(chosen);
     expect(after.requests).toMatchObject([2, 3].map((sequence) => ({ sequence, retry: true })));
     expect([log.texts(), log.sessions]).toEqual([['x', 'y', 'z'], 1]);
+  });
+
+  test('with progress leaves a silent leader too, and reports nothing that comes from there later', async () => {
+    const synod = client({ attemptMs: 60_000 });
+    await synod.propose('a', 'x');
+    const [before, after] = one.requests.length > 0 ? [one, two] : [two, one];
+    before.silent = after.answersQuestions = true;
+    const calls = jest.spyOn(Connection.prototype, 'serverStream');
+    cleanups.push(() => {
+      calls.mockRestore();
+    });
+    const kinds: string[] = [];
+    after.leader = 2;
+    await synod.propose('a', 'y', { onProgress: ({ kind }) => kinds.push(kind) });
+    await until(() => before.heldProgress.length === 1);
+    before.heldProgress[0]?.();
+    await once(calls.mock.results[0]?.value as NodeJS.EventEmitter, 'end');
+    expect(kinds).toEqual(['promised', 'accepted', 'chosen']);
   });
 
   test('opens its session at the leader of the log if the proposer that was asked first is silent', async () => {

@@ -118,6 +118,8 @@ export interface FakeProposer extends Fake {
   breakStreamAfter: number;
   /** While set, openings of sessions wait here. Calling one answers it. */
   heldOpenings: (() => void)[] | undefined;
+  /** Calls with progress that came while it was silent. Calling one reports progress and ends it. */
+  readonly heldProgress: (() => void)[];
   /** Ends the open streams with this status. */
   breakStreams(fault: Fault): void;
 }
@@ -135,6 +137,7 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
     silent: false,
     breakStreamAfter: Infinity,
     heldOpenings: undefined as (() => void)[] | undefined,
+    heldProgress: [] as (() => void)[],
     breakStreams: (fault: Fault) => {
       for (const stream of streams.splice(0)) stream.emit('error', statusOf(fault));
     },
@@ -178,6 +181,13 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
       proposeWithProgress: (stream: ServerWritableStream<ProposeWithProgressRequest, ProposeWithProgressResponse>) => {
         const { propose: request } = stream.request;
         if (request === undefined) throw new Error('nothing is proposed');
+        if (fake.silent) {
+          fake.heldProgress.push(() => {
+            stream.write({ progress: told(0), answer: undefined });
+            stream.end();
+          });
+          return;
+        }
         const { log: name, client, session, sequence, payload } = request;
         const slot = log.apply(client, session, sequence, payload);
         // A kind that only a later version knows is among them.
