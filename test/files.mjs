@@ -108,6 +108,7 @@ export const USUAL = {
   'test/integration/platform-grpc-js.test.ts': 4,
   'test/integration/proposer-links.test.ts': 8,
   'test/unit/console/play.test.ts': 1,
+  'test/integration/client-cluster.test.ts': 4,
   'test/integration/two-clusters.test.ts': 4,
   'test/integration/quorums.test.ts': 5,
   'test/linear/check.test.ts': 4,

@@ -49,8 +49,7 @@ export class OutOfTime extends ClientError {}
 
 /** Runs `once` until it succeeds. Rejects with a ClientError whose outcome covers all attempts. */
 export async function withRetries<T>(options: RetryOptions, once: (attempt: Attempt) => Promise<T>): Promise<T> {
-  const { routes, log, signal, connect = reach } = options;
-  const clock = options.clock ?? realClock;
+  const { routes, log, signal, connect = reach, clock = realClock } = options;
   const backoff = new Backoff(WAIT_MS_MIN, WAIT_MS_MAX, options.random ?? realRandom);
   const end = clock.now() + options.timeoutMs;
   let outcome: Outcome = 'none';

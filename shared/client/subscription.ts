@@ -79,17 +79,14 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
     } catch (error) {
       if (aborted(signal)) return;
       const last = asClientError(error, connection.address);
-      if (isOtherCluster(last)) {
-        routes.failed('', connection, last);
-        throw withSlots(last, next);
-      }
       misses.add(connection, last);
       lostAt ??= realClock.now();
       const isNobodyThere = misses.isNobodyThere(last) && realClock.now() - lostAt > options.timeoutMs;
-      const isOver = !misses.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
-      // The reader must hear that its log is stopped, but its next subscription should not begin there.
-      if (!isOver || isStoppedThere(last)) routes.failed('', connection, last);
-      if (isOver) throw last;
+      const isOver =
+        isOtherCluster(last) || !misses.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
+      // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin there.
+      if (!isOver || isStoppedThere(last) || isOtherCluster(last)) routes.failed('', connection, last);
+      if (isOver) throw isOtherCluster(last) ? withSlots(last, next) : last;
     } finally {
       stream?.cancel();
     }
