@@ -27,7 +27,6 @@ import { StoreDamage } from '../../shared/replica/damage.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
 import { headerIn, writeHeader, writeOrigin } from '../../shared/wire/codec/header.ts';
 import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
-import { CLUSTER_HEADER } from '../../shared/wire/status.ts';
 import { AbsentDisks } from './absent.ts';
 import { AcceptorStreams } from './acceptors.ts';
 import { Commands } from './commands.ts';
@@ -37,6 +36,7 @@ import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
 import type { VirtualTime } from './etcd/server.ts';
 import { Stores } from './etcd/stores.ts';
+import { keepDisputes } from './disputes.ts';
 import { Finishing } from './finishing.ts';
 import { Forgetting } from './forgetting.ts';
 import { Machines } from './machines.ts';
@@ -221,8 +221,7 @@ class LearnerProcess implements RunningLearner {
     await host.serve({
       services: [this.#service()],
       facing: 'clients',
-      // A subscriber must not go on from its slot in another cluster, also if it has heard no value yet.
-      streamHeaders: { [CLUSTER_HEADER]: this.#config.cluster },
+      cluster: this.#config.cluster,
       onInvariant: (error) => {
         this.#fatal(error);
       },
@@ -236,6 +235,7 @@ class LearnerProcess implements RunningLearner {
     host.every(COUNT_MS, () => {
       this.#peers.count();
       this.#peers.keepVersions();
+      keepDisputes(this.#node, this.#data.disputed);
       this.#askOthers();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
@@ -268,6 +268,7 @@ class LearnerProcess implements RunningLearner {
         this.#node.silence();
         this.#acceptors.close();
         this.#peers.keepVersions();
+        keepDisputes(this.#node, this.#data.disputed);
         this.#peers.close();
         this.#finishing.close();
         this.#client.close();

@@ -49,8 +49,7 @@ export class OutOfTime extends ClientError {}
 
 /** Runs `once` until it succeeds. Rejects with a ClientError whose outcome covers all attempts. */
 export async function withRetries<T>(options: RetryOptions, once: (attempt: Attempt) => Promise<T>): Promise<T> {
-  const { routes, log, signal, connect = reach } = options;
-  const clock = options.clock ?? realClock;
+  const { routes, log, signal, connect = reach, clock = realClock } = options;
   const backoff = new Backoff(WAIT_MS_MIN, WAIT_MS_MAX, options.random ?? realRandom);
   const end = clock.now() + options.timeoutMs;
   let outcome: Outcome = 'none';
@@ -96,6 +95,8 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     routes.failed(log, connection, last);
     // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
     const waitMs = tries < routes.size || last.leader !== undefined ? 0 : backoff.next();
+    // A stopped log may go on, so it gets its time. But an attempt that the deadline cuts short would leave the outcome unknown.
+    if (options.isOnce === true && clock.now() + waitMs + WAIT_MS_MAX >= end) throwIfStopped(misses);
     if (clock.now() + waitMs >= end) throw timeIsOver(options, tries, reason ?? last, outcome, nobody);
     if (waitMs > 0) await sleep(clock, waitMs, signal);
   }
@@ -139,6 +140,12 @@ export function sleep(clock: Clock, ms: number, signal: AbortSignal | undefined)
 function throwIfGivenUp({ signal, routes }: RetryOptions, outcome: Outcome): void {
   if (signal?.aborted === true) throw abortedError(outcome);
   if (routes.closed.aborted) throw closedError(outcome);
+}
+
+/** Each learner says UNAVAILABLE of a command, because another one may take it. */
+function throwIfStopped({ stoppedEverywhere: cause }: Misses): void {
+  if (cause !== undefined)
+    throw new ClientError('FAILED_PRECONDITION', cause.message, 'none', { address: cause.address, cause });
 }
 
 function timeIsOver(
