@@ -30,14 +30,16 @@ interface Peer {
 
 /** A proposer whose last message is this recent is alive: heartbeats are ten times as frequent. Milliseconds. */
 const HEARD_MS = 1_000;
+/** Streams of one peer: its two, and two whose end has not arrived here yet (R14). */
+const INBOUND_MAX = 4;
 
 export class PeerLinks {
   readonly #ports: LinkPorts;
   readonly #isFixed: boolean;
   readonly #expected: Expected;
   readonly #peers = new Map<number, Peer>();
-  /** How many streams each peer has open here. */
-  readonly #inbound = new Map<number, number>();
+  /** The streams that each peer has open here, the oldest first, as functions that end them. */
+  readonly #inbound = new Map<number, Set<(error: unknown) => void>>();
   /** The newest start of each peer that opened a stream here, and the time of its last message. */
   readonly #starts = new Map<number, { readonly incarnation: string; heardAt: number }>();
 
@@ -75,7 +77,7 @@ export class PeerLinks {
 
   /** Whether the peer takes messages, or sends some itself. */
   answers(id: number): boolean {
-    return this.#peers.get(id)?.heartbeats.up === true || (this.#inbound.get(id) ?? 0) > 0;
+    return this.#peers.get(id)?.heartbeats.up === true || (this.#inbound.get(id)?.size ?? 0) > 0;
   }
 
   send(to: number, message: PeerMessage): void {
@@ -100,13 +102,21 @@ export class PeerLinks {
     let sender: Header | undefined;
     let isGone = false;
     const welcome = encodePeerHello(this.#ports.header);
+    const gone = (): void => {
+      if (from !== undefined) this.#inbound.get(from)?.delete(fail);
+      isGone = true;
+    };
+    const fail = (error: unknown): void => {
+      gone();
+      context.fail(error);
+    };
     stream.on('data', (frame: Buffer) => {
       if (isGone) return;
       try {
         const { hello, messages } = decodePeerFrame(frame);
         if (from === undefined) {
           from = this.#greet(hello, context);
-          this.#count(from, 1);
+          this.#admit(from, fail);
           stream.write(welcome);
         }
         // Either side may hear its first acceptor after the stream was opened.
@@ -115,13 +125,9 @@ export class PeerLinks {
         this.#heard(from, sender?.incarnation);
         for (const message of messages) this.#receive(from, message);
       } catch (error) {
-        context.fail(error);
+        fail(error);
       }
     });
-    const gone = (): void => {
-      if (from !== undefined && !isGone) this.#count(from, -1);
-      isGone = true;
-    };
     stream.on('end', () => {
       gone();
       stream.end();
@@ -161,7 +167,7 @@ export class PeerLinks {
     const now = this.#ports.clock.now();
     const other = this.#starts.get(id);
     // A start that was cut off does not count as running: the next one may be at another address.
-    const isRunning = other !== undefined && (this.#inbound.get(id) ?? 0) > 0 && now - other.heardAt < HEARD_MS;
+    const isRunning = other !== undefined && (this.#inbound.get(id)?.size ?? 0) > 0 && now - other.heardAt < HEARD_MS;
     // Of two that run, the one at the listed address is meant, whichever came first.
     if (isRunning && other.incarnation !== incarnation && this.#peers.get(id)?.incarnation !== incarnation)
       throw new SynodError(
@@ -224,7 +230,7 @@ export class PeerLinks {
         },
         onDown: (_reason, refused) => {
           // If the peer has a stream open here, it runs, and the refusal is an old one that a connection repeats until it tries again.
-          const isGone = refused && (this.#inbound.get(id) ?? 0) === 0;
+          const isGone = refused && (this.#inbound.get(id)?.size ?? 0) === 0;
           this.#ports.post({ kind: 'peer-down', peer: id, refused: isGone });
         },
       });
@@ -237,8 +243,14 @@ export class PeerLinks {
     return peer;
   }
 
-  #count(peer: number, by: number): void {
-    this.#inbound.set(peer, (this.#inbound.get(peer) ?? 0) + by);
+  /** The oldest stream makes room: if the new one were refused, streams that were cut off could keep a sound peer out. */
+  #admit(peer: number, fail: (error: unknown) => void): void {
+    const streams = this.#inbound.get(peer) ?? new Set<typeof fail>();
+    this.#inbound.set(peer, streams.add(fail));
+    if (streams.size <= INBOUND_MAX) return;
+    const [failOldest] = streams;
+    const text = `proposer ${String(peer)} has opened ${String(INBOUND_MAX)} newer streams here (the limit): use those`;
+    failOldest?.(new SynodError('ABORTED', text));
   }
 }
 

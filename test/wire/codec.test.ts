@@ -617,3 +617,17 @@ describe('damaged bytes are a message or a refusal, never a crash', () => {
     expect(refused).toBeGreaterThan(10);
   });
 });
+
+test('an entry from a peer does not keep its frame in memory (R14)', () => {
+  const entry = new Uint8Array(100);
+  const flags = { retry: false, relayed: false, progress: false };
+  const frame = peers.encodePeerMessages([
+    { kind: 'forward', id: 1, incarnation, log, entry, timeoutMs: 1, ...flags },
+    { kind: 'forwarded', id: 1, incarnation, answer: { ...chosen, entry } },
+  ]);
+  const kept = peers.decodePeerFrame(frame).messages.map((m) => {
+    const part = m.kind === 'forwarded' ? m.answer : m;
+    return 'entry' in part ? part.entry?.buffer.byteLength : undefined;
+  });
+  expect(kept).toEqual([100, 100]);
+});

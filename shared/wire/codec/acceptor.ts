@@ -23,6 +23,7 @@ import type {
 } from '../../paxos/messages.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { Batch } from '../../base/batch.ts';
+import { copyOf } from '../../base/bytes.ts';
 import type * as wire from '../gen/synod/v1/acceptor.ts';
 import { Accept as AcceptMessage, SessionRequest, SessionResponse } from '../gen/synod/v1/acceptor.ts';
 import type { AcceptResponse, PrepareResponse } from '../gen/synod/v1/acceptor_service.ts';
@@ -439,7 +440,7 @@ function readVoted(voted: Uint8Array | undefined, field: string): { readonly vot
   if (voted === undefined) return {};
   if (Batch.of([voted]).bytes.length > LIMITS.valueBytesMax + FRAME_BYTES)
     refuse(`${field} has ${String(voted.length)} bytes: the limit of a value is ${String(LIMITS.valueBytesMax)}`);
-  return { voted };
+  return { voted: copyOf(voted) };
 }
 
 function writeAccepted(m: Accepted): wire.Accepted {

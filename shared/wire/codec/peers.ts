@@ -1,6 +1,7 @@
 /** Between proposers: converts domain messages to and from frames of both streams of PeerService, and the unary Finish. */
 import { shortened } from '../../base/errors.ts';
 import { assertNever } from '../../base/assert.ts';
+import { copyOf } from '../../base/bytes.ts';
 import type { Outcome } from '../../base/errors.ts';
 import { LIMITS } from '../../base/limits.ts';
 import type { Answer, Chosen, Finish, Forward, Heartbeat, LedLog, PeerMessage, Refused } from '../../paxos/peers.ts';
@@ -183,7 +184,7 @@ function writeForward(m: Forward): wire.Forward {
   };
 }
 
-/** Longer names of callers are cut, because the receiver keeps them. */
+/** Longer names of callers are cut, because the receiver keeps them. A mere `slice` would keep the whole name. */
 const CALLER_LENGTH_MAX = 1_024;
 
 function readForward(m: wire.Forward): Forward {
@@ -192,18 +193,18 @@ function readForward(m: wire.Forward): Forward {
     refuse(
       `forward.entry has ${String(m.entry.length)} bytes: the limit of a value is ${String(LIMITS.valueBytesMax)}`,
     );
-  const { entry, retry, relayed, timeoutMs, progress, fast } = m;
+  const { retry, relayed, timeoutMs, progress, fast } = m;
   const incarnation = hexOf(m.incarnation, INCARNATION_BYTES, 'forward.incarnation');
   return {
     kind: 'forward',
     id: whole(m.id, 'forward.id'),
     incarnation,
     log: logName(m.log),
-    entry,
+    entry: copyOf(m.entry),
     retry,
     relayed,
     fast,
-    caller: m.caller === '' ? undefined : m.caller.slice(0, CALLER_LENGTH_MAX),
+    caller: m.caller === '' ? undefined : shortened(m.caller, CALLER_LENGTH_MAX),
     timeoutMs,
     progress,
   };
@@ -258,7 +259,7 @@ function readChosen(m: wire.Chosen): Chosen {
     kind: 'chosen',
     slot: whole(m.slot, 'chosen.slot'),
     ballot: m.ballot === undefined ? undefined : readBallot(m.ballot, 'chosen.ballot'),
-    entry: m.entry,
+    entry: m.entry === undefined ? undefined : copyOf(m.entry),
     leader: m.leader === undefined ? undefined : member(m.leader, 'chosen.leader'),
   };
 }
