@@ -53,6 +53,9 @@ export type Heard =
   | { readonly kind: 'higher'; readonly ballot: Ballot }
   | { readonly kind: 'counted' };
 
+/** Returns the votes of a page as they are to be kept; undefined if there is no room for them. */
+type Keep = (votes: Promised['votes']) => Promised['votes'] | undefined;
+
 export class Phase1 {
   readonly ballot: Ballot;
   readonly #quorum: QuorumSystem;
@@ -88,7 +91,7 @@ export class Phase1 {
   }
 
   /** Handles a page from the acceptor at this position in the configuration. */
-  onPromised(acceptor: number, page: Promised): Heard {
+  onPromised(acceptor: number, page: Promised, keep: Keep = (votes) => votes): Heard {
     // No acceptor votes so far above its watermark. A leader would make a no-op for every slot up to there, all at once.
     if (page.highest >= Math.max(page.watermark, page.floor) + LIMITS.slotsAheadMax) return { kind: 'ignored' };
     const known = this.#reports.get(acceptor);
@@ -98,10 +101,10 @@ export class Phase1 {
     const report = known ?? { from: page.from, next: page.from, complete: false, votes: [] };
     // R14: no acceptor has more votes above its watermark, and nobody asks for so many below it.
     if (report.votes.length + page.votes.length > LIMITS.slotsAheadMax) return { kind: 'ignored' };
-    for (const { first, ballot, batch } of page.votes) {
-      if (compareBallots(ballot, this.ballot) > 0) return { kind: 'higher', ballot };
-      report.votes.push({ first, vote: { ballot, batch } });
-    }
+    for (const { ballot } of page.votes) if (compareBallots(ballot, this.ballot) > 0) return { kind: 'higher', ballot };
+    const votes = keep(page.votes);
+    if (votes === undefined) return { kind: 'ignored' };
+    for (const { first, ballot, batch } of votes) report.votes.push({ first, vote: { ballot, batch } });
     this.#reports.set(acceptor, report);
     this.highest = Math.max(this.highest, page.highest);
     this.floor = Math.max(this.floor, page.floor);
@@ -114,6 +117,12 @@ export class Phase1 {
     report.complete = true;
     this.#complete |= 1 << acceptor;
     return { kind: 'counted' };
+  }
+
+  /** Drops the report of this acceptor. Its promise counts again only when it has reported all slots anew (R10). */
+  forget(acceptor: number): void {
+    this.#reports.delete(acceptor);
+    this.#complete &= ~(1 << acceptor);
   }
 
   /** Ends the question where this acceptor's report has got to, once that has so many bytes. Returns the end. */

@@ -90,7 +90,7 @@ export class Campaign {
   onPromised(acceptor: number, page: Promised): boolean {
     if (this.#phase1 === undefined) return false;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - this.sentAt });
-    const heard = this.#phase1.onPromised(acceptor, page);
+    const heard = this.#ctx.promiseRoom.offer(this.#phase1, acceptor, page, this.#ctx.now);
     if (heard.kind === 'more' || heard.kind === 'counted') this.#patience.onProgress();
     if (heard.kind === 'more') {
       const from = { from: heard.from, fromWatermark: false };
@@ -116,6 +116,7 @@ export class Campaign {
   }
 
   #fail(outcome: 'rejected' | 'timeout', reason: Rejected['reason'] | undefined): void {
+    if (this.#phase1 !== undefined) this.#ctx.promiseRoom.release(this.#phase1);
     const isFull = !isReachable(this.#ctx.quorum, 1, this.#full);
     this.#result = { kind: 'failed', outcome, reason, isFull };
   }

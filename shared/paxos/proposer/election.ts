@@ -19,10 +19,14 @@ interface Peer {
   ledDigest: number;
   /** When it was last asked for all that it leads. It is not asked again before the answer can have come. */
   askedAt: number;
+  /** How often it was told all that this proposer leads, and since when. */
+  ledAnswers: { readonly since: number; count: number };
 }
 
 /** How many logs one message lists at most. */
 const LED_PAGE = 1_000;
+/** How often in one timeout a peer gets the whole list. A sound one asks once, and again if it restarts (R14). */
+const LED_ANSWERS_MAX = 4;
 
 export class Election {
   readonly #ctx: Context;
@@ -51,6 +55,7 @@ export class Election {
       led: new Map(),
       ledDigest: 0,
       askedAt: -Infinity,
+      ledAnswers: { since: -Infinity, count: 0 },
     });
   }
 
@@ -136,6 +141,11 @@ export class Election {
 
   /** Answers a peer that asks for all logs that this proposer leads. */
   onLedQuestion(from: number): void {
+    const peer = this.#peers.get(from);
+    if (peer === undefined) return;
+    const { now, options } = this.#ctx;
+    if (now - peer.ledAnswers.since >= options.timeoutMs) peer.ledAnswers = { since: now, count: 0 };
+    if (++peer.ledAnswers.count > LED_ANSWERS_MAX) return;
     this.#state(
       from,
       true,

@@ -10,7 +10,11 @@ export interface Outgoing {
   readonly wasSent: boolean;
   readonly peer: number;
   readonly at: number;
+  progressCount: number;
 }
+
+/** How many reports of progress are passed on for one sending. They wait in memory for a client that does not read (R14). */
+const PROGRESS_MAX = 256;
 
 /**
  * A peer keeps a proposal for so many timeouts at most. It is taken back after two, and the peer is not told: it would keep its copy until
@@ -46,7 +50,7 @@ export class Forwarding {
       timeoutMs: Math.max(1, Math.ceil(Math.min(proposal.deadline - ctx.now, KEPT_TIMEOUTS * ctx.options.timeoutMs))),
       progress: proposal.progress,
     };
-    this.#outgoing.add(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now });
+    this.#outgoing.add(id, { proposal, wasSent: proposal.sent, peer: to, at: ctx.now, progressCount: 0 });
     // R15: until the peer answers, it may have proposed it.
     proposal.sent = true;
     proposal.rounds++;
@@ -58,7 +62,8 @@ export class Forwarding {
   onProgress(from: number, { id, incarnation, progress }: ForwardedProgress): void {
     if (incarnation !== this.#ctx.self.incarnation) return;
     const outgoing = this.#outgoing.get(id);
-    if (outgoing?.peer === from) tell(this.#ctx, outgoing.proposal, progress);
+    if (outgoing?.peer === from && ++outgoing.progressCount <= PROGRESS_MAX)
+      tell(this.#ctx, outgoing.proposal, progress);
   }
 
   /** The sending that a peer answers; undefined when the answer has come too late. */

@@ -81,7 +81,13 @@ export class LeaderFinishing {
   /** The leader sent the slots from `start` on, and of those below, the ones in `finished`. What is to be sent now is added there. */
   onPromised(acceptor: number, page: Promised, start: number, finished: Finished): FinishStep {
     if (this.#flights !== undefined) return WAITS;
-    const heard = this.#phase1.onPromised(acceptor, page);
+    const step = this.#read(acceptor, page, start, finished);
+    if (step.kind !== 'waits') this.#ctx.promiseRoom.release(this.#phase1);
+    return step;
+  }
+
+  #read(acceptor: number, page: Promised, start: number, finished: Finished): FinishStep {
+    const heard = this.#ctx.promiseRoom.offer(this.#phase1, acceptor, page, this.#ctx.now);
     if (heard.kind === 'more') return heard.from > this.from ? { kind: 'too-long', to: heard.from } : WAITS;
     if (heard.kind !== 'counted' || !this.#phase1.reached) return WAITS;
     const from = Math.max(this.from, this.#phase1.floor);

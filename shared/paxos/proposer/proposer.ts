@@ -316,9 +316,12 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       this.#routing.review(leader);
     });
     this.#decrees.onTick();
+    this.#ctx.openSlotBytes.clear();
     this.#fast.onTick();
     this.#finishing.onTick();
     this.#probe.onTick();
+    // No phase 1 waits longer for a page (`Patience`).
+    this.#ctx.promiseRoom.expire(this.#ctx.now, 2 * this.#ctx.options.timeoutMs);
   }
 
   /**

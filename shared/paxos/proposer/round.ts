@@ -117,7 +117,7 @@ export class Round implements Attempt {
     if (phase.kind !== 'preparing') return;
     note(this.#ctx, { kind: 'promise-rtt', acceptor, ms: this.#ctx.now - phase.patience.sentAt });
     const wasReached = phase.phase1.reached;
-    const heard = phase.phase1.onPromised(acceptor, page);
+    const heard = this.#ctx.promiseRoom.offer(phase.phase1, acceptor, page, this.#ctx.now);
     if (heard.kind === 'more' || heard.kind === 'counted') phase.patience.onProgress();
     if (heard.kind === 'more') {
       this.#to = phase.phase1.shorten(acceptor, BYTES_MAX);
@@ -173,6 +173,7 @@ export class Round implements Attempt {
       if (batch === undefined) break;
       batches.push(batch);
     }
+    ctx.promiseRoom.release(phase1);
     const flights = newFlights(ctx, ballot, this.#from, batches);
     if (flights.length === 0)
       return this.#end({
@@ -310,6 +311,7 @@ export class Round implements Attempt {
       ballot: phase.ballot,
       ms: ctx.now - phase.since,
     });
+    if (phase.kind === 'preparing') ctx.promiseRoom.release(phase.phase1);
     // This ballot is never used again. The next one is above every ballot that was heard of.
     this.#phase = { kind: 'waiting', until: ctx.now + backoffMs(ctx, this.#tries) };
   }

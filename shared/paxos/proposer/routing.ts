@@ -2,6 +2,7 @@
  * Where the proposals of a log go next: to the proposer that leads the log, or into a campaign of this one. It decides by what
  * heartbeats, acceptors and other proposers say about the leader (`Election`, `Candidacy`).
  */
+import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Forwarded, LedLog, TakeOver } from '../peers.ts';
 import type { Election } from './election.ts';
@@ -17,14 +18,23 @@ export const SHUTTING_DOWN = 'this proposer is shutting down';
 export const TAKE_OVERS_MAX = 256;
 /** For so many timeouts a proposer tries to take a log over. */
 const EAGER_TIMEOUTS = 4;
+/** No cluster has more logs (R14). One that finds no place to wait gets its leader with its next proposal. */
+const ORPHANS_MAX = LIMITS.logsMax + LIMITS.ownLogsMax;
+
+/** A log whose leader is gone, or has handed it over. */
+interface Orphan {
+  readonly peer: number;
+  readonly ballot: Ballot | undefined;
+  readonly isHandedOver: boolean;
+}
 
 export class Routing {
   readonly #ctx: Context;
   readonly #election: Election;
   readonly #leaders: Leaders;
   readonly forwarding: Forwarding;
-  /** Logs of peers that are gone, which wait for their turn to be taken over, or for a proposal. */
-  readonly #orphans = new Map<string, { readonly peer: number; readonly ballot: Ballot }>();
+  /** Logs that wait for their turn to be taken over, or for a proposal. */
+  readonly #orphans = new Map<string, Orphan>();
   /** Logs that are being taken over, and when each makes room for the next at the latest. */
   readonly #takeOvers = new Map<string, number>();
   /** Logs of peers that are gone, by the peer that is to take them over. It may be gone too, and be found out a moment later. */
@@ -154,10 +164,9 @@ export class Routing {
 
   /** A peer hands over a log that it led. */
   onTakeOver(from: number, { log }: TakeOver): void {
-    const leader = this.#leaders.of(log);
     const ballot = this.#election.ballotOf(from, log);
-    if (ballot !== undefined) leader.learn(ballot);
-    if (!this.#ctx.isDraining) this.takeOver(leader, `handed over by proposer ${String(from)}`);
+    if (ballot !== undefined) this.#leaders.find(log)?.learn(ballot);
+    if (!this.#ctx.isDraining) this.#succeedInTurn(log, { peer: from, ballot, isHandedOver: true });
   }
 
   /** A peer is gone: the first in line takes over what it led, and what it was given comes back. */
@@ -171,8 +180,7 @@ export class Routing {
       const leader = this.#leaders.find(log);
       leader?.candidacy.unfollow(peer);
       leader?.learn(ballot);
-      if (isNext && this.#takeOvers.size < TAKE_OVERS_MAX) this.#succeed(log, peer, ballot);
-      else if (isNext) this.#orphans.set(log, { peer, ballot });
+      if (isNext) this.#succeedInTurn(log, { peer, ballot, isHandedOver: false });
     }
     for (const proposal of this.forwarding.takeBack((outgoing) => outgoing.peer === peer)) {
       const { candidacy } = this.#leaders.of(proposal.log);
@@ -184,6 +192,7 @@ export class Routing {
 
   #leaveTo(peer: number, led: LedLog): void {
     const logs = this.#leftTo.get(peer)?.logs ?? new Map<string, LedLog>();
+    if (logs.size >= ORPHANS_MAX) return;
     const { now, options } = this.#ctx;
     this.#leftTo.set(peer, { until: now + 2 * options.silenceMsMax, logs: logs.set(led.log, led) });
   }
@@ -192,11 +201,17 @@ export class Routing {
     return this.#election.ledBy(log) !== undefined || this.#leaders.find(log)?.isLeading === true;
   }
 
-  #succeed(log: string, peer: number, ballot: Ballot): void {
+  #succeedInTurn(log: string, orphan: Orphan): void {
+    if (this.#takeOvers.size < TAKE_OVERS_MAX) this.#succeed(log, orphan);
+    else if (this.#orphans.size < ORPHANS_MAX) this.#orphans.set(log, orphan);
+  }
+
+  #succeed(log: string, { peer, ballot, isHandedOver }: Orphan): void {
     const leader = this.#leaders.of(log);
-    leader.learn(ballot);
+    if (ballot !== undefined) leader.learn(ballot);
     this.#takeOvers.set(log, this.#ctx.now + EAGER_TIMEOUTS * this.#ctx.options.timeoutMs);
-    this.takeOver(leader, `proposer ${String(peer)} is silent`, true);
+    if (isHandedOver) this.takeOver(leader, `handed over by proposer ${String(peer)}`);
+    else this.takeOver(leader, `proposer ${String(peer)} is silent`, true);
   }
 
   /** Takes over a log that waits for that, unless it has found a leader meanwhile. */
@@ -204,7 +219,7 @@ export class Routing {
     const orphan = this.#orphans.get(log);
     if (orphan === undefined) return;
     this.#orphans.delete(log);
-    if (!this.#isLed(log) && !this.#ctx.isDraining) this.#succeed(log, orphan.peer, orphan.ballot);
+    if (!this.#isLed(log) && !this.#ctx.isDraining) this.#succeed(log, orphan);
   }
 
   /** A take-over has ended when the session table is there, or when it was given up. Others begin in its place. */

@@ -7,6 +7,7 @@ import type { Note } from '../notes.ts';
 import type { Answer, Path, PeerMessage, Progress, Refused } from '../peers.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 import { CallerShares } from './caller-shares.ts';
+import { PromiseRoom } from './promise-room.ts';
 import { Rounds, type HeardRounds } from './rounds.ts';
 import type { NoteEffect } from '../step.ts';
 
@@ -42,6 +43,8 @@ export interface ProposerOptions {
   readonly tableBytesMax: number;
   /** Once its leaders together keep more than this of the values that they finished, the next values replace these. */
   readonly finishedBytesMax: number;
+  /** Memory for the promises of one acceptor, over all logs. A promise that is larger by itself never counts. */
+  readonly promisedBytesMax: number;
   /** Random, growing wait between tries of a round. Milliseconds. */
   readonly backoffMsMin: number;
   readonly backoffMsMax: number;
@@ -66,6 +69,7 @@ export const PROPOSER_DEFAULTS: ProposerOptions = {
   inFlightMax: 10_000,
   inFlightBytesMax: 256 * 1024 * 1024,
   tableBytesMax: 256 * 1024 * 1024,
+  promisedBytesMax: 512 * 1024 * 1024,
   finishedBytesMax: 16 * 1024 * 1024,
   backoffMsMin: 10,
   backoffMsMax: 1_000,
@@ -256,6 +260,9 @@ export interface Context {
   readonly stopped: Map<string, string>;
   /** The values that leaders keep of what they finished, and their memory. */
   readonly finished: { readonly values: Set<{ clear(): void }>; bytes: number };
+  readonly promiseRoom: PromiseRoom;
+  /** By acceptor, the memory of its votes in the undecided slots of all openers. Counted anew at each tick. */
+  readonly openSlotBytes: Map<number, number>;
   /** The effects of the present step. */
   readonly out: ProposerEffect[];
 }
@@ -282,6 +289,8 @@ export function createContext(
     watched: 0,
     stopped: new Map(),
     finished: { values: new Set(), bytes: 0 },
+    promiseRoom: new PromiseRoom(options.promisedBytesMax ?? PROPOSER_DEFAULTS.promisedBytesMax),
+    openSlotBytes: new Map(),
     out: [],
   };
 }

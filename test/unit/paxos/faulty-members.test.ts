@@ -3,14 +3,18 @@
 import { describe, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
+import { Opener } from '../../../shared/paxos/fast/opener.ts';
 import { FastVotes } from '../../../shared/paxos/fast/votes.ts';
 import { Learner, type LearnerEffect, type LearnerEvent } from '../../../shared/paxos/learner.ts';
-import type { Votes } from '../../../shared/paxos/messages.ts';
+import type { Prepare, Promised, Votes } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
 import { Finished } from '../../../shared/paxos/proposer/leader-finishing.ts';
+import { Leaders } from '../../../shared/paxos/proposer/leaders.ts';
+import { Routing, TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
 import { createContext, type Context } from '../../../shared/paxos/proposer/types.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import { ProposerRig } from './hearts.ts';
 import { accept, AcceptorRig, batch, classic, LOG, owner, prepare, promised, vote, votes } from './support.ts';
 
 const MIB = 2 ** 20;
@@ -157,5 +161,158 @@ describe('state that does not grow with the number of messages', () => {
     for (const slot of slots) finished.add(ctx, slot, batch('x'));
     expect(finished.slots.size).toBeLessThanOrEqual(1_000);
     expect(slots.filter((slot) => finished.slots.rangeAt(slot) === undefined)).toEqual([]);
+  });
+});
+
+describe('what a peer repeats to a proposer', () => {
+  test('logs that it hands over are taken a few at a time, and one with a proposal at once', () => {
+    const rig = new ProposerRig(owner(1), [2]);
+    for (let i = 0; i < TAKE_OVERS_MAX + 2; i++) rig.peer(2, { kind: 'take-over', log: String(i) });
+    expect([...rig.machine.logs()]).toHaveLength(TAKE_OVERS_MAX);
+    rig.propose('x', { log: String(TAKE_OVERS_MAX) });
+    expect(rig.take('prepare')).toHaveLength(TAKE_OVERS_MAX + 1);
+    rig.now += 4_000;
+    rig.tick(50);
+    expect([...rig.machine.logs()]).toContain(String(TAKE_OVERS_MAX + 1));
+  });
+
+  test('no more logs wait to be taken over than a cluster has', () => {
+    const ctx = context();
+    const election = new Election(ctx, [1, 2]);
+    const leaders = new Leaders(ctx, election);
+    const routing = new Routing(ctx, election, leaders);
+    const most = TAKE_OVERS_MAX + LIMITS.logsMax + LIMITS.ownLogsMax;
+    for (let i = 0; i < most + 10; i++) routing.onTakeOver(2, { kind: 'take-over', log: String(i) });
+    let begun = 0;
+    while (ctx.out.splice(0).length > 0) {
+      begun += [...leaders.all()].length;
+      leaders.clear();
+      ctx.out.length = 0;
+      routing.onTick();
+    }
+    expect(begun).toBe(most);
+  });
+
+  test('its questions for the led logs get a few answers in each timeout', () => {
+    const rig = new ProposerRig(owner(1), [2]);
+    const answers = (): number => Array.from({ length: 50 }, () => rig.peer(2, { kind: 'led?' })).flat().length;
+    expect(answers()).toBe(4);
+    rig.tick(1_000);
+    expect(answers()).toBe(4);
+  });
+
+  test('the progress that it reports of one proposal has an end', () => {
+    const rig = new ProposerRig(owner(1), [2]);
+    rig.hear(2);
+    rig.peer(2, { kind: 'led-change', full: true, added: [{ log: LOG, ballot: classic(1, 2) }], removed: [] });
+    rig.propose('x', { progress: true });
+    const [id = 0] = rig.out.flatMap((e) =>
+      e.kind === 'to-peer' && e.message.kind === 'forward' ? [e.message.id] : [],
+    );
+    const { incarnation } = owner(1);
+    const message = { kind: 'progress', id, incarnation, progress: { kind: 'forwarded', to: 3 } } as const;
+    expect(Array.from({ length: 300 }, () => rig.peer(2, message)).flat().length).toBe(256);
+  });
+});
+
+describe('what a proposer keeps of the votes of one acceptor', () => {
+  const value = Batch.of([new Uint8Array(100_000)]);
+  const PAGES = 10;
+
+  /** A proposer with room for `PAGES` pages of each acceptor. */
+  function proposing(logs: readonly string[], decree = false): ProposerRig {
+    const rig = new ProposerRig(owner(1), [], { promisedBytesMax: MIB });
+    for (const log of logs)
+      rig.propose('x', { log, timeoutMs: 60_000, ...(decree ? { decree, protocol: 'basic' } : {}) });
+    return rig;
+  }
+
+  function pageOf({ log, ballot, from }: Prepare, pages: number): Promised {
+    const until = from + 1 < pages ? from + 1 : undefined;
+    const found = [{ first: from, ballot: classic(0, 2), batch: value }];
+    return promised(ballot, { log, from, until, highest: pages - 1, votes: found });
+  }
+
+  /** These acceptors answer until nothing more is asked, in opposite orders. Returns how many pages they sent. */
+  function answer(rig: ProposerRig, acceptors: readonly number[], pages: number): number {
+    let sent = 0;
+    while (rig.out.length > 0) {
+      const out = rig.out.splice(0);
+      for (const a of [0, 1, 2])
+        for (const e of out.reverse()) {
+          if (e.kind !== 'to-acceptor' || e.message.kind !== 'prepare' || (e.to ?? a) !== a) continue;
+          const { log, ballot, ask } = e.message;
+          if (ask) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+          if (ask || !acceptors.includes(a)) continue;
+          rig.from(a, pageOf(e.message, pages));
+          sent++;
+        }
+    }
+    return sent;
+  }
+
+  test('its promises have one limit over all logs, and the other acceptors still elect', () => {
+    const rig = proposing(['a', 'b', 'c']);
+    expect(answer(rig, [0], 100)).toBeLessThan(3 * PAGES);
+    rig.tick(200);
+    answer(rig, [1, 2], 3);
+    expect(rig.machine.ledCount).toBe(3);
+  });
+
+  test('campaigns that each need all of the room are elected one after the other', () => {
+    const rig = proposing(['a', 'b', 'c', 'd']);
+    const led = Array.from({ length: 4 }, () => {
+      answer(rig, [0, 1], PAGES);
+      rig.tick(200);
+      return rig.machine.ledCount;
+    });
+    expect(led).toEqual([1, 2, 3, 4]);
+  });
+
+  test('the room of a campaign that was dropped comes back', () => {
+    const rig = proposing(['a']);
+    answer(rig, [0], PAGES);
+    rig.step({ kind: 'log-ended', log: 'a' });
+    rig.tick(2_000);
+    rig.propose('x');
+    answer(rig, [0, 1], PAGES);
+    expect(rig.machine.ledCount).toBe(1);
+  });
+
+  test('decrees share the limit, and give their room back at once', () => {
+    const logs = Array.from({ length: PAGES + 2 }, (_, i) => String(i));
+    const rig = proposing(logs, true);
+    const asked = rig.take('prepare');
+    for (const a of [0, 1]) for (const each of asked) rig.from(a, pageOf(each, 1));
+    expect(rig.take('accept').length).toBe(PAGES);
+    for (const each of asked) rig.from(0, pageOf(each, 1));
+    expect(rig.take('accept').length).toBe(2);
+  });
+
+  test('a promise that had to make room counts no more, and is read again from its beginning (R10)', () => {
+    const phase1 = new Phase1(classic(2), majority(3), 0, true);
+    phase1.onPromised(0, promised(classic(2), { highest: 0, votes: [vote(0, classic(1), 'x')] }));
+    phase1.forget(0);
+    phase1.onPromised(1, promised(classic(2)));
+    phase1.onPromised(0, promised(classic(2), { from: 1 }));
+    expect([phase1.reached, phase1.nextFrom(0)]).toEqual([false, 0]);
+  });
+
+  test('its fast votes in undecided slots have a limit', () => {
+    const isRecovered = (slot: number): boolean => {
+      const ctx = context();
+      const opener = new Opener(ctx, LOG, classic(1));
+      const { ballot } = opener;
+      for (const a of [0, 1]) opener.onPromised(a, promised(ballot));
+      const large = { kind: 'accepted', log: LOG, ballot, count: 1, voted: new Uint8Array(MIB) } as const;
+      for (let first = 0; first <= slot; first++) {
+        opener.onAccepted(0, { ...large, first, identity: 'a' });
+        ctx.openSlotBytes.clear();
+        opener.onTick();
+      }
+      opener.onAccepted(1, { ...large, first: slot, identity: 'b' });
+      return ctx.out.some((e) => e.kind === 'note' && e.note.kind === 'recovering');
+    };
+    expect([60, 70].map(isRecovered)).toEqual([true, false]);
   });
 });
