@@ -102,6 +102,11 @@ export class Session {
     for (let at = this.#from; at < this.#numbers.length; at++) visit(this.#numbers[at] ?? 0, this.#slots[at] ?? FREE);
   }
 
+  /** How many numbers the window holds. */
+  get size(): number {
+    return this.#numbers.length - this.#from;
+  }
+
   /** Approximate memory of this session in bytes. */
   get bytes(): number {
     return 400 + 24 * this.#numbers.length;
@@ -169,6 +174,10 @@ export class Session {
       sequence += from.varint();
       session.record(sequence, used - from.varint(), NO_SUM);
     }
+    // Arrays that grew have spare room, which `bytes` does not count.
+    session.#numbers = session.#numbers.slice();
+    session.#slots = session.#slots.slice();
+    session.#sums = session.#sums.slice();
     return session;
   }
 

@@ -253,8 +253,13 @@ export class Sessions {
     const count = from.varint();
     if (count > limits.sessionsMax)
       throw from.fault(`has ${String(count)} sessions; the limit is ${String(limits.sessionsMax)}`);
+    let numbers = 0;
     while (rows.length < count) {
-      rows.push(Session.read(from, limits.window));
+      const row = Session.read(from, limits.window);
+      numbers += row.size;
+      if (numbers > next)
+        throw from.fault(`has ${String(numbers)} numbers that took effect in only ${String(next)} slots`);
+      rows.push(row);
       yield* pause();
     }
     if (version === VERSION_WITH_SUMS)

@@ -401,3 +401,11 @@ describe('over any log', () => {
     );
   });
 });
+
+test('a table in which more numbers took effect than it has slots is refused (R14)', () => {
+  // Three slots, and one session that was last used in slot 2.
+  const tableWith = (count: number): Uint8Array =>
+    Uint8Array.of(1, 3, 0, 1, ...new Uint8Array(16), 2, 2, 0, count, ...new Uint8Array(2 * count).fill(1));
+  expect(Sessions.import(tableWith(2)).size).toBe(1);
+  expect(() => Sessions.import(tableWith(4))).toThrow('4 numbers that took effect in only 3 slots');
+});
