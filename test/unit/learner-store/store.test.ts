@@ -4,6 +4,7 @@ import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globa
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { Prng } from '../../support/prng.ts';
+import { ByteWriter } from '../../../shared/machine/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { Session } from '../../../shared/machine/session.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
@@ -491,7 +492,11 @@ describe.each(HOMES)('a learner store in $name', ({ make }) => {
   });
 
   test('starts although what it remembers of one acceptor cannot be read', async () => {
-    store.known.remember(2, { start: 3, draw: 7, position: Number.MAX_SAFE_INTEGER });
+    // The row as an earlier version could write it: its third number is 2^53.
+    const row = Uint8Array.of(3, 7, ...new Uint8Array(7).fill(0x80), 0x10);
+    const writing = jest.spyOn(ByteWriter.prototype, 'done').mockReturnValue(row);
+    store.known.remember(2, { start: 3, draw: 7, position: 0 });
+    writing.mockRestore();
     store.known.remember(5, { start: 1, draw: 9, position: 4 });
     await store.save();
     await store.close();
