@@ -282,6 +282,7 @@ export class Opener {
   }
 
   #close(why: string): void {
+    if (this.#state.kind === 'preparing') this.#ctx.promiseRoom.release(this.#state.phase1);
     note(this.#ctx, { kind: 'closed', log: this.log, ballot: this.ballot, why });
     this.#state = { kind: 'closed' };
     this.#slots.clear();

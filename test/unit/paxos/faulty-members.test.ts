@@ -10,6 +10,7 @@ import type { Prepare, Promised, Votes } from '../../../shared/paxos/messages.ts
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
 import { Finished } from '../../../shared/paxos/proposer/leader-finishing.ts';
+import { PromiseRoom } from '../../../shared/paxos/proposer/promise-room.ts';
 import { Leaders } from '../../../shared/paxos/proposer/leaders.ts';
 import { Routing, TAKE_OVERS_MAX } from '../../../shared/paxos/proposer/routing.ts';
 import { createContext, type Context } from '../../../shared/paxos/proposer/types.ts';
@@ -277,6 +278,18 @@ describe('what a proposer keeps of the votes of one acceptor', () => {
     rig.propose('x');
     answer(rig, [0, 1], PAGES);
     expect(rig.machine.ledCount).toBe(1);
+  });
+
+  test('an opener that finds votes leaves its room to the campaign that must finish them', () => {
+    const ctx = { ...context(), promiseRoom: new PromiseRoom(150_000) };
+    const found = { highest: 0, votes: [{ first: 0, ballot: classic(0, 2), batch: value }] };
+    const opener = new Opener(ctx, LOG, classic(1));
+    const next = new Phase1(classic(2), majority(3), 0, true);
+    const heard = [0, 1].map((a) => {
+      opener.onPromised(a, promised(opener.ballot, found));
+      return ctx.promiseRoom.offer(next, 0, promised(classic(2), found), ctx.now).kind;
+    });
+    expect(heard).toEqual(['ignored', 'counted']);
   });
 
   test('decrees share the limit, and give their room back at once', () => {
