@@ -6,7 +6,7 @@ import type { Refusal } from '../../grpc-server/limits.ts';
 import type { Caller } from '../../wire/codec/header.ts';
 import type { Holding } from './places.ts';
 
-/** One member gets half of each. That half must do for a whole cluster at one address: docs/security.md has the sums. */
+/** One member gets half of each. Members at one address may have to share that half: docs/security.md has the sums. */
 const MEMBER_LIMITS = { calls: 16_384, streams: 4_096, 'requests.size': 256 * 1024 * 1024 };
 export type MemberLimits = Readonly<typeof MEMBER_LIMITS>;
 
