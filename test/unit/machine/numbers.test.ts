@@ -27,7 +27,7 @@ test.each([
 ])('a session that %s is not read, because it could not be written again', (_, numbers) => {
   const to = new ByteWriter().raw(new Uint8Array(16));
   for (const n of numbers) to.varint(n);
-  expect(() => Session.read(new ByteReader(to.done(), 'it'))).toThrow('it holds a session');
+  expect(() => Session.read(new ByteReader(to.done(), 'it'), 1_024)).toThrow('it holds a session');
 });
 
 const grant = (TTL: bigint) => ({ request: { $case: 'leaseGrant', value: { ID: 1n, TTL } } }) as const;
