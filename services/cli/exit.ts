@@ -1,6 +1,7 @@
 /** What a command ends with: its exit code, and one line on standard error when it failed (R15). */
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ClientError } from '../../shared/client/index.ts';
+import { DemoError } from '../../shared/view/demo/stage.ts';
 import { showLine } from '../../shared/view/text.ts';
 import { UsageError } from '../../shared/view/usage.ts';
 
@@ -51,6 +52,7 @@ export function worseCode(a: number, b: number): number {
 export function exitCodeOf(error: unknown): number {
   if (error instanceof PartialError) return error.exitCode;
   if (error instanceof UsageError) return EXIT.usage;
+  if (error instanceof DemoError) return EXIT.refused;
   if (error instanceof ClientError && error.unreachable && error.outcome === 'none') return EXIT.unreachable;
   return error instanceof SynodError && error.outcome === 'none' ? EXIT.refused : EXIT.unknown;
 }
