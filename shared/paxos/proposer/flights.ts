@@ -28,9 +28,13 @@ export const BYTES_A_MS = 4_096;
  * only keeps the acceptors busier.
  */
 export function transferMs(flights: readonly Flight[]): number {
+  return Math.floor(bytesOf(flights) / BYTES_A_MS);
+}
+
+function bytesOf(flights: readonly Flight[]): number {
   let bytes = 0;
   for (const { batch } of flights) bytes += batch.bytes.length;
-  return Math.floor(bytes / BYTES_A_MS);
+  return bytes;
 }
 
 /** Counts a vote for every batch that it covers. They are in the order of their slots. */
@@ -96,6 +100,9 @@ export interface LeaderFlight extends Flight {
   readonly proposals: readonly Proposal[] | undefined;
 }
 
+/** Of one log, however long the pipeline is. The next leader gets these votes in promises, which have a limit (R14). */
+const OPEN_BYTES_MAX = 128 * 1024 * 1024;
+
 /** What a leader has in flight: every slot from the first that is not known to be chosen up to the next free one. */
 export class LeaderFlights {
   readonly #ctx: Context;
@@ -134,6 +141,7 @@ export class LeaderFlights {
   /** Whether the pipeline takes one more batch. */
   get hasRoom(): boolean {
     const { pipeline, batchValuesMax } = this.#ctx.options;
+    if (this.#all.length * LIMITS.valueBytesMax >= OPEN_BYTES_MAX && bytesOf(this.#all) >= OPEN_BYTES_MAX) return false;
     return this.#all.length < pipeline && this.#next + batchValuesMax <= this.#watermark + LIMITS.slotsAheadMax;
   }
 

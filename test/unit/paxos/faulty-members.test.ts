@@ -9,6 +9,7 @@ import { Learner, type LearnerEffect, type LearnerEvent } from '../../../shared/
 import type { Prepare, Promised, Votes } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { Election } from '../../../shared/paxos/proposer/election.ts';
+import { LeaderFlights } from '../../../shared/paxos/proposer/flights.ts';
 import { Finished } from '../../../shared/paxos/proposer/leader-finishing.ts';
 import { PromiseRoom } from '../../../shared/paxos/proposer/promise-room.ts';
 import { Leaders } from '../../../shared/paxos/proposer/leaders.ts';
@@ -328,4 +329,15 @@ describe('what a proposer keeps of the votes of one acceptor', () => {
     };
     expect([60, 70].map(isRecovered)).toEqual([true, false]);
   });
+});
+
+test.each([
+  [MIB, 128],
+  [1_000, 1_000],
+])('with batches of %d bytes, a leader keeps %d open, so that their votes fit into a promise', (bytes, count) => {
+  const ctx = context();
+  const flights = new LeaderFlights({ ...ctx, options: { ...ctx.options, pipeline: 1_000 } }, classic(1), 0);
+  const values = Batch.of([new Uint8Array(bytes)]);
+  while (flights.hasRoom) flights.add(values, undefined);
+  expect(flights.all.length).toBe(count);
 });
