@@ -48,6 +48,9 @@ class Framing {
 
   /** Whether a message ends in this piece. */
   endsMessage(piece: Buffer): boolean {
+    // Most pieces are one whole message.
+    const length = piece.length - PREFIX_BYTES;
+    if (this.#prefixRead === 0 && length >= 0 && piece.readUInt32BE(1) === length) return true;
     let hasEnded = false;
     for (let at = 0; at < piece.length;) {
       if (this.#prefixRead < PREFIX_BYTES) {
