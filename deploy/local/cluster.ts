@@ -33,7 +33,7 @@ import {
   memberOf,
 } from './layout.ts';
 import type { Member, PortClaim, Role, Shape } from './layout.ts';
-import { decidersOf, refusals, suffices, waitAnswers, waitReady } from './ready.ts';
+import { decidersOf, goesOn, refusals, suffices, waitAnswers, waitReady } from './ready.ts';
 import type { Deciders } from './ready.ts';
 import { RoleProcess } from './role-process.ts';
 import type { RoleCommand } from './role-process.ts';
@@ -212,7 +212,8 @@ class LocalCluster implements Cluster {
     this.#isStarted = true;
     noteRun(this.#options.data);
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
-    for (const each of this.#processes) if (each.refusal !== undefined) this.#say(goesOn(each, this.#processes));
+    for (const each of this.#processes)
+      if (each.refusal !== undefined) this.#say(goesOn(each, this.#deciders, this.#processes));
     if (this.#options.watches === true) void this.#watch();
   }
 
@@ -325,7 +326,7 @@ class LocalCluster implements Cluster {
   #onRefused(who: RoleProcess): void {
     const processes = this.#processes;
     if (!suffices(this.#deciders, processes)) this.#reportRefusal(refusals(processes).join('\n'));
-    else if (this.#isStarted) this.#say(goesOn(who, processes));
+    else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
   }
 
   #processOf(member: Member): RoleProcess {
@@ -430,16 +431,6 @@ async function claimPorts(portBase: number | 'free', shape: Shape): Promise<Port
       `a cluster on free ports has at most ${String(CLAIMED_MEMBERS_MAX)} members of a role, not ${String(most)}; give a port base`,
     );
   return claimPortBase();
-}
-
-/** One line for people about a role that is not needed for a quorum. */
-function goesOn({ member: { role }, refusal, logFile }: RoleProcess, processes: readonly RoleProcess[]): string {
-  const all = processes.filter(({ member }) => member.role === role);
-  const left = all.filter((each) => each.refusal === undefined).length;
-  return (
-    `${(refusal ?? '').replaceAll('\n', ' ')} (log ${logFile}). The other ${String(left)} of ${plural(all.length, role)} go on ` +
-    'without it; put right what it says, then stop and start again.'
-  );
 }
 
 function roleArguments(member: Member, members: readonly Member[], cluster: string, options: ClusterOptions): string[] {

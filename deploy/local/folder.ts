@@ -18,6 +18,7 @@ import { newId } from '../../shared/platform/clock.ts';
 import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
+import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { shellText } from '../../shared/view/text.ts';
 import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo } from './layout.ts';
@@ -79,11 +80,11 @@ function takeFolder(
   }
 }
 
-/** The secret of the folder's cluster. All members start with it, so one that is lost can be replaced by another. */
+/** The secret of the folder's cluster. All members start with it, so one that is lost or damaged can be replaced by another. */
 function secretOf(folder: string): string {
   const file = join(folder, 'secret');
   const kept = existsSync(file) ? readWhole(file).toString().trim() : '';
-  if (kept !== '') return kept;
+  if (kept.split(',').every(isSecret)) return kept;
   const secret = randomBytes(32).toString('hex');
   writeWhole(file, `${secret}\n`);
   return secret;

@@ -21,6 +21,11 @@ const STRANGER: Caller = { role: 'operator', id: undefined, name: 'a caller with
 /** In the place of a secret: callers without one are taken, too, while a cluster begins to use secrets. */
 export const ANYBODY = 'anybody';
 
+/** Whether the setting `secret` may have this between its commas. */
+export function isSecret(text: string): boolean {
+  return text === ANYBODY || /^[!-+--~]{16,256}$/.test(text);
+}
+
 export class MembershipSecret implements Membership {
   readonly #sent: string | undefined;
   readonly #digests: readonly Buffer[];

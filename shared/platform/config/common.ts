@@ -1,7 +1,7 @@
 /** The settings that several roles share, so that they read the same everywhere. */
 import { messageOf } from '../../base/errors.ts';
 import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../../paxos/quorum/setting.ts';
-import { ANYBODY } from '../membership-secret.ts';
+import { isSecret } from '../membership-secret.ts';
 import { callerSettings } from './callers.ts';
 import { tlsSettings } from './tls.ts';
 import type { HostPort } from './values.ts';
@@ -41,7 +41,7 @@ export const commonSettings = {
       },
       (given) => {
         const secrets = given.split(',');
-        return secrets.every((each) => each === ANYBODY || /^[!-+--~]{16,256}$/.test(each))
+        return secrets.every(isSecret)
           ? { value: secrets }
           : {
               must: 'must be 16 to 256 printable characters without spaces, or several of these with commas between them',

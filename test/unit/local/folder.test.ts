@@ -62,6 +62,18 @@ test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place 
   expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(`${name} is not a file`);
 });
 
+test.each([
+  ['that is cut short is replaced', '012345678', /^[0-9a-f]{64}$/],
+  ['that is partly zeros is replaced', 'a'.repeat(32) + '\0'.repeat(33), /^[0-9a-f]{64}$/],
+  ['that members take is kept', 'a-secret-of-my-own,anybody\n', /^a-secret-of-my-own,anybody$/],
+])('a secret %s', (_, kept, wanted) => {
+  claimFolder(folder, SHAPE, 7000).release();
+  writeFileSync(join(folder, 'secret'), kept);
+  const { secret } = claimFolder(folder, SHAPE, 7000);
+  expect(secret).toMatch(wanted);
+  expect(readFileSync(join(folder, 'secret'), 'utf8')).toBe(`${secret}\n`);
+});
+
 const testWithProc = existsSync('/proc/self/stat') ? test : test.skip;
 
 testWithProc(

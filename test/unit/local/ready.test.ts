@@ -1,6 +1,6 @@
 /** Goal: a start that takes long says so in one short line. Method: members that are not ready, on a fake clock. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { decidersOf, waitReady } from '../../../deploy/local/ready.ts';
+import { decidersOf, goesOn, waitReady } from '../../../deploy/local/ready.ts';
 import type { RoleProcess } from '../../../deploy/local/role-process.ts';
 
 afterEach(() => {
@@ -29,4 +29,17 @@ test.each([
   await jest.advanceTimersByTimeAsync(100);
   await waiting;
   expect(said).toEqual([`Still waiting for ${who}; see the logs in data/logs`]);
+});
+
+test.each([
+  ['no spare', [1, 2, 4], 0, 'The other 2 of 3 acceptors go on'],
+  ['no member whose disk is lost', [1, 2, 3, 4, 5], 5, 'The other 3 of 5 acceptors go on'],
+  ['only the members if a spare refuses', [2, 3, 4], 0, 'It is no member, and 3 of 3 acceptors go on'],
+])('the line about an acceptor that refuses to run counts %s', (_, ids, lost, text) => {
+  const all = [1, 2, 3, 4, 5].map((id) => ({
+    member: { role: 'acceptor', id },
+    refusal: id === 1 ? 'refused' : undefined,
+    spare: id === lost ? { isLost: true } : undefined,
+  })) as unknown as RoleProcess[];
+  expect(goesOn(all[0]!, decidersOf(ids, 'majority'), all)).toContain(text);
 });
