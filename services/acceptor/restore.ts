@@ -1,6 +1,7 @@
 /** Reads an acceptor's state back from its disk: stamp, configurations, journals, votes and promises, rosters. */
 import {
   hasChanged,
+  isObsolete,
   journalsOn,
   lostConfigurationsError,
   markBegun,
@@ -20,6 +21,7 @@ import { replay } from '../../shared/node/acceptor/node.ts';
 import type { Folder, Opened } from '../../shared/node/configurations/parts.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
+import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 import { sealer } from '../../shared/platform/seal.ts';
@@ -67,23 +69,16 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     async open(number, mayBeNew) {
       const create = mayBeNew && (number > 1 || !stamp.begun);
       const identity = { cluster, acceptor: id, disk: stamp.disk };
-      const part = await openPart(
-        partOf(disk, number),
-        { ...options, identity, create },
-        ports,
-        async ({ prepared }) => {
-          if (number === 1) stamp = await markBegun(disk, stamp);
-          // A later configuration is chosen next, and clients then wait for every sync.
-          else await prepared;
-        },
-      );
+      const part = await openPart(disk, { ...options, number, identity, create }, ports, async ({ prepared }) => {
+        if (number === 1) stamp = await markBegun(disk, stamp);
+        // A later configuration is chosen next, and clients then wait for every sync.
+        else await prepared;
+      });
       const { key } = stamp;
       return key === undefined ? part : { ...part, seal: sealer(key, number) };
     },
-    async sweep({ history, journals }) {
-      const newest = history.at(-1)?.number ?? 0;
-      for (const number of await journalsOn(disk))
-        if (number < newest && !journals.some((journal) => journal.number === number)) await removePart(disk, number);
+    async sweep(known) {
+      for (const number of await journalsOn(disk)) if (isObsolete(known, number)) await removePart(disk, number);
     },
     async save(next) {
       await writeConfigurations(disk, next);
@@ -96,12 +91,12 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
 /** `onBegun`: called when the journal exists. */
 async function openPart(
   disk: Disk,
-  options: RestoreOptions & Pick<JournalOptions, 'identity' | 'create'>,
+  options: RestoreOptions & Pick<JournalOptions, 'identity' | 'create'> & { readonly number: number },
   ports: RestorePorts,
   onBegun: (opened: OpenedJournal) => Promise<void>,
 ): Promise<Opened> {
   let machine: Acceptor | undefined;
-  const opened = await openJournal(disk, {
+  const opened = await openJournal(partOf(disk, options.number), {
     ...options,
     // The journal asks for the state when it begins a segment.
     head: () => (machine === undefined ? [] : Array.from(machine.head(), encodeRecord)),
@@ -112,8 +107,13 @@ async function openPart(
     ports.onOpened(opened);
     await onBegun(opened);
     machine = new Acceptor(journal.newest + 1, { journalBytes: options.bytesMax, ...options.machine });
-    await replay(machine, journal, heads, decodeRecord);
-    return { journal, machine, roster: await readRoster(disk) };
+    let tookPart = false;
+    await replay(machine, journal, heads, (bytes) => {
+      const record = decodeRecord(bytes);
+      tookPart ||= provesTakingPart(record);
+      return record;
+    });
+    return { journal, machine, roster: await readRoster(disk, options.number, tookPart) };
   } catch (error) {
     await journal.close();
     throw error;

@@ -4,7 +4,7 @@ export type { JournalOptions } from './options.ts';
 export { JOURNAL_DEFAULTS } from './options.ts';
 export type { OpenedJournal } from './open.ts';
 export { openJournal } from './open.ts';
-export { journalsOn, partOf, removePart } from './parts.ts';
+export { isObsolete, journalsOn, partOf, removePart } from './parts.ts';
 export type { RestoredAcceptor } from './restored.ts';
 export { writeRestored } from './restored.ts';
 export { readRoster, writeRoster } from './roster-file.ts';

@@ -4,13 +4,19 @@
  *   0000000000.seg  roster                                    the first configuration
  *   configuration-2.0000000000.seg  configuration-2.roster    the second
  */
+import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
 import { isTemporary, segmentNumber } from './segment.ts';
+
+/** What the names of a configuration's files begin with. */
+export function prefixOf(number: number): string {
+  return number === 1 ? '' : `configuration-${String(number)}.`;
+}
 
 /** The files of one configuration, as if they had a folder of their own. */
 export function partOf(disk: Disk, number: number): Disk {
   if (number === 1) return disk;
-  const prefix = `configuration-${String(number)}.`;
+  const prefix = prefixOf(number);
   return {
     list: async () => (await disk.list()).flatMap((name) => (name.startsWith(prefix) ? name.slice(prefix.length) : [])),
     open: (name, mode) => disk.open(prefix + name, mode),
@@ -29,6 +35,11 @@ export function journalOf(name: string): number | undefined {
 /** The numbers of the configurations with a segment in the folder, ascending. */
 export async function journalsOn(disk: Disk): Promise<number[]> {
   return [...new Set((await disk.list()).flatMap((name) => journalOf(name) ?? []))].sort((a, b) => a - b);
+}
+
+/** Whether the journal of this configuration is no longer needed, and is deleted unread. */
+export function isObsolete({ history, journals }: ConfigurationState, number: number): boolean {
+  return number < (history.at(-1)?.number ?? 0) && !journals.some((journal) => journal.number === number);
 }
 
 /** Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. */

@@ -6,6 +6,7 @@ import { REPLACE_DISK } from '../../../shared/paxos/membership/refusals.ts';
 import {
   dumpJournal,
   hasChanged,
+  isObsolete,
   journalsOn,
   lostConfigurationsError,
   lostStampError,
@@ -17,6 +18,7 @@ import {
   verifyJournal,
 } from '../../../shared/journal/index.ts';
 import type { DumpItem, JournalReport, Verdict } from '../../../shared/journal/index.ts';
+import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
 import { readFolder } from '../../../shared/platform/disk.ts';
@@ -92,13 +94,24 @@ async function damageBeside(disk: Disk, configuration: number): Promise<string |
   const stamp = await readStamp(disk);
   if (stamp === undefined) return lostStampError().message;
   try {
-    await readRoster(partOf(disk, configuration));
-    const { history } = await readConfigurations(disk);
-    return hasChanged(stamp) && history.length === 0 ? lostConfigurationsError().message : undefined;
+    const { start } = await readRoster(disk, configuration);
+    const state = await readConfigurations(disk);
+    // Read again after the journal: an acceptor that runs may have stored its first roster meanwhile.
+    if (start === 0 && !isObsolete(state, configuration))
+      await readRoster(disk, configuration, await tookPart(partOf(disk, configuration)));
+    return hasChanged(stamp) && state.history.length === 0 ? lostConfigurationsError().message : undefined;
   } catch (error) {
     if (error instanceof SynodError && error.code === 'DATA_LOSS') return error.message;
     throw error;
   }
+}
+
+async function tookPart(part: Disk): Promise<boolean> {
+  let isProven = false;
+  await dumpJournal(part, (item) => {
+    isProven ||= (item.kind === 'head' || item.kind === 'entry') && provesTakingPart(decodeRecord(item.bytes));
+  });
+  return isProven;
 }
 
 export async function dump(folder: string, options: JournalOptions, io: Io): Promise<number> {

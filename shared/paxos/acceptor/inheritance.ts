@@ -6,7 +6,7 @@
  */
 import { Batch } from '../../base/batch.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { BALLOT_ZERO, CLASSIC, INHERITED, sameBallot } from '../ballot.ts';
+import { BALLOT_ZERO, CLASSIC, compareBallots, INHERITED, sameBallot } from '../ballot.ts';
 import type { Ballot } from '../ballot.ts';
 import type { AcceptorRecord, Prepare, Promised } from '../messages.ts';
 import { Phase1 } from '../phase1.ts';
@@ -139,4 +139,11 @@ export function bytesOfRecords(records: readonly AcceptorRecord[]): number {
     return record.kind === 'vote' ? record.batch.bytes.length : 0;
   };
   return records.reduce((sum, record) => sum + RECORD_BYTES + bytesOf(record), 0);
+}
+
+/** Whether the record proves a promise or vote of the acceptor's own. What is inherited may be stored before it takes part. */
+export function provesTakingPart(record: AcceptorRecord): boolean {
+  if (record.kind === 'vote') return compareBallots(record.ballot, INHERITED) > 0;
+  if (record.kind === 'log') return compareBallots(record.promised, FIRST_PROMISE) > 0;
+  return 'ballot' in record && compareBallots(record.ballot, FIRST_PROMISE) > 0;
 }

@@ -214,3 +214,30 @@ test('a member is moved only to an address at which it answers', async () => {
   const change = cluster.own(1).changes.change(successorOf(present, { ...present, members }), 'a test');
   await expect(cluster.wait(change)).rejects.toThrow('acceptor 3: no connection');
 });
+
+describe('a journal without its roster', () => {
+  test.each(['roster', 'configuration-2.roster'])('is refused if it has votes, and %s is named', async (name) => {
+    const cluster = await Cluster.formed();
+    if (name !== 'roster') await cluster.complete(await cluster.replace(3));
+    await cluster.vote([1, 2], 'x');
+    const disk = cluster.stop(1);
+    await disk.remove(name);
+    await expect(cluster.start(1, disk)).rejects.toThrow(`the file ${name} in the data folder is missing`);
+    expect(await disk.list()).not.toContain(name);
+  });
+
+  test('is sound if the power went after logs were inherited, and before the roster was first stored', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.vote([1, 2, 3], 'x');
+    const plan = await cluster.plan({ add: await cluster.newcomers(4) });
+    cluster.running.get(4)!.disk.gate = ({ kind, name }) =>
+      kind === 'rename' && name === 'configuration-2.roster' ? new Promise(() => undefined) : undefined;
+    const second = await cluster.wait(cluster.own(1).changes.change(plan, 'a test'));
+    await cluster.until(() => (cluster.own(4).core?.journal.synced ?? 0) >= 2);
+    const disk = cluster.stop(4);
+    expect(await disk.list()).not.toContain('configuration-2.roster');
+    await cluster.start(4, disk);
+    await cluster.complete(second);
+    expect([await cluster.find([2, 3, 4]), cluster.ends]).toEqual(['x', []]);
+  });
+});
