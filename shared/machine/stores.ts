@@ -69,7 +69,7 @@ export interface StoresList {
 }
 
 /** Between the ports of two stores, so that learners on one host can have adjacent ones. */
-const PORT_STEP = 10;
+export const PORT_STEP = 10;
 const STORES_MAX = 1_000;
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;

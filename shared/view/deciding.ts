@@ -1,4 +1,5 @@
 /** Whether the cluster can choose values now, by the quorum system in force: what an operator asks first. */
+import { STORES_LOG } from '../machine/machines.ts';
 import { SynodError } from '../base/errors.ts';
 import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
@@ -47,7 +48,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
       'CLUSTERS DIFFER',
       `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
     );
-  const verdict = withRefusals(verdictOf(members), members);
+  const verdict = withStoppedList(withRefusals(verdictOf(members), members), members);
   const found = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
@@ -68,7 +69,25 @@ function withRefusals(verdict: Deciding, members: readonly Member[]): Deciding {
     );
   const refusing = members.flatMap(({ id, said }) => (refusedLogs(said).length > 0 ? id : []));
   const refusal = `${names(refusing)} ${refusing.length === 1 ? 'refuses' : 'refuse'} new values for ${logsText(logs)}`;
-  return answer(true, 'OK', `${verdict.reason}${verdict.reason === ALL_WELL ? ', although' : ' and'} ${refusal}`);
+  return although(verdict, refusal);
+}
+
+/** A learner that starts with a stopped list of stores serves only the default one, however sound the logs of the others are. */
+function withStoppedList(verdict: Deciding, members: readonly Member[]): Deciding {
+  const ids = members.flatMap(({ id, said }) =>
+    typeof said !== 'string' && said.role === 'learner' && said.status.stopped.some(({ log }) => log === STORES_LOG)
+      ? id
+      : [],
+  );
+  if (ids.length === 0) return verdict;
+  const text = `the list of stores is stopped at learner ${ids.join(' and ')}, so created stores may not be served there (see docs/runbooks/log-stopped.md)`;
+  return verdict.code === 'OK'
+    ? although(verdict, text)
+    : answer(verdict.canDecide, verdict.code, `${verdict.reason}. Also, ${text}`);
+}
+
+function although({ reason }: Deciding, flaw: string): Deciding {
+  return answer(true, 'OK', `${reason}${reason === ALL_WELL ? ', although' : ' and'} ${flaw}`);
 }
 
 /** The logs for which an acceptor takes no new values, though its journal has room. Earlier versions name none. */

@@ -15,14 +15,16 @@ import { sealed } from '../../shared/platform/lmdb/checksums.ts';
 import { run } from '../../services/cli/program.ts';
 import { Batch } from '../../shared/base/batch.ts';
 import { tombstoneOf } from '../../shared/base/tombstone.ts';
-import { readRoster, readStamp, verifyJournal } from '../../shared/journal/index.ts';
+import { readRoster, readStamp, verifyJournal, writeConfigurations } from '../../shared/journal/index.ts';
 import { counters } from '../../shared/machine/counters.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
+import { decodeJson, encodeJson } from '../../shared/machine/json.ts';
 import { machineLog } from '../../shared/machine/machines.ts';
 import { retention } from '../../shared/machine/retention.ts';
 import { stores } from '../../shared/machine/stores.ts';
 import { CLASSIC, type Ballot } from '../../shared/paxos/ballot.ts';
-import { readFolder } from '../../shared/platform/disk.ts';
+import { NO_CHANGE } from '../../shared/paxos/membership/successor.ts';
+import { openFolder, readFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import type { FolderLock } from '../../shared/platform/journal-lock.ts';
 import { openLearnerStore, readLearnerStore } from '../../shared/platform/lmdb/open.ts';
@@ -34,6 +36,7 @@ import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../services/embedded/memory-learner-store.ts';
 import { sessionTable } from '../support/session-table.ts';
+import { Cluster } from '../unit/configurations/cluster.ts';
 
 const SLOTS = 400;
 const OLD = 'old-cluster';
@@ -421,7 +424,41 @@ describe('a restore', () => {
     const file = join(source, 'data.mdb');
     writeFileSync(file, readFileSync(file, 'latin1').replaceAll('"last":2', '"last":3'), 'latin1');
     expect((await restore([source, '--dry-run'])).out).toContain(`DAMAGED: ${list}`);
-    expect((await restore(whole())).err).toContain(`leave this log out: --without ${list}`);
+    expect((await restore(whole())).err).toContain('make a new list of the stores: --relist-stores');
+  });
+
+  test('has all stores of a damaged list in a new one, if that is asked for', async () => {
+    const list = machineLog('stores');
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    const store = await openLearnerStore({ folder: source, identity, machineOf: () => stores });
+    const batch = Batch.of([open(), command(0, 1, JSON.stringify({ create: 'marked' }), 0)]);
+    await applyAll(store, [{ log: list, first: 0, ballot: BALLOT, batch }]);
+    for (const log of [1, 2, 10].map(storeLog))
+      await applyAll(store, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
+    await store.close();
+    const file = join(source, 'data.mdb');
+    writeFileSync(file, readFileSync(file, 'latin1').replaceAll('marked', 'marker'), 'latin1');
+    expect(await restore(whole())).toMatchObject({ code: 1 });
+    for (const args of [[source, '--dry-run'], whole()]) {
+      const { code, out } = await restore([...args, '--relist-stores']);
+      expect([code, out]).toEqual([0, expect.stringMatching(/store-2 +\+10\nstore-10 +\+20/)]);
+    }
+    const restored = await readLearnerStore(join(into, 'learner-2'));
+    const listed = restored.view(list, (rows) => decodeJson(stores.read(encodeJson({}), rows)));
+    const ends = [list, storeLog(2), storeLog(10)].map((log) => restored.progress(log)?.next);
+    await restored.close();
+    expect(listed).toMatchObject({
+      stores: [
+        { name: 'store-10', number: 10, port: 20 },
+        { name: 'store-2', number: 2, port: 10 },
+      ],
+      last: 10,
+    });
+    expect(ends).toEqual([3, 3, 3]);
+    // No slot of the new list is decided again.
+    const lines: string[] = [];
+    await dump(join(into, 'acceptor-1'), {}, { out: (line: string) => lines.push(line) } as unknown as Io);
+    expect(lines).toContainEqual(expect.stringMatching(/log=synod\.machine\.stores .* floor=3/));
   });
 
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {
@@ -557,6 +594,14 @@ test('journal verify finds what a start refuses beside a sound journal', async (
   writeFileSync(join(into, 'acceptor-1', 'roster'), 'damaged');
   rmSync(join(into, 'acceptor-2', 'identity.json'));
   expect(await verified(1)).toEqual([5, expect.stringMatching(/verdict: refused.*roster .* is damaged/s)]);
+  rmSync(join(into, 'acceptor-3', 'roster'));
+  expect(await verified(3)).toEqual([5, expect.stringMatching(/verdict: refused.*roster .* is missing/s)]);
+  // A crash while a journal is deleted leaves it without its roster.
+  const cluster = await Cluster.formed();
+  await cluster.replace(3);
+  const state = { ...NO_CHANGE, history: cluster.own(1).history };
+  await writeConfigurations(await openFolder(join(into, 'acceptor-3')), state);
+  expect(await verified(3)).toEqual([0, expect.stringContaining('verdict: clean')]);
   // One copy is enough.
   expect(await verified(2)).toEqual([0, expect.stringContaining('verdict: clean')]);
   rmSync(join(into, 'acceptor-2', 'identity.copy.json'));

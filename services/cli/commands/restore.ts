@@ -14,6 +14,8 @@ import type { Io } from '../io.ts';
 import { START_WITH, USUAL } from '../../../shared/client/local-ports.ts';
 import { planOf, requireEmpty } from '../restore/plan.ts';
 import type { Plan, RestoreOptions } from '../restore/plan.ts';
+import { RELIST } from '../restore/relist.ts';
+import type { Relisted } from '../restore/relist.ts';
 import { SKIPPED_REVISIONS } from '../restore/revisions.ts';
 import { openSource } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
@@ -39,7 +41,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
     );
   if (plan !== undefined && `${resolve(plan.into)}${sep}`.startsWith(`${resolve(folder)}${sep}`))
     throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
-  const source = await openSource(folder, options.without ?? []);
+  const source = await openSource(folder, options);
   try {
     const { identity } = source.store;
     if (plan === undefined) {
@@ -101,13 +103,13 @@ function refuseUnlisted(source: Source): void {
     : `without log "${STORES_LOG}", the keys of all stores but the default one`;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `${cause} would be lost. Restore from another learner, or give them up: ${flags}`,
+    `${cause} would be lost. Restore from another learner; or ${RELIST}; or give them up: ${flags}`,
   );
 }
 
 /** The greatest number of a store that the list knows of. */
-function lastListed({ store, ends }: Source): number {
-  if (!ends.has(STORES_LOG)) return DEFAULT_STORE.number;
+function lastListed({ store, ends, relisted }: Source): number {
+  if (!ends.has(STORES_LOG)) return relisted.at(-1)?.number ?? DEFAULT_STORE.number;
   try {
     return store.view(STORES_LOG, lastStoreIn);
   } catch (error) {
@@ -117,7 +119,7 @@ function lastListed({ store, ends }: Source): number {
   }
 }
 
-function holdings(folder: string, identity: StoreIdentity, { ends, disputed }: Source): string[] {
+function holdings(folder: string, identity: StoreIdentity, { ends, disputed, relisted }: Source): string[] {
   const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
   const stores = [...ends]
@@ -141,6 +143,18 @@ function holdings(folder: string, identity: StoreIdentity, { ends, disputed }: S
     ...(own === 0 ? [] : [`and ${String(own)} of Synod's own`]),
     ...disputed.map(([log, slot]) => `DISPUTED: ${showName(log)}, at slot ${String(slot)}`),
     ...(disputed.length === 0 ? [] : ABOUT_DISPUTES),
+    ...newList(relisted),
+  ];
+}
+
+function newList(relisted: Relisted): string[] {
+  if (relisted.length === 0) return [];
+  return [
+    ...table(
+      ['new name', 'port, from that of the default store'],
+      relisted.map(({ name, port }) => [name, `+${String(port)}`]),
+    ),
+    'These stores lose their names and limits. One may get the port that another had: look at its keys before clients connect.',
   ];
 }
 
@@ -194,6 +208,10 @@ function resultOf(plan: Plan, learner: number, from: StoreIdentity, source: Sour
   return { from, cluster, configuration, acceptors, quorum, learner, into, ...logsOf(source) };
 }
 
-function logsOf({ ends, disputed }: Source): object {
-  return { logs: Object.fromEntries(ends), disputed: Object.fromEntries(disputed) };
+function logsOf({ ends, disputed, relisted }: Source): object {
+  return {
+    logs: Object.fromEntries(ends),
+    disputed: Object.fromEntries(disputed),
+    ...(relisted.length === 0 ? {} : { relisted }),
+  };
 }

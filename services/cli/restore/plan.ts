@@ -17,6 +17,7 @@ export interface RestoreOptions {
   readonly quorum?: string;
   readonly learner?: string;
   readonly without?: readonly string[];
+  readonly relistStores?: boolean;
   readonly dryRun?: boolean;
   readonly yes?: boolean;
   readonly json?: boolean;

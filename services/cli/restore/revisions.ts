@@ -25,19 +25,13 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
 
 /** `store` must know the state machine of stores. `ends`: where its logs end now. */
 export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, number>): void {
-  const ballot = { round: 1, proposer: 1, incarnation: randomBytes(8).toString('hex'), kind: CLASSIC } as const;
-  const client = newId();
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
     const revision = store.view(log, readHead).revision + SKIPPED_REVISIONS;
     const requests = [{ request: { $case: 'begin', value: BigInt(revision) } } as const];
     // Every learner understands version 1.
     const payload = Command.encode(Command.fromPartial({ version: 1, requests })).finish();
-    const batch = Batch.of([
-      encodeEntry({ kind: 'open-session', client }),
-      encodeEntry({ kind: 'command', client, session: first, sequence: 1, acknowledged: 0, payload }),
-    ]);
-    for (const _pause of store.apply({ log, first, ballot, batch }));
+    appendCommands(store, log, first, [payload]);
     if (store.view(log, readHead).revision < revision)
       throw new SynodError(
         'INTERNAL',
@@ -45,4 +39,18 @@ export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, num
         'none',
       );
   }
+}
+
+/** Opens a session in slot `first`, and applies one command in each slot after it. */
+export function appendCommands(store: LearnerStore, log: string, first: number, payloads: readonly Uint8Array[]): void {
+  const ballot = { round: 1, proposer: 1, incarnation: randomBytes(8).toString('hex'), kind: CLASSIC } as const;
+  const client = newId();
+  const entries = [
+    encodeEntry({ kind: 'open-session', client }),
+    ...payloads.map((payload, at) =>
+      encodeEntry({ kind: 'command', client, session: first, sequence: at + 1, acknowledged: at, payload }),
+    ),
+  ];
+  for (const [at, entry] of entries.entries())
+    for (const _pause of store.apply({ log, first: first + at, ballot, batch: Batch.of([entry]) }));
 }

@@ -1,7 +1,7 @@
 /** The learner's folder that a cluster is restored from: read, held, and never changed. */
 import { existsSync, statSync } from 'node:fs';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
-import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import type { Disputed } from '../../../shared/platform/disputed.ts';
 import { readList } from '../../../shared/platform/kept-list.ts';
@@ -9,6 +9,9 @@ import { readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { lockToRead } from '../../../shared/platform/journal-lock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
+import type { RestoreOptions } from './plan.ts';
+import { relisted } from './relist.ts';
+import type { Relisted } from './relist.ts';
 
 export interface Source {
   readonly store: LearnerStore;
@@ -18,11 +21,15 @@ export interface Source {
   readonly ended: readonly string[];
   /** Logs whose digests differed from those of other learners, and at which slot. */
   readonly disputed: readonly Disputed[];
+  /** The stores of a new list, if one takes the place of the learner's. */
+  readonly relisted: Relisted;
   readonly close: () => Promise<void>;
 }
 
-/** `without`: logs that are left out. Rejects with FAILED_PRECONDITION while the learner runs, NOT_FOUND and DATA_LOSS as the store says. */
-export async function openSource(folder: string, without: readonly string[]): Promise<Source> {
+/** Rejects with FAILED_PRECONDITION while the learner runs, NOT_FOUND and DATA_LOSS as the store says. */
+export async function openSource(folder: string, options: RestoreOptions): Promise<Source> {
+  const relists = options.relistStores === true;
+  const without = [...(options.without ?? []), ...(relists ? [STORES_LOG] : [])];
   if (!existsSync(folder) || !statSync(folder).isDirectory())
     throw new UsageError(
       `${folder} is not a folder: give the data folder of a stopped learner, such as data/learner-1`,
@@ -45,6 +52,7 @@ export async function openSource(folder: string, without: readonly string[]): Pr
       ends: new Map([...ends].sort(([a], [b]) => (a < b ? -1 : 1))),
       ended: ends.has(RETENTION_LOG) ? [...store.tombstones()] : [],
       disputed: disputed.filter(([log]) => ends.has(log)),
+      relisted: relists ? relisted(ends.keys()) : [],
       close: async () => {
         await store.close();
         await lock.release();

@@ -11,10 +11,11 @@ import { decodeText } from '../../../shared/base/text.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
 import { writeRestored } from '../../../shared/journal/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { isLimit } from '../../../shared/machine/retention.ts';
 import type { Retention } from '../../../shared/machine/retention.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
+import { stores } from '../../../shared/machine/stores.ts';
 import type { Disks, Remembered } from '../../../shared/paxos/membership/introduction.ts';
 import { newId } from '../../../shared/platform/clock.ts';
 import { diskErrorText } from '../../../shared/platform/disk-error.ts';
@@ -35,6 +36,7 @@ import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { withStores } from '../../../shared/store/log.ts';
 import { foldersOf, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
+import { endsWithList, RELIST, writeList } from './relist.ts';
 import { endsAfterSkipping, skipRevisions } from './revisions.ts';
 import type { Source } from './source.ts';
 import { shellText } from '../../../shared/view/text.ts';
@@ -77,7 +79,7 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
   const incarnation = randomBytes(8).toString('hex');
   const remembered = new Map<number, Remembered>();
-  const ends = endsAfterSkipping(source.ends);
+  const ends = endsWithList(endsAfterSkipping(source.ends), source.relisted);
   for (const [id, folder] of folders.acceptors) {
     const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
     const disk = await openFolder(folder);
@@ -110,10 +112,10 @@ async function writeLearner(
       try {
         await copyLog(source, store, log, end);
       } catch (error) {
-        const way = `Restore from another learner, or leave this log out: --without ${shellText(log)}`;
+        const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellText(log)}`;
         throw new SynodError(
           'DATA_LOSS',
-          `log "${log}" cannot be restored: ${messageOf(error)}. ${way}`,
+          `log "${log}" cannot be restored: ${messageOf(error)}. Restore from another learner, or ${way}`,
           'none',
           error,
         );
@@ -121,9 +123,14 @@ async function writeLearner(
   });
   // The copies were compared without state machines, as the source is read.
   await fillAndClose(
-    await openLearnerStore({ folder, identity, machineOf: withStores(() => undefined) }),
+    await openLearnerStore({
+      folder,
+      identity,
+      machineOf: withStores((log) => (log === STORES_LOG ? stores : undefined)),
+    }),
     async (store) => {
       skipRevisions(store, source.ends);
+      writeList(store, source.relisted);
       await store.save();
     },
   );

@@ -112,7 +112,8 @@ export class Stores {
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
     this.#isUpdating = true;
     try {
-      // While the log that says which stores there are is stopped here, the known ones go on.
+      // While the log that says which stores there are is stopped here, the known ones go on: after a start, only the default one.
+      // Its sound rows are not used, because the port of one may belong to another store by now.
       const isKnown = stopped.of(STORES_LOG) === undefined;
       const list: Omit<StoresList, 'changes'> = isKnown
         ? (decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList)

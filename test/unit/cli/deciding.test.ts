@@ -41,6 +41,7 @@ interface World {
   readonly lost?: Readonly<Record<string, readonly string[]>>;
   /** Logs of which a learner lacks what acceptors have dropped, likewise. */
   readonly lacking?: Readonly<Record<string, readonly string[]>>;
+  readonly stopped?: Readonly<Record<string, readonly string[]>>;
   /** Logs that have used their parts of the journals, by the names of the acceptors. */
   readonly refused?: Readonly<Record<string, readonly string[]>>;
 }
@@ -59,6 +60,7 @@ function cluster({
   deaf = false,
   lost = {},
   lacking = {},
+  stopped = {},
   refused = {},
 }: World): Member[] {
   const all = (
@@ -106,7 +108,7 @@ function cluster({
             journal,
             lost: lost[each.name] ?? [],
             lacking: lacking[each.name] ?? [],
-            stopped: [],
+            stopped: (stopped[each.name] ?? []).map((log) => ({ log })),
           },
           logs: [],
         } as unknown as Said,
@@ -404,4 +406,11 @@ test('members of two clusters are not taken for one', () => {
       /^CLUSTERS DIFFER: cluster a answers at acceptor-1:7000, .*; cluster b answers at learner-1:7000, learner-2:7000\./,
     ),
   });
+});
+
+test.each([
+  ['synod.machine.stores', /^OK: .*, although the list of stores is stopped at learner 1, so created stores may not/],
+  ['orders', /^OK: values can be chosen$/],
+])('the first line of status says whether other logs depend on the stopped log %s', (log, summary) => {
+  expect(decidingOf(cluster({ stopped: { l1: [log] } })).summary).toMatch(summary);
 });
