@@ -1,6 +1,7 @@
 /** An acceptor as a process runs it: its data folder, its core, its gRPC service, and when it is ready. */
 import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { markRefused, requireUnrefused } from '../../shared/journal/index.ts';
 import { TICK_MS } from '../../shared/node/acceptor/core.ts';
 import type { Core } from '../../shared/node/acceptor/core.ts';
 import { Configurations } from '../../shared/node/configurations/configurations.ts';
@@ -263,6 +264,7 @@ class AcceptorProcess implements RunningAcceptor {
     const isSegment = (name: string): boolean => name.endsWith('.seg');
     const timed = timedDisk(disk, this.#host.clock, isSegment, this.#metrics.synced);
     this.#disk = timed;
+    await requireUnrefused(disk);
     const folder = await openFolderOf(
       timed,
       {
@@ -349,14 +351,24 @@ class AcceptorProcess implements RunningAcceptor {
         this.followers.endAll(newest);
       },
       // The other acceptors must still receive the answers that say why they disagree.
-      onRefused: (reason) => {
-        this.#host.refuse(reason);
-      },
+      onRefused: (reason, finding) => void this.#refuse(reason, finding === 'behind'),
       onFatal: (reason, error) => {
         this.#own?.silenceForEver();
         onFatal(reason, error);
       },
     };
+  }
+
+  /** The acceptor is silent already. */
+  async #refuse(reason: string, isLasting: boolean): Promise<void> {
+    if (isLasting && this.#disk !== undefined)
+      await markRefused(this.#disk, reason).catch((error: unknown) => {
+        this.#ports.log.error(
+          { error: messageOf(error) },
+          'the refusal may not be stored: do not start on this disk again',
+        );
+      });
+    this.#host.refuse(reason);
   }
 
   /** The other acceptors of the newest configuration. */

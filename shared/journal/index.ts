@@ -7,6 +7,7 @@ export { openJournal } from './open.ts';
 export { isObsolete, journalsOn, partOf, removePart } from './parts.ts';
 export type { RestoredAcceptor } from './restored.ts';
 export { writeRestored } from './restored.ts';
+export { markRefused, requireUnrefused } from './refused-file.ts';
 export { readRoster, writeRoster } from './roster-file.ts';
 export type { JournalIdentity } from './segment.ts';
 export type { Stamp, StampOwner } from './stamp.ts';

@@ -142,7 +142,7 @@ describe('a disk that is not what it was', () => {
     expect(honest.errors).toHaveLength(1);
   });
 
-  test('an invented record stops no acceptor, and a sealed one stops the copy that lacks its vote', async () => {
+  test('an invented record stops no acceptor, and a sealed one stops the copy that lacks its vote for good', async () => {
     const disk = new MemoryDisk();
     const first = await start(configOf(), disk);
     const before = Buffer.from(disk.bytesOf('roster'));
@@ -161,6 +161,10 @@ describe('a disk that is not what it was', () => {
     follow(to(older.acceptor), { remembered });
     await until(() => older.refusals.length === 1);
     expect(older.refusals[0]).toMatch(/learner 1 was sent journal position \d+, and this disk ended at/);
+    // No learner is there to object to the next start. The right disk is the control.
+    await older.acceptor.stop(100);
+    await expect(start(configOf(), copy)).rejects.toThrow(/left the file refused .* learner 1 was sent journal/);
+    expect((await start(configOf(), disk)).refusals).toEqual([]);
   });
 
   const EARLIER = { roster: new Map([[1, 'ee'.repeat(16)]]), remembered: { start: 7, draw: 1, position: 3 } };

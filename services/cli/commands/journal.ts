@@ -15,6 +15,7 @@ import {
   readRoster,
   readStamp,
   refusalError,
+  requireUnrefused,
   verifyJournal,
 } from '../../../shared/journal/index.ts';
 import type { DumpItem, JournalReport, Verdict } from '../../../shared/journal/index.ts';
@@ -94,6 +95,7 @@ async function damageBeside(disk: Disk, configuration: number): Promise<string |
   const stamp = await readStamp(disk);
   if (stamp === undefined) return lostStampError().message;
   try {
+    await requireUnrefused(disk);
     const { start } = await readRoster(disk, configuration);
     const state = await readConfigurations(disk);
     // Read again after the journal: an acceptor that runs may have stored its first roster meanwhile.

@@ -11,7 +11,7 @@ import type { Owner } from '../../paxos/ballot.ts';
 import type { Introduction, IntroductionAnswer, RosterState } from '../../paxos/membership/introduction.ts';
 import type { Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
-import type { RosterSettings } from '../../paxos/membership/roster.ts';
+import type { Finding, RosterSettings } from '../../paxos/membership/roster.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Journal } from '../../ports/journal.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -96,8 +96,7 @@ export interface CorePorts {
   readonly isPaused?: () => boolean;
   /** The acceptor is a member: from now on it promises and votes. */
   readonly onSpeak: () => void;
-  /** `isEmpty`: only because the disk is empty, and the cluster has another one in its place. */
-  readonly onRefused: (reason: string, isEmpty: boolean) => void;
+  readonly onRefused: (reason: string, finding?: Finding) => void;
   /** The process must end at once; nothing more is sent (R4). */
   readonly onFatal: (reason: string, error: unknown) => void;
 }
@@ -271,9 +270,9 @@ export class Core {
         onSpeak,
         position: () => this.journal.synced,
         save: saveRoster,
-        onRefused: (reason, isEmpty) => {
+        onRefused: (reason, finding) => {
           this.silenceForEver();
-          onRefused(reason, isEmpty);
+          onRefused(reason, finding);
         },
         onFatal: (error) => {
           this.#die('the roster could not be stored (R4)', error);

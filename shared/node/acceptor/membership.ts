@@ -14,7 +14,14 @@ import type {
 import { disksOf, formatDisks, sameDisks } from '../../paxos/membership/introduction.ts';
 import { foreignLearner } from '../../paxos/membership/refusals.ts';
 import { RosterKeeper } from '../../paxos/membership/roster.ts';
-import type { RosterEffect, RosterEvent, RosterNote, RosterSettings, Standing } from '../../paxos/membership/roster.ts';
+import type {
+  Finding,
+  RosterEffect,
+  RosterEvent,
+  RosterNote,
+  RosterSettings,
+  Standing,
+} from '../../paxos/membership/roster.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import { isShortage } from '../../ports/disk.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -37,7 +44,7 @@ export interface MembershipPorts {
   /** From now on this acceptor may promise, vote and answer reads. */
   readonly onSpeak: () => void;
   /** The process must end with this text, once what was answered before has left. */
-  readonly onRefused: (reason: string, isEmpty: boolean) => void;
+  readonly onRefused: (reason: string, finding?: Finding) => void;
   /** The state cannot be made durable, or an invariant broke: the process must end at once (R4). */
   readonly onFatal: (error: unknown) => void;
 }
@@ -220,7 +227,7 @@ export class Membership {
         return this.#ports.onSpeak();
       case 'refuse':
         this.#failAsked();
-        return this.#ports.onRefused(effect.reason, effect.isEmpty === true);
+        return this.#ports.onRefused(effect.reason, effect.finding);
       case 'note':
         return this.#note(effect.note);
       default:

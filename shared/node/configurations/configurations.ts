@@ -12,6 +12,7 @@ import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
 import { whySpare } from '../../paxos/membership/refusals.ts';
+import type { Finding } from '../../paxos/membership/roster.ts';
 import { grant, withNewer } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
 import { ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
@@ -61,7 +62,7 @@ export interface ConfigurationsPorts
   /** All streams of proposers and learners are of a closed configuration now, and have all their answers. This is the newest one. */
   readonly onChanged: (newest: Configuration) => void;
   /** The process must end, and each new start would end in the same way. */
-  readonly onRefused: (reason: string) => void;
+  readonly onRefused: (reason: string, finding?: Finding) => void;
 }
 
 /** How long the last votes of a configuration may take to reach proposers and learners. Milliseconds. */
@@ -379,9 +380,7 @@ export class Configurations implements Own, Peer {
             .then((answer) => this.#founding.checked(introduction, answer)),
         isPaused: () => this.#overtaken.because(this.#number) !== undefined,
         saveRoster: (state) => this.#folder.saveRoster(number, state),
-        onRefused: (reason, isEmpty) => {
-          this.#onRefused(reason, isEmpty);
-        },
+        onRefused: this.#onRefused.bind(this),
       },
     );
     const handOver = new HandOver(core, { disk: this.disk, configuration: named.id });
@@ -401,10 +400,10 @@ export class Configurations implements Own, Peer {
     });
   }
 
-  #onRefused(reason: string, isEmpty: boolean): void {
-    if (!isEmpty) {
+  #onRefused(reason: string, finding?: Finding): void {
+    if (finding !== 'empty') {
       this.silenceForEver();
-      return this.#ports.onRefused(reason);
+      return this.#ports.onRefused(reason, finding);
     }
     this.#refusal = reason;
     this.#dropFirst();

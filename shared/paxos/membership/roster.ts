@@ -69,6 +69,9 @@ export type RosterEvent =
   /** Enough learners follow this roster (`trim.holders`). */
   | { readonly kind: 'followed' };
 
+/** What a refusal has found. `behind`: the journal lacks entries that this disk has reported. */
+export type Finding = 'empty' | 'behind';
+
 export type RosterEffect =
   | { readonly kind: 'ask'; readonly to: number; readonly introduction: Introduction }
   /** The reply to the question with this token. */
@@ -78,10 +81,10 @@ export type RosterEffect =
   /** From now on, this acceptor may promise, vote and answer reads. Sent once. */
   | { readonly kind: 'speak' }
   /**
-   * The process must end with this text, after the replies before it. Nothing follows. `isEmpty`: the disk is empty, and a complete
+   * The process must end with this text, after the replies before it. Nothing follows. `empty`: the disk is empty, and a complete
    * roster has another one in its place. The process may then wait to become a member of a later configuration (R17).
    */
-  | { readonly kind: 'refuse'; readonly reason: string; readonly isEmpty?: true }
+  | { readonly kind: 'refuse'; readonly reason: string; readonly finding?: Finding }
   | { readonly kind: 'note'; readonly note: RosterNote };
 
 export type RosterNote =
@@ -246,7 +249,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     }
     // The other acceptor must learn of the disagreement; otherwise only one of the two would stop.
     if (this.#durableVersion > 0) this.#reply(token, asker, out);
-    this.#refuse(objection, out, this.#isReplacement(asker));
+    this.#refuse(objection, out, this.#isReplacement(asker) ? 'empty' : undefined);
   }
 
   /** Whether this is an empty disk in a cluster that has formed with another one. */
@@ -263,7 +266,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     if (remembered !== undefined) this.#object(`acceptor ${String(from)}`, remembered, out);
     if (this.#isRefused()) return;
     const objection = this.#learnFrom(introduction, out);
-    if (objection !== undefined) return this.#refuse(objection, out, this.#isReplacement(introduction));
+    if (objection !== undefined)
+      return this.#refuse(objection, out, this.#isReplacement(introduction) ? 'empty' : undefined);
     if (introduction.roster.kind === 'none') this.#fresh.set(from, introduction.disk);
     if (remembered === undefined || !sameStart(remembered, this.#self()) || !this.#isOnRoster(introduction)) return;
     if (this.#witnesses.has(from)) return;
@@ -357,9 +361,18 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const hasLostRoster = this.#cameBare && !sameStart(own, remembered);
     const why = this.contradiction(own, remembered);
     if ((!hasLostRoster && why === undefined) || !this.#believes(who, remembered, out)) return;
+    // A later start may be that of a copy, made while this process ran.
+    const end = remembered.start <= own.start ? own.position : this.#position;
+    const isBehind =
+      remembered.position > end && remembered.seal !== undefined && remembered.seal === this.#own.seal?.(remembered);
     if (hasLostRoster)
-      this.#refuse(refusals.lostRoster(this.#own, who, remembered.start), out, isOfOtherDisk && isBare);
-    else if (why !== undefined) this.#refuse(refusals.olderThanItWas(this.#own, who, why), out);
+      this.#refuse(
+        refusals.lostRoster(this.#own, who, remembered.start),
+        out,
+        isOfOtherDisk && isBare ? 'empty' : undefined,
+      );
+    else if (why !== undefined)
+      this.#refuse(refusals.olderThanItWas(this.#own, who, why), out, isBehind ? 'behind' : undefined);
   }
 
   /**
@@ -482,10 +495,10 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     out.push({ kind: 'note', note: { kind: 'stranger', acceptor: told.acceptor, disk: told.disk } });
   }
 
-  #refuse(reason: string, out: RosterEffect[], isEmpty = false): void {
+  #refuse(reason: string, out: RosterEffect[], finding?: Finding): void {
     this.#refused = reason;
     this.#speaking = false;
-    out.push({ kind: 'refuse', reason, ...(isEmpty && { isEmpty }) });
+    out.push({ kind: 'refuse', reason, ...(finding === undefined ? {} : { finding }) });
   }
 
   #isRefused(): boolean {
