@@ -1,6 +1,6 @@
 /**
- * Marks a folder whose journal lacks entries that it once had (R5). Without the mark, each start could write a little before the member with
- * the proof reaches it, until the journal is as long as it was, and nothing tells it from the right one.
+ * Marks a folder that lacks entries or a start that its disk has reported (R5). Each start raises the start number, and may write a little
+ * before the member with the proof reaches it. Without the mark, the folder would catch up with that proof, and pass for the right one.
  */
 import { SynodError } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
@@ -28,8 +28,8 @@ export async function requireUnrefused(disk: Disk): Promise<void> {
     const reason = Buffer.from(await file.read(0, Math.min(await file.size(), BYTES_MAX))).toString();
     throw new SynodError(
       'DATA_LOSS',
-      `an earlier start found that this disk has lost promises or votes, and left the file ${NAME} in the data folder. Replace the disk; ` +
-        `remove the file only if the journal is certainly the latest that this acceptor wrote. That start said: ${reason}`,
+      `an earlier start found that this disk may lack promises or votes, and left the file ${NAME} in the data folder. Replace the disk; ` +
+        `remove the file only if this is certainly its latest state and no copy of it has taken part in this cluster. That start said: ${reason}`,
     );
   } finally {
     await file.close();

@@ -69,7 +69,7 @@ export type RosterEvent =
   /** Enough learners follow this roster (`trim.holders`). */
   | { readonly kind: 'followed' };
 
-/** What a refusal has found. `behind`: the journal lacks entries that this disk has reported. */
+/** What a refusal has found. `behind`: a sealed record names entries or a start that this disk lacks. That stays true, but further starts would hide it. */
 export type Finding = 'empty' | 'behind';
 
 export type RosterEffect =
@@ -361,10 +361,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const hasLostRoster = this.#cameBare && !sameStart(own, remembered);
     const why = this.contradiction(own, remembered);
     if ((!hasLostRoster && why === undefined) || !this.#believes(who, remembered, out)) return;
-    // A later start may be that of a copy, made while this process ran.
-    const end = remembered.start <= own.start ? own.position : this.#position;
-    const isBehind =
-      remembered.position > end && remembered.seal !== undefined && remembered.seal === this.#own.seal?.(remembered);
+    const isProven = remembered.seal !== undefined && remembered.seal === this.#own.seal?.(remembered);
     if (hasLostRoster)
       this.#refuse(
         refusals.lostRoster(this.#own, who, remembered.start),
@@ -372,7 +369,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
         isOfOtherDisk && isBare ? 'empty' : undefined,
       );
     else if (why !== undefined)
-      this.#refuse(refusals.olderThanItWas(this.#own, who, why), out, isBehind ? 'behind' : undefined);
+      this.#refuse(refusals.olderThanItWas(this.#own, who, why), out, isProven ? 'behind' : undefined);
   }
 
   /**

@@ -395,6 +395,20 @@ describe('a record against a disk with a key', () => {
     expect(standings(remember(undefined, ask!.introduction))).toEqual(['refused', 'refused', 'refused']);
   });
 
+  test.each([
+    ['a later position', { start: 4, draw: 1, position: 51 }],
+    ['a later start, which may have voted without reporting it', { start: 6, draw: 1, position: 50 }],
+    ['another process with the same start', { start: 5, draw: 1, position: 50 }],
+  ])('refuses the disk for good if it proves %s, and only for now without a seal', (_, record) => {
+    const findings = [sealed(record), record].flatMap((each) =>
+      keyed(stored(COMPLETE))
+        .answer(2, COMPLETE, each)
+        .of('refuse')
+        .map(({ finding }) => finding),
+    );
+    expect(findings).toEqual(['behind', undefined]);
+  });
+
   test('needs no seal until enough learners have followed: it may be about a lost disk', () => {
     expect(standings(LATER, stored(COMPLETE))).toEqual(['refused', 'refused', 'refused']);
   });
