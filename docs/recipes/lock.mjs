@@ -35,6 +35,7 @@ async function serveAccount() {
   let balance = 0;
   let highest = 0;
   const server = createServer((request, response) => {
+    response.setHeader('connection', 'close'); // A worker that has stalled would find its idle connection closed.
     const { searchParams } = new URL(request.url, 'http://account');
     const token = Number(searchParams.get('token'));
     // The fence. Reads raise it too, or an old holder could write between the new holder's read and its write.
