@@ -44,6 +44,7 @@ export interface CoreOptions {
   readonly disk: string;
   /** Seals what it reports about its start (R5). */
   readonly seal?: RosterSettings['seal'];
+  readonly learnersWaitMs?: RosterSettings['learnersWaitMs'];
   /** `journal.queue.bytes` */
   readonly queueBytesMax: number;
   /** `trim.holders` */
@@ -259,9 +260,9 @@ export class Core {
 
   #makeMembership(): Membership {
     const { clock, random, log, ask, saveRoster, onSpeak, onRefused } = this.#ports;
-    const { id, disk, seal, acceptors, holders } = this.#options;
+    const { id, disk, seal, acceptors, holders, learnersWaitMs } = this.#options;
     return new Membership(
-      { acceptor: id, disk, seal, acceptors, holders },
+      { acceptor: id, disk, seal, acceptors, holders, learnersWaitMs },
       {
         clock,
         random,

@@ -155,13 +155,13 @@ export class Membership {
    */
   admitLearner(learner: string, remembered: Remembered | undefined, roster: Disks | undefined): void {
     const mine = disksOf(this.present.roster);
-    if (roster !== undefined && mine !== undefined) {
-      // The record of a foreign learner is about another disk, and says nothing against this one.
-      if (!sameDisks(roster, mine)) return this.#refuseLearner(learner, roster, mine);
-      this.#follows(learner);
-    }
+    const hasRosters = roster !== undefined && mine !== undefined;
+    // The record of a foreign learner is about another disk, and says nothing against this one.
+    if (hasRosters && !sameDisks(roster, mine)) return this.#refuseLearner(learner, roster, mine);
     const isOfOtherDisk = roster !== undefined && roster.get(this.#settings.acceptor) !== this.#settings.disk;
     if (remembered !== undefined) this.#step({ kind: 'learner-remembers', learner, remembered, isOfOtherDisk });
+    // After its record: this may open the gate.
+    if (hasRosters) this.#follows(learner);
     this.admit();
     this.#follows(learner);
   }

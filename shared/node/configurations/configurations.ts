@@ -46,7 +46,8 @@ import { CALL_MS, pause } from './peer.ts';
 import type { Named, Peer } from './peer.ts';
 import { Sources } from './sources.ts';
 
-export interface ConfigurationsOptions extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders'> {
+export interface ConfigurationsOptions
+  extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs'> {
   /** The first configuration as the settings give it: its id, its quorum system in canonical form, and the addresses by id. */
   readonly first: { readonly id: string; readonly quorum: string; readonly addresses: ReadonlyMap<number, string> };
 }

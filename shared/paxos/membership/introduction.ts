@@ -29,6 +29,8 @@ export interface RosterState {
   readonly roster: Roster;
   /** The number of the latest start, 0 before the first. */
   readonly start: number;
+  /** Its latest starts, oldest first, each with the position at which it began. Earlier versions of Synod kept none. */
+  readonly starts?: readonly Remembered[];
   /** By acceptor id. Contains only acceptors on the stored roster, and only starts that had the same roster. */
   readonly remembered: ReadonlyMap<number, Remembered>;
   /** Enough learners have followed this roster (`trim.holders`), so a learner of another roster is the one that does not belong. */
@@ -80,6 +82,28 @@ export function contradiction(own: Remembered, remembered: Remembered): string |
   if (remembered.position > own.position)
     return `was sent journal position ${String(remembered.position)}, and this disk ended at ${String(own.position)} when it started`;
   return undefined;
+}
+
+/** So many of its own starts an acceptor keeps. */
+const STARTS_MAX = 64;
+
+/** The state of a disk that starts again, with this nonce and with its journal at this position. */
+export function withStart(state: RosterState, draw: number, position: number): RosterState {
+  const start = state.start + 1;
+  return { ...state, start, starts: [...(state.starts ?? []), { start, draw, position }].slice(-STARTS_MAX) };
+}
+
+/**
+ * Why a record does not fit the starts that this disk went through; undefined if it does. A rolled-back disk that has written past the
+ * record and started again passes `contradiction`.
+ */
+export function contradictionOfPast({ starts = [] }: RosterState, remembered: Remembered): string | undefined {
+  const same = starts.find(({ start }) => start === remembered.start);
+  if (same !== undefined && same.draw !== remembered.draw)
+    return `knows another process that said it was start ${String(same.start)} of the same disk`;
+  const next = starts.find(({ start }) => start > remembered.start);
+  if (next === undefined || next.position >= remembered.position) return undefined;
+  return `was sent journal position ${String(remembered.position)}, and this disk ended at ${String(next.position)} when its start ${String(next.start)} began`;
 }
 
 export function sameStart(a: Remembered, b: Remembered): boolean {

@@ -20,7 +20,7 @@
  */
 import { assert, assertNever } from '../../base/assert.ts';
 import type { Disks, Introduction, IntroductionAnswer, Remembered, Roster, RosterState } from './introduction.ts';
-import { contradiction, remember, sameDisks, sameStart } from './introduction.ts';
+import { contradiction, contradictionOfPast, remember, sameDisks, sameStart, withStart } from './introduction.ts';
 import * as refusals from './refusals.ts';
 import type { Machine, Moment } from '../step.ts';
 
@@ -41,6 +41,8 @@ export interface RosterSettings {
   readonly acceptors: readonly number[];
   /** Computes the seal of a record. Every copy of this disk computes the same, and nobody else can. Undefined for a disk without a key. */
   readonly seal?: ((record: Remembered) => number) | undefined;
+  /** After a restart, how long to wait for `followed` once the start is recorded. It only improves detection. Milliseconds, default 0. */
+  readonly learnersWaitMs?: number | undefined;
 }
 
 export type RosterEvent =
@@ -66,7 +68,7 @@ export type RosterEvent =
     }
   /** A connecting learner has learned from `disks`, which is not the roster of this disk. */
   | { readonly kind: 'foreign-learner'; readonly learner: string; readonly disks: Disks }
-  /** Enough learners follow this roster (`trim.holders`). */
+  /** Enough learners follow this roster (`trim.holders`), and have reported their records to this start. */
   | { readonly kind: 'followed' };
 
 /** What a refusal has found. `behind`: a sealed record names entries or a start that this disk lacks. That stays true, but further starts would hide it. */
@@ -124,6 +126,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #position = -1;
   /** The disk had no roster when this start began. */
   #cameBare = false;
+  /** Learners have followed an earlier start, and too few have reached this one. */
+  #awaitsLearners = false;
 
   /** The disks of acceptors that replied and have no roster: a new roster is built from them. */
   readonly #fresh = new Map<number, string>();
@@ -215,6 +219,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       case 'foreign-learner':
         return this.#onForeignLearner(event.learner, event.disks, out);
       case 'followed':
+        this.#awaitsLearners = false;
         if (this.#state().isFollowed !== true) this.#want({ ...this.#state(), isFollowed: true });
         return;
       default:
@@ -229,7 +234,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     this.#draw = Math.floor(moment.random * 2 ** 48);
     this.#cameBare = roster.kind === 'none';
     this.#durable = state;
-    this.#want({ ...state, start: state.start + 1 });
+    this.#awaitsLearners = state.isFollowed === true && state.start > 0;
+    this.#want(withStart(state, this.#draw, position));
     if (roster.kind === 'none') return;
     if (roster.disks.get(this.#own.acceptor) !== this.#own.disk)
       return this.#refuse(refusals.otherAcceptorsDisk(this.#own, roster.disks), out);
@@ -422,6 +428,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   #isWitnessed(now: number): boolean {
     if (this.#others.length === 0) return true;
     if (this.#witnesses.size === 0) return false;
+    // Acceptors hear of the position only now and then. Learners hear of it with every vote.
+    if (this.#awaitsLearners && now - this.#witnessedAt < (this.#own.learnersWaitMs ?? 0)) return false;
     return this.#others.every((id) => this.#answered.has(id)) || now - this.#witnessedAt >= OBJECTION_MS;
   }
 
@@ -515,6 +523,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       return missing(this.#holders) === ''
         ? 'roster pending: it is being written'
         : `roster pending: waiting until acceptors ${missing(this.#holders)} have stored it`;
+    if (this.#witnesses.size > 0) return 'waiting a moment for acceptors and learners that may object to this start';
     return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${String(this.#self().start)}`;
   }
 
@@ -525,6 +534,6 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** The rule that detects an older disk. Tests replace it to check that the fault is found. */
   protected contradiction(own: Remembered, remembered: Remembered): string | undefined {
-    return contradiction(own, remembered);
+    return contradiction(own, remembered) ?? contradictionOfPast(this.#state(), remembered);
   }
 }

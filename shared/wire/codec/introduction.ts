@@ -101,7 +101,8 @@ export function encodeRosterState(state: RosterState): Buffer {
     .sort(([a], [b]) => a - b)
     .map(([acceptor, r]) => ({ acceptor, ...writeRemembered(r) }));
   const { roster, start, isFollowed: followed = false } = state;
-  const record = { state: stateOf(roster), members: writeDisks(disksOf(roster)), start, remembered, followed };
+  const starts = (state.starts ?? []).map(writeRemembered);
+  const record = { state: stateOf(roster), members: writeDisks(disksOf(roster)), start, starts, remembered, followed };
   return Buffer.from(RosterRecord.encode(record).finish());
 }
 
@@ -118,6 +119,7 @@ export function decodeRosterState(bytes: Uint8Array): RosterState {
     roster: readRoster(record.state, record.members, 'roster'),
     start: whole(record.start, 'start'),
     remembered,
+    ...(record.starts.length > 0 && { starts: record.starts.map((each) => readRemembered(each, 'starts')) }),
     ...(record.followed && { isFollowed: true }),
   };
 }

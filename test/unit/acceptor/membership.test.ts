@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { Membership } from '../../../shared/node/acceptor/membership.ts';
+import type { MembershipPorts } from '../../../shared/node/acceptor/membership.ts';
 import { EMPTY_ROSTER_STATE } from '../../../shared/paxos/membership/introduction.ts';
 import type { Introduction, IntroductionAnswer, RosterState } from '../../../shared/paxos/membership/introduction.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -13,13 +14,14 @@ import { settled } from '../journal/support.ts';
 
 const disk = (id: number): string => String(id).repeat(32);
 
-function rig() {
+function rig(ask: MembershipPorts['ask'] = () => new Promise(() => undefined)) {
+  const said: string[] = [];
   const clock = new ManualClock();
   const saved: RosterState[] = [];
   const fatal: unknown[] = [];
   const disk1 = { error: undefined as Error | undefined, tries: 0 };
   const membership = new Membership(
-    { acceptor: 1, disk: disk(1), acceptors: [1, 2, 3], holders: 2 },
+    { acceptor: 1, disk: disk(1), acceptors: [1, 2, 3], holders: 2, learnersWaitMs: 2_000 },
     {
       clock,
       random: { next: () => 0.5 },
@@ -31,13 +33,13 @@ function rig() {
         saved.push(state);
         return Promise.resolve();
       },
-      ask: () => new Promise<IntroductionAnswer>(() => undefined),
-      onSpeak: () => undefined,
-      onRefused: () => undefined,
+      ask,
+      onSpeak: () => void said.push('speaks'),
+      onRefused: () => void said.push('refused'),
       onFatal: (error) => void fatal.push(error),
     },
   );
-  return { clock, saved, fatal, disk1, membership };
+  return { clock, said, saved, fatal, disk1, membership };
 }
 
 const roster = {
@@ -93,5 +95,24 @@ describe('a roster that cannot be stored', () => {
     await settled();
     expect(fatal).toHaveLength(1);
     expect([disk1.tries, answer()]).toEqual([tries, undefined]);
+  });
+});
+
+describe('a restarted acceptor whose journal ends at position 5 (R5)', () => {
+  test.each([
+    ['never speaks if the last learner that it waits for was sent position 6', 6, 'refused'],
+    ['speaks if that learner was sent position 5 (the control)', 5, 'speaks'],
+  ])('%s', async (_, position, outcome) => {
+    const { membership, said } = rig((acceptor, remembered) =>
+      Promise.resolve({ introduction: { ...second, acceptor, disk: disk(acceptor) }, remembered }),
+    );
+    membership.start({ ...EMPTY_ROSTER_STATE, roster, start: 1, isFollowed: true }, 5);
+    await settled();
+    const greet = (learner: string, sent: number) => (): void => {
+      membership.admitLearner(learner, { start: 1, draw: 1, position: sent }, roster.disks);
+    };
+    expect(greet('1', 3)).toThrow('learners that may object to this start');
+    await Promise.allSettled([Promise.resolve().then(greet('2', position))]);
+    expect(said).toEqual([outcome]);
   });
 });

@@ -1,4 +1,5 @@
 import { describe, expect, test } from '@jest/globals';
+import { decodeRosterState, encodeRosterState } from '../../../shared/wire/codec/introduction.ts';
 import { sealOf } from '../../../shared/platform/seal.ts';
 import type {
   Disks,
@@ -22,6 +23,7 @@ const DISKS: Disks = new Map([
   [2, 'd2'],
   [3, 'd3'],
 ]);
+const LEARNERS_WAIT_MS = 2_000;
 const NONE: Roster = { kind: 'none' };
 const PENDING: Roster = { kind: 'pending', disks: DISKS };
 const COMPLETE: Roster = { kind: 'complete', disks: DISKS };
@@ -42,7 +44,7 @@ class Bench {
 
   constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3], key?: string) {
     const seal = key === undefined ? undefined : (record: Remembered): number => sealOf(key, 1, record);
-    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal });
+    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal, learnersWaitMs: LEARNERS_WAIT_MS });
   }
 
   feed(event: RosterEvent): this {
@@ -293,6 +295,28 @@ describe('starts', () => {
     expect(a.answer(3, COMPLETE, { start: 3, draw: 1, position: 200 }).reason).toContain('position 200');
   });
 
+  test.each([
+    [{ start: 4, draw: 1, position: 51 }, 'this disk ended at 50 when its start 5 began'],
+    [{ start: 5, draw: 1, position: 50 }, 'another process that said it was start 5'],
+    [{ start: 4, draw: 1, position: 50 }, 'not refused'],
+    [{ start: 5, draw: 2 ** 47, position: 900 }, 'not refused'],
+  ])('growth and a further start do not hide it either: %j, %s', (remembered, text) => {
+    const first = new Bench(1).feed({ kind: 'started', state: stored(COMPLETE), position: 50 });
+    const read = decodeRosterState(encodeRosterState({ ...first.of('persist')[0]!.state, roster: NONE }));
+    const second = new Bench(1).start({ ...read, roster: COMPLETE }, 900);
+    expect(second.feed({ kind: 'learner-remembers', learner: 'l1', remembered }).reason).toContain(text);
+  });
+
+  test('after a restart it takes part once its learners have come, or had time to', () => {
+    const restarted = (): Bench => {
+      const a = new Bench(1).start({ ...stored(COMPLETE), isFollowed: true });
+      return a.answer(2, COMPLETE, a.mine()).answer(3, COMPLETE, a.mine());
+    };
+    expect(restarted().after(LEARNERS_WAIT_MS - 1).speaks).toBe(false);
+    expect(restarted().after(LEARNERS_WAIT_MS).speaks).toBe(true);
+    expect(restarted().feed({ kind: 'followed' }).speaks).toBe(true);
+  });
+
   test('start and position are told again every ten seconds, and on demand', () => {
     const a = new Bench(1).start(stored(COMPLETE));
     a.answer(2, COMPLETE, a.mine()).answer(3, COMPLETE, a.mine());
@@ -416,7 +440,7 @@ describe('a record against a disk with a key', () => {
   test('that is ignored is reported, and its owner is no witness', () => {
     const a = keyed().answer(2, COMPLETE, LATER);
     expect(a.of('note')).toEqual([{ kind: 'note', note: { kind: 'unsealed', who: 'acceptor 2', record: LATER } }]);
-    expect(a.after(OBJECTION_MS).speaks).toBe(false);
+    expect(a.feed({ kind: 'followed' }).after(OBJECTION_MS).speaks).toBe(false);
     expect(a.answer(3, COMPLETE, a.mine()).speaks).toBe(true);
   });
 

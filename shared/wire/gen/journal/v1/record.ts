@@ -155,6 +155,15 @@ export interface RosterRecord {
   remembered: RememberedAcceptor[];
   /** Enough learners have followed this roster (trim.holders). */
   followed: boolean;
+  /** This disk's latest starts, oldest first. */
+  starts: OwnStart[];
+}
+
+export interface OwnStart {
+  start: number;
+  draw: number;
+  /** Where the journal ended when this start began. Absent: it was empty. */
+  position?: number | undefined;
 }
 
 export interface RosterMember {
@@ -1034,7 +1043,7 @@ export const LogRecord: MessageFns<LogRecord> = {
 };
 
 function createBaseRosterRecord(): RosterRecord {
-  return { state: 0, members: [], start: 0, remembered: [], followed: false };
+  return { state: 0, members: [], start: 0, remembered: [], followed: false, starts: [] };
 }
 
 export const RosterRecord: MessageFns<RosterRecord> = {
@@ -1053,6 +1062,9 @@ export const RosterRecord: MessageFns<RosterRecord> = {
     }
     if (message.followed !== false) {
       writer.uint32(40).bool(message.followed);
+    }
+    for (const v of message.starts) {
+      OwnStart.encode(v!, writer.uint32(50).fork()).join();
     }
     return writer;
   },
@@ -1108,6 +1120,82 @@ export const RosterRecord: MessageFns<RosterRecord> = {
             }
 
             message.followed = reader.bool();
+            continue;
+          }
+          case 6: {
+            if (tag !== 50) {
+              break;
+            }
+
+            message.starts.push(OwnStart.decode(reader, reader.uint32()));
+            continue;
+          }
+        }
+        if ((tag & 7) === 4 || tag === 0) {
+          break;
+        }
+        reader.skip(tag & 7);
+      }
+      return message;
+    } finally {
+      (reader as any).__tsProtoDecodeDepth = previousRecursionDepth;
+    }
+  },
+};
+
+function createBaseOwnStart(): OwnStart {
+  return { start: 0, draw: 0, position: undefined };
+}
+
+export const OwnStart: MessageFns<OwnStart> = {
+  encode(message: OwnStart, writer: BinaryWriter = new BinaryWriter()): BinaryWriter {
+    if (message.start !== 0) {
+      writer.uint32(8).uint64(message.start);
+    }
+    if (message.draw !== 0) {
+      writer.uint32(16).uint64(message.draw);
+    }
+    if (message.position !== undefined) {
+      writer.uint32(24).uint64(message.position);
+    }
+    return writer;
+  },
+
+  decode(input: BinaryReader | Uint8Array, length?: number): OwnStart {
+    const reader = input instanceof BinaryReader ? input : new BinaryReader(input);
+    const previousRecursionDepth = (reader as any).__tsProtoDecodeDepth ?? 0;
+    if (previousRecursionDepth >= 100) {
+      throw new globalThis.Error("protobuf decode recursion limit exceeded");
+    }
+    (reader as any).__tsProtoDecodeDepth = previousRecursionDepth + 1;
+    try {
+      const end = length === undefined ? reader.len : reader.pos + length;
+      const message = createBaseOwnStart();
+      while (reader.pos < end) {
+        const tag = reader.uint32();
+        switch (tag >>> 3) {
+          case 1: {
+            if (tag !== 8) {
+              break;
+            }
+
+            message.start = longToNumber(reader.uint64());
+            continue;
+          }
+          case 2: {
+            if (tag !== 16) {
+              break;
+            }
+
+            message.draw = longToNumber(reader.uint64());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.position = longToNumber(reader.uint64());
             continue;
           }
         }
