@@ -11,6 +11,7 @@ import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { electionService } from '../../services/learner/etcd/election.ts';
 import { lockService } from '../../services/learner/etcd/lock.ts';
+import { streamRange } from '../../services/learner/etcd/range-stream.ts';
 import { watchService } from '../../services/learner/etcd/watch.ts';
 import { Subscriptions } from '../../services/learner/subscriptions.ts';
 import { ProposeStreams } from '../../services/proposer/propose-stream.ts';
@@ -88,6 +89,17 @@ class Stream extends EventEmitter {
     this.emit('close');
   }
 }
+
+test('a streamed range does not keep the keys of a part that waits for its reader', async () => {
+  const stream = new Stream();
+  const read = (): Promise<unknown> =>
+    Promise.resolve({ kvs: [{ key: inLarge(utf8('a')), value: utf8('') }], more: true });
+  const request = RangeRequest.fromPartial({ key: utf8('a'), rangeEnd: utf8('z') });
+  const ended = streamRange({ read } as never, request, stream as never, stream.call);
+  expect([await stillKept(), stream.written.length]).toEqual([0, 1]);
+  stream.leave();
+  await ended;
+});
 
 test('a traced value does not keep its frame', () => {
   const entry = inLarge(encodeEntry({ kind: 'decree', client: CLIENT, payload: utf8('value') }));

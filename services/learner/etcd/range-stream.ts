@@ -19,6 +19,12 @@ import type { ServedStore } from './served-store.ts';
 const FIRST_KEYS = 10;
 const PART_BYTES = 1024 * 1024;
 
+interface Written {
+  readonly isSent: Promise<boolean>;
+  /** Asks for the next part, if there is one. */
+  readonly next?: RangeRequest;
+}
+
 export async function streamRange(
   store: ServedStore,
   asked: RangeRequest,
@@ -46,23 +52,27 @@ export async function streamRange(
     }
   };
   let left = request.limit > 0n ? Number(request.limit) : Infinity;
-  let size = Math.min(FIRST_KEYS, left);
   let sent = 0n;
-  let next = { ...request, limit: BigInt(size) };
-  for (let revision: bigint | undefined; ;) {
-    const part = await read(next, revision !== undefined);
+  let revision: bigint | undefined;
+  /** Not async: the keys take many times the memory of their encoded bytes, and only those are counted while the caller reads. */
+  const write = (part: RangeResponse): Written => {
     revision ??= part.header?.revision ?? 0n;
     left -= part.kvs.length;
     const last = part.kvs.at(-1);
     const isLast = request.countOnly || !part.more || left === 0 || last === undefined;
     const rest = { header: isLast ? store.header(revision) : undefined, count: isLast ? sent + part.count : 0n };
-    const rangeResponse = { ...rest, kvs: part.kvs, more: isLast && part.more };
-    if (!(await writeTo(stream, { rangeResponse }))) return;
-    if (isLast) break;
+    const isSent = writeTo(stream, { rangeResponse: { ...rest, kvs: part.kvs, more: isLast && part.more } });
+    if (isLast) return { isSent };
     sent += BigInt(part.kvs.length);
-    size = Math.min(left, Math.max(1, Math.floor((PART_BYTES * part.kvs.length) / sizeOf(part.kvs))));
+    const size = Math.min(left, Math.max(1, Math.floor((PART_BYTES * part.kvs.length) / sizeOf(part.kvs))));
     const pinned = request.revision > 0n ? request.revision : revision;
-    next = { ...next, key: after(last.key), limit: BigInt(size), revision: pinned };
+    return { isSent, next: { ...request, key: after(last.key), limit: BigInt(size), revision: pinned } };
+  };
+  let next: RangeRequest | undefined = { ...request, limit: BigInt(Math.min(FIRST_KEYS, left)) };
+  while (next !== undefined) {
+    const written: Written = await read(next, revision !== undefined).then(write);
+    if (!(await written.isSent)) return;
+    next = written.next;
   }
   stream.end();
 }
