@@ -14,7 +14,7 @@ import { bytesOfMachine } from '../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 import { isStoreLog, stores } from '../../shared/machine/stores.ts';
 import type { StoresCommand, StoresList } from '../../shared/machine/stores.ts';
-import { readHead } from '../../shared/store/head.ts';
+import { readHead, revisionOfTime } from '../../shared/store/head.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { stoppedError } from '../../shared/replica/damage.ts';
 import { BEHIND_BYTES, BEHIND_SLOTS } from '../../shared/node/learner/applier.ts';
@@ -185,7 +185,9 @@ async function settle(node: LearnerNode, command: Uint8Array, timeoutMs: number)
   const store = known.find(({ name }) => name === wanted.delete);
   if (store === undefined) return command;
   const log = storeLog(store.number);
-  if (node.stopped.of(log) !== undefined) return encodeJson({ ...wanted, revision: store.from + UNREAD_REVISIONS });
+  // A restore may have moved it to the revision of its time.
+  if (node.stopped.of(log) !== undefined)
+    return encodeJson({ ...wanted, revision: Math.max(store.from + UNREAD_REVISIONS, revisionOfTime(Date.now())) });
   await node.barrier.linearizable(log, Infinity, timeoutMs / 4);
   const { revision } = node.store.view(log, readHead);
   return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });

@@ -30,6 +30,14 @@ export interface Head {
 /** The least that an advance may count. Milliseconds. */
 export const STEP_MS = 1_000;
 
+/** The start of 2026, in milliseconds since 1970. */
+const REVISIONS_SINCE = 1_767_225_600_000;
+
+/** One revision for each microsecond. No store is written so fast, so one that began at an earlier such revision is still below it. */
+export function revisionOfTime(unixMs: number): number {
+  return (unixMs - REVISIONS_SINCE) * 1_000;
+}
+
 export function readHead(rows: ReadableRows): Head {
   const row = rows.get(rowKeys.head);
   if (row === undefined)

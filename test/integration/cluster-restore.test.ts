@@ -7,7 +7,7 @@ import { createHash } from 'node:crypto';
 import { cpSync, existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { open as openLmdb } from 'lmdb';
 import { dump, verify } from '../../services/cli/commands/journal.ts';
 import type { Io } from '../../services/cli/io.ts';
@@ -299,7 +299,10 @@ describe('a restore', () => {
     await store.close();
   });
 
-  test('lets a store go on far above its last revision, as if all before were compacted', async () => {
+  test.each([
+    ['far above its last revision, even if the clock is behind', '1999-01-01T00:00:00Z', 1_000_000_002],
+    ['by the clock, and so above an earlier restore', '2027-01-01T00:00:01Z', 31_536_001_000_000],
+  ])('lets a store go on %s, as if all before were compacted', async (_, time, revision) => {
     const log = storeLog(1);
     const options = {
       identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
@@ -314,10 +317,11 @@ describe('a restore', () => {
     const entry = encodeEntry({ kind: 'command', client: CLIENT, session: 0, sequence: 1, acknowledged: 0, payload });
     await applyAll(old, [{ log, first: 0, ballot: BALLOT, batch: Batch.of([open(), entry]) }]);
     await old.close();
-    expect(await restore(whole())).toMatchObject({ code: 0 });
+    const clock = jest.spyOn(Date, 'now').mockReturnValue(Date.parse(time));
+    expect(await restore(whole()).finally(() => clock.mockRestore())).toMatchObject({ code: 0 });
     const identity = { ...options.identity, cluster: 'new-cluster' };
     const store = await openLearnerStore({ ...options, identity, folder: join(into, 'learner-2') });
-    expect(store.view(log, readHead)).toMatchObject({ revision: 1_000_000_002, compacted: 1_000_000_002 });
+    expect(store.view(log, readHead)).toMatchObject({ revision, compacted: revision });
     const answer = store.ask(log, RangeRequest.encode(RangeRequest.fromPartial({ key: Buffer.from('k') })).finish());
     expect(RangeResponse.decode(answer).kvs).toMatchObject([{ modRevision: 2n }]);
     // R10: the slots that the restore added are below the floor, too.

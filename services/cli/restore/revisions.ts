@@ -1,6 +1,7 @@
 /**
  * The old cluster may have given revisions, and so fencing tokens, that the learner never heard of. So each store goes on far above its
  * last one, as after etcd's `--bump-revision` with `--mark-compacted`. Two more entries in its log do that, which every learner can apply.
+ * An earlier restore from the same folder has left no trace in it, so only the clock can put this one above that.
  */
 import { randomBytes } from 'node:crypto';
 import { Batch } from '../../../shared/base/batch.ts';
@@ -10,7 +11,7 @@ import { isStoreLog } from '../../../shared/machine/stores.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
 import { newId } from '../../../shared/platform/clock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
-import { readHead } from '../../../shared/store/head.ts';
+import { readHead, revisionOfTime } from '../../../shared/store/head.ts';
 import { Command } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
 
 /** More than a day of 10,000 writes a second. */
@@ -27,7 +28,7 @@ export function endsAfterSkipping(ends: ReadonlyMap<string, number>): Map<string
 export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, number>): void {
   for (const [log, first] of ends) {
     if (!isStoreLog(log)) continue;
-    const revision = store.view(log, readHead).revision + SKIPPED_REVISIONS;
+    const revision = Math.max(store.view(log, readHead).revision + SKIPPED_REVISIONS, revisionOfTime(Date.now()));
     const requests = [{ request: { $case: 'begin', value: BigInt(revision) } } as const];
     // Every learner understands version 1.
     const payload = Command.encode(Command.fromPartial({ version: 1, requests })).finish();
