@@ -9,7 +9,7 @@ import type { RolePorts, RunningRole } from './host.ts';
 import { leaveReason } from './last-words.ts';
 import { EXIT, Lifecycle } from './lifecycle.ts';
 import { createLogger } from './telemetry/logger.ts';
-import { standardError, standardOutput } from './telemetry/output.ts';
+import { queueDirectWrites, standardError, standardOutput } from './telemetry/output.ts';
 
 type RoleSettings = z.ZodObject<typeof commonSettings>;
 
@@ -75,8 +75,8 @@ const MAY_PASS: readonly string[] = ['UNAVAILABLE', 'RESOURCE_EXHAUSTED', 'INTER
 
 /** Runs a role's start. An error that is written for people ends the process with its text, another with its stack. */
 export function runMain(main: () => Promise<void>): void {
-  // Node's warnings and some libraries write there directly. From here on, a write that fails ends nothing.
-  standardError();
+  // Node's warnings and modules of state machines print directly. From here on, a write that fails or stalls stops nothing.
+  queueDirectWrites();
   const onIdle = (): void => {
     end(
       'the start waits for something that can never happen, such as an `await` at the top of a module (--machines)',

@@ -63,7 +63,7 @@ export class Output {
   }
 
   /** Writes a line, now or later, or drops it. Never waits, never throws. */
-  write(line: string): void {
+  write(line: string | Uint8Array): void {
     const bytes = Buffer.from(line);
     if (this.#bytes + bytes.length > this.#options.bytesMax) {
       this.#drop();
@@ -197,6 +197,21 @@ export function standardOutput(): Output {
 /** This process's standard error. */
 export function standardError(): Output {
   return outputOf(2, () => process.stderr);
+}
+
+/**
+ * Node writes to a file synchronously, so what `console` or a library prints there goes through the queues from now on. Only for our own
+ * programs: an application that embeds a cluster may not want its lines dropped.
+ */
+export function queueDirectWrites(): void {
+  for (const stream of [process.stdout, process.stderr]) {
+    const output = outputOf(stream.fd, () => stream);
+    if (!fstatSync(stream.fd).isFile()) continue;
+    stream._write = (bytes: Uint8Array, _encoding: string, done: () => void): void => {
+      output.write(bytes);
+      done();
+    };
+  }
 }
 
 /** Lines of standard output that were dropped since the start. */

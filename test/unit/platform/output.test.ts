@@ -208,12 +208,15 @@ test.each([
   },
 );
 
-test('a file has all lines of both streams, once and in order, as soon as its process has exited', () => {
+test('a file has all lines of both streams and of the console, once and in order, as soon as its process has exited', () => {
   const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const script = `
-    const { standardError, standardOutput } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/output.ts'))});
+    const { queueDirectWrites, standardError, standardOutput } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/output.ts'))});
+    queueDirectWrites();
+    // A line that went past the queue, and so waited for the disk, would overtake others.
+    const ways = [(line) => standardOutput().write(line + '\\n'), console.log, console.error];
     for (let i = 0; i < 99; i++) {
-      standardOutput().write('line ' + i + '\\n');
+      ways[i % 3]('line ' + i);
       if (i % 10 === 0) await new Promise(setImmediate);
     }
     standardError().write('line 99\\n');
