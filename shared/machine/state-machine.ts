@@ -31,12 +31,14 @@ export interface Passed {
 }
 
 export interface WritableRows extends ReadableRows {
-  /** The key may have up to `KEY_BYTES_MAX` bytes. The value must not be empty. */
+  /** The key may have up to `KEY_BYTES_MAX` bytes. The value has from 1 to `ROW_VALUE_BYTES_MAX`. */
   set(key: Uint8Array, value: Uint8Array): void;
   delete(key: Uint8Array): void;
 }
 
 export const KEY_BYTES_MAX = 1_900;
+/** A learner that copies a row holds all of it in memory. Not a setting: all learners must refuse the same rows (R11). */
+export const ROW_VALUE_BYTES_MAX = 64 * 1024 * 1024;
 
 export interface StateMachine {
   /** The newest version of commands that it understands, from 1. Raise it with every new kind of command. Default 1. */

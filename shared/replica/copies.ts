@@ -7,7 +7,7 @@ import { copyOf, joined, partOf } from '../base/bytes.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { toHex } from '../machine/bytes.ts';
-import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
+import { KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Row } from '../machine/state-machine.ts';
 import { checkSteeringRow } from '../machine/steering-rows.ts';
 import { Contents } from './contents.ts';
@@ -23,7 +23,7 @@ import type { Change, Rows, RowSnapshot } from './rows.ts';
 export const COPY_LAYOUT = 1;
 
 /** Limits for a value that comes in pieces, all of which wait in memory. */
-export const VALUE_MAX = { bytes: 64 * 1024 * 1024, pieces: 65_536 } as const;
+export const VALUE_MAX = { bytes: ROW_VALUE_BYTES_MAX, pieces: 65_536 } as const;
 /** Rows of these kinds are read many at a time. A session with a full window has about 14 KiB, and entries come in one message. */
 const ROW_BYTES_MAX: Readonly<Record<number, number>> = {
   [KINDS.state]: 4 * 1024,

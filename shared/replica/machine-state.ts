@@ -3,7 +3,7 @@ import { after, briefCopy, copyOf, textOfBytes } from '../base/bytes.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { RowSum } from '../machine/row-sum.ts';
-import { bytesOfMachine, KEY_BYTES_MAX } from '../machine/state-machine.ts';
+import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Changes } from './changes.ts';
@@ -287,6 +287,10 @@ class Draft implements WritableRows {
     if (key.length > KEY_BYTES_MAX || value.length === 0)
       throw new Error(
         `a row has a key of ${String(key.length)} bytes and a value of ${String(value.length)}; up to ${String(KEY_BYTES_MAX)} and at least 1 are allowed`,
+      );
+    if (value.length > ROW_VALUE_BYTES_MAX)
+      throw new Error(
+        `a row has a value of ${String(value.length)} bytes; the limit is ${String(ROW_VALUE_BYTES_MAX)}: split it into several rows`,
       );
     this.#changes.put(key, value);
   }

@@ -10,6 +10,7 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { VALUE_MAX } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
@@ -95,6 +96,20 @@ test('a long command keeps no readers while it pauses, and its ranges go on wher
   let slot = 0;
   for (const _ of store.apply(commandAt(2))) await applyAll(store, [commandAt(slot++, 'other')]);
   expect([[...store.stopped()], seen]).toEqual([[], ['a', 'b', 'c']]);
+});
+
+test('a row that no learner could copy is refused where it is written', async () => {
+  const value = Buffer.alloc(VALUE_MAX.bytes + 1);
+  const store = await storeWith({
+    apply(command, rows) {
+      // The control: the command in slot 2 writes the largest row.
+      rows.set(A, command[0] === 2 ? value.subarray(1) : value);
+      rows.delete(A);
+      return A;
+    },
+  });
+  await applyAll(store, [commandAt(2), commandAt(3)]);
+  expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringMatching(/67108865 bytes.*67108864/) }]);
 });
 
 test('rows that a machine has kept open no reader after its call', async () => {
