@@ -1,20 +1,60 @@
 /** Keeps a client with the first cluster that answers: its addresses may come to lead to another one, whose logs hold other values. */
-import { Metadata } from '@grpc/grpc-js';
+import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
+import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc-js';
+import { shortened } from '../base/errors.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
-import { CLUSTER_HEADER } from '../wire/status.ts';
+import { CLUSTER_HEADER, OUTCOME_TRAILER } from '../wire/status.ts';
 import type { Towards } from './routes.ts';
 
-/** `header` names the cluster once a connection made with `towards` has heard its id. Members of other clusters refuse it then. */
+/**
+ * `header` names the cluster once a connection made with `towards` has heard its id. Members of other clusters refuse it then. A call
+ * that began earlier names none, so its answer is checked here.
+ */
 export function withFirstCluster(given: Header, towards: Towards): { header: Header; towards: Towards } {
   if (given.cluster !== '') return { header: given, towards };
   const header = { ...given };
-  const metadata = (): Metadata => {
-    const headers = new Metadata();
-    if (header.cluster === '') headers.set(CLUSTER_HEADER, '?');
-    return headers;
+  const check: Interceptor = (options, nextCall) => {
+    const call = nextCall(options);
+    if (header.cluster !== '') return new InterceptingCall(call);
+    const cancel = (): void => {
+      call.cancelWithStatus(status.CANCELLED, 'another cluster answers');
+    };
+    return new InterceptingCall(call, {
+      start: (headers, listener, next) => {
+        headers.set(CLUSTER_HEADER, '?');
+        next(headers, checking(header, listener, cancel));
+      },
+    });
   };
-  const onHeaders = (headers: Metadata): void => {
-    if (header.cluster === '') header.cluster = String(headers.get(CLUSTER_HEADER)[0] ?? '');
+  return { header, towards: { ...towards, interceptors: [check] } };
+}
+
+function checking(header: Header, listener: InterceptingListener, cancel: () => void): InterceptingListener {
+  let refusal: StatusObject | undefined;
+  return {
+    onReceiveMetadata: (headers) => {
+      const cluster = String(headers.get(CLUSTER_HEADER)[0] ?? header.cluster);
+      if (header.cluster === '') header.cluster = cluster;
+      if (cluster === header.cluster) listener.onReceiveMetadata(headers);
+      else {
+        refusal = refusalOf(header.cluster, cluster);
+        cancel();
+      }
+    },
+    onReceiveMessage: (message: unknown) => {
+      if (refusal === undefined) listener.onReceiveMessage(message);
+    },
+    onReceiveStatus: (received) => {
+      listener.onReceiveStatus(refusal ?? received);
+    },
   };
-  return { header, towards: { ...towards, metadata, onHeaders } };
+}
+
+/** It begins like a member's refusal, for `isOtherCluster`. But the other cluster has taken this request. */
+function refusalOf(first: string, other: string): StatusObject {
+  const quoted = (id: string): string => JSON.stringify(shortened(id, 100));
+  const metadata = new Metadata();
+  metadata.set(OUTCOME_TRAILER, 'unknown');
+  const details = `the message is for cluster ${quoted(first)}, and this is ${quoted(other)}: the addresses lead to two clusters. Check them, and give the option cluster`;
+  return { code: status.FAILED_PRECONDITION, details, metadata };
 }

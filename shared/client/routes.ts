@@ -46,7 +46,7 @@ interface Named {
 }
 
 /** What connections to members need. */
-export type Towards = Pick<ConnectOptions, 'metadata' | 'onHeaders' | 'secured'>;
+export type Towards = Pick<ConnectOptions, 'interceptors' | 'metadata' | 'secured'>;
 
 export class Routes {
   readonly #role: string;

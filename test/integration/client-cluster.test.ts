@@ -3,8 +3,13 @@
  * Method: two clusters with real gRPC in one process, and clients with addresses of both.
  */
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import { clientHeader } from '../../shared/client/client.ts';
+import { messagesOf } from '../../shared/client/errors.ts';
+import { withFirstCluster } from '../../shared/client/first-cluster.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
+import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
+import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { TestCluster } from '../support/proposer.ts';
 
 const REFUSED = {
@@ -21,7 +26,7 @@ beforeAll(async () => {
   await Promise.all([a.startProposer(1), b.startProposer(1)]);
 });
 afterEach(() => {
-  synod.close();
+  (synod as SynodClient | undefined)?.close();
 });
 afterAll(async () => {
   await Promise.all([a.end(), b.end()]);
@@ -53,4 +58,30 @@ test('the answer of a learner binds a client too, and a new client is free', asy
   synod.close();
   synod = clientOf(b, a);
   await synod.propose('x', 'v');
+});
+
+test('of calls that begin before the first answer, only those to one cluster succeed', async () => {
+  const header = clientHeader();
+  const { towards } = withFirstCluster(header, {});
+  const connections = [a, a, b, b].map((cluster) => connectTo(cluster.at('learners', 1), towards));
+  const calls = connections.map((connection) =>
+    connection.unary(LearnerServiceService.end, { header, log: 'x' }, { timeoutMs: 120_000 }),
+  );
+  const ends = await Promise.allSettled(calls);
+  for (const connection of connections) connection.close();
+  if (ends[0]?.status === 'rejected') ends.reverse();
+  const [own, other] = [{ status: 'fulfilled' }, { reason: { code: 'FAILED_PRECONDITION', outcome: 'unknown' } }];
+  expect(ends).toMatchObject([own, own, other, other]);
+});
+
+test('a stream that began before the first answer gives nothing of another cluster', async () => {
+  synod = clientOf(b, b);
+  await synod.propose('x', 'v');
+  const { header, towards } = withFirstCluster(clientHeader(), {});
+  const connection = connectTo(b.at('learners', 1), towards);
+  const request = { header: clientHeader(), log: 'x', from: 0, all: false };
+  const stream = connection.serverStream(LearnerServiceService.subscribe, request);
+  header.cluster = 'a';
+  const first = messagesOf(stream, connection).next();
+  await expect(first.finally(() => connection.close())).rejects.toThrow('for cluster "a", and this is "b"');
 });

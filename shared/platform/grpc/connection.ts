@@ -36,8 +36,6 @@ export interface ConnectOptions extends ChannelTuning {
   readonly interceptors?: Interceptor[];
   /** The headers of a call. Default: none. */
   readonly metadata?: () => Metadata;
-  /** Hears the headers of each answer, before its first message. */
-  readonly onHeaders?: (headers: Metadata) => void;
 }
 
 export interface CallTuning {
@@ -155,11 +153,6 @@ export class Connection {
     return all;
   }
 
-  #heard<Call extends { on(event: 'metadata', hear: (headers: Metadata) => void): unknown }>(call: Call): Call {
-    if (this.#options.onHeaders !== undefined) call.on('metadata', this.#options.onHeaders);
-    return call;
-  }
-
   /** One request, one answer. Rejects with a SynodError. */
   unary<Req, Res>(method: Method<Req, Res>, request: Req, call: CallTuning): Promise<Res> {
     return new Promise((resolve, reject) => {
@@ -179,7 +172,6 @@ export class Connection {
           else resolve(value as Res);
         },
       );
-      this.#heard(running);
       if (call.signal?.aborted === true) running.cancel();
       else call.signal?.addEventListener('abort', onAbort, { once: true });
     });
@@ -187,7 +179,7 @@ export class Connection {
 
   /** One request, a stream of answers. Its `error` event carries a ServiceError; see `errorOf`. */
   serverStream<Req, Res>(method: Method<Req, Res>, request: Req, call: StreamTuning = {}): ClientReadableStream<Res> {
-    const stream = this.#client.makeServerStreamRequest(
+    return this.#client.makeServerStreamRequest(
       method.path,
       method.requestSerialize,
       answerDecoder(method),
@@ -195,19 +187,17 @@ export class Connection {
       this.#metadata(call.headers),
       streamOptions(call),
     );
-    return this.#heard(stream);
   }
 
   /** A stream both ways. Its `error` event carries a ServiceError; see `errorOf`. */
   bidi<Req, Res>(method: Method<Req, Res>, call: StreamTuning = {}): ClientDuplexStream<Req, Res> {
-    const stream = this.#client.makeBidiStreamRequest(
+    return this.#client.makeBidiStreamRequest(
       method.path,
       method.requestSerialize,
       answerDecoder(method),
       this.#metadata(call.headers),
       streamOptions(call),
     );
-    return this.#heard(stream);
   }
 
   /** What the `error` event of a stream says, as our error. */
