@@ -32,7 +32,7 @@ export async function contextOf(options: CommonOptions, io: Io): Promise<Context
     io,
     json: options.json ?? false,
     timeoutMs: timeoutOf(options),
-    endpoints: await findEndpoints(options, io),
+    endpoints: await findEndpoints(options, io, timeoutOf(options)),
     tls: tlsOf(options, io.env),
   };
 }

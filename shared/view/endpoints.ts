@@ -95,12 +95,12 @@ export function guessedAmong(places: readonly Place[]): string[] {
   return places.flatMap(({ address, isGuessed }) => (isGuessed === true ? address : []));
 }
 
-/** Flags come before the environment, endpoints before a port base. Throws UsageError for what is neither. */
-export async function findEndpoints(options: EndpointOptions, io: Surroundings): Promise<Endpoints> {
-  if (options.endpoints !== undefined) return named(options.endpoints, '--endpoints', io);
+/** Flags come before the environment, endpoints before a port base. Throws UsageError for what is neither. `patienceMs`: for a silent DNS. */
+export async function findEndpoints(options: EndpointOptions, io: Surroundings, patienceMs = 0): Promise<Endpoints> {
+  if (options.endpoints !== undefined) return named(options.endpoints, '--endpoints', io, patienceMs);
   if (options.portBase !== undefined) return local(parsePortBase(options.portBase, '--port-base'), io);
   const { SYNOD_ENDPOINTS: endpoints, SYNOD_PORT_BASE: portBase } = io.env;
-  if (endpoints !== undefined && endpoints !== '') return named(endpoints, 'SYNOD_ENDPOINTS', io);
+  if (endpoints !== undefined && endpoints !== '') return named(endpoints, 'SYNOD_ENDPOINTS', io, patienceMs);
   if (portBase !== undefined && portBase !== '') return local(parsePortBase(portBase, 'SYNOD_PORT_BASE'), io);
   return local(DEFAULT_PORT_BASE, io);
 }
@@ -123,7 +123,12 @@ export function parseEndpoints(given: string, name: string): Endpoints {
 }
 
 /** The same, where some roles are found by DNS: `learner=dns:synod-learner:7301`. DNS is asked now, once. */
-async function named(given: string, name: string, io: Pick<Surroundings, 'env' | 'lookup'>): Promise<Endpoints> {
+async function named(
+  given: string,
+  name: string,
+  io: Pick<Surroundings, 'env' | 'lookup'>,
+  patienceMs: number,
+): Promise<Endpoints> {
   const [fixed, services]: [string[], { readonly role: RoleName; readonly name: DnsName }[]] = [[], []];
   for (const part of given.split(',')) {
     const { role, address } = readEndpoint(part);
@@ -132,7 +137,7 @@ async function named(given: string, name: string, io: Pick<Surroundings, 'env' |
     else services.push({ role, name: service });
   }
   if (services.length === 0) return parseEndpoints(given, name);
-  const lookup = io.lookup ?? new DnsLookup({ server: serverOf(io.env) });
+  const lookup = io.lookup ?? new DnsLookup({ server: serverOf(io.env), patienceMs });
   const places = fixed.length === 0 ? [] : [...parseEndpoints(fixed.join(','), name).places];
   const twice = services.find(
     ({ role }, at) =>

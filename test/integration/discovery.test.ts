@@ -1,5 +1,8 @@
 /** Goal: what DNS says of members is read as it is meant. Method: the lookup that ships asks a DNS server on loopback. */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { Resolver } from 'node:dns/promises';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { contextOf } from '../../services/cli/context.ts';
+import type { Io } from '../../services/cli/io.ts';
 import { findEndpoints } from '../../shared/view/endpoints.ts';
 import type { DnsName } from '../../shared/platform/config/values.ts';
 import { DnsLookup } from '../../shared/platform/discovery/dns-lookup.ts';
@@ -135,4 +138,19 @@ describe('synodctl --endpoints', () => {
       'SYNOD_DISCOVERY_SERVER must be IP:PORT of a DNS server, not "dns.test:53"',
     );
   });
+});
+
+test.each(['resolveSrv', 'resolve4'] as const)('synodctl asks DNS again if %s has no answer in time', async (query) => {
+  server.set('_grpc._tcp.slow.test', new Map([['proposer-1', '127.0.0.1:7201']]));
+  const io = { env: { SYNOD_DISCOVERY_SERVER: `127.0.0.1:${server.at.port}` } } as unknown as Io;
+  const options = { endpoints: 'proposer=dns:slow.test', timeout: '120' };
+  const late = Object.assign(new Error('late'), { code: 'ETIMEOUT' });
+  const asked = jest.spyOn(Resolver.prototype, query).mockRejectedValueOnce(late).mockRejectedValueOnce(late);
+  try {
+    // The control: without time for it, one such query hides all proposers.
+    expect((await findEndpoints(options, io)).places).toEqual([]);
+    expect((await contextOf(options, io)).endpoints.reachable('proposer')).toEqual(['127.0.0.1:7201']);
+  } finally {
+    asked.mockRestore();
+  }
 });

@@ -15,6 +15,8 @@ export interface DnsLookupOptions {
   readonly server?: HostPort | undefined;
   /** What `/etc/resolv.conf` says of search domains. Default: the file, or nothing where a server is given. */
   readonly resolvConf?: string;
+  /** For callers that look only once: for so long from now, a query without an answer is made again. Milliseconds. Default 0. */
+  readonly patienceMs?: number;
 }
 
 /** How long one server may take, and how often it is asked. */
@@ -26,8 +28,10 @@ export class DnsLookup implements MemberLookup {
   readonly #search: Search;
   /** Under which full name the service was found: asked first. */
   readonly #found = new Map<string, string>();
+  readonly #patientUntil: number;
 
-  constructor({ server, resolvConf }: DnsLookupOptions = {}) {
+  constructor({ server, resolvConf, patienceMs = 0 }: DnsLookupOptions = {}) {
+    this.#patientUntil = performance.now() + patienceMs;
     if (server !== undefined) this.#resolver.setServers([hostPortText(server)]);
     this.#search = readSearch(resolvConf ?? (server === undefined ? systemConf() : ''));
   }
@@ -54,7 +58,7 @@ export class DnsLookup implements MemberLookup {
     const found = this.#found.get(service);
     for (const name of found === undefined ? names : [found, ...names.filter((each) => each !== found)]) {
       try {
-        const records = await this.#resolver.resolveSrv(name);
+        const records = await this.#patiently(() => this.#resolver.resolveSrv(name));
         if (records.length === 0) continue;
         this.#found.set(service, name);
         return records;
@@ -67,6 +71,15 @@ export class DnsLookup implements MemberLookup {
     throw new SynodError('UNAVAILABLE', `DNS has no SRV record of ${names.join(', nor of ')}`);
   }
 
+  async #patiently<T>(query: () => Promise<T>): Promise<T> {
+    for (;;)
+      try {
+        return await query();
+      } catch (error) {
+        if (codeOf(error) !== 'ETIMEOUT' || performance.now() >= this.#patientUntil) throw error;
+      }
+  }
+
   /** None where the name has none now, or DNS does not say: the others count all the same. */
   async #addresses(target: string, port: number): Promise<string[]> {
     for (const [family, open, close] of [
@@ -74,7 +87,9 @@ export class DnsLookup implements MemberLookup {
       [6, '[', ']'],
     ] as const)
       try {
-        const found = await (family === 4 ? this.#resolver.resolve4(target) : this.#resolver.resolve6(target));
+        const found = await this.#patiently(() =>
+          family === 4 ? this.#resolver.resolve4(target) : this.#resolver.resolve6(target),
+        );
         if (found.length > 0) return found.sort().map((ip) => `${open}${ip}${close}:${String(port)}`);
       } catch (error) {
         // A name that is not known by either family stays without an address until it is asked for again.
