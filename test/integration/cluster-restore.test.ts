@@ -409,6 +409,13 @@ describe('a restore', () => {
     expect(await restore([...whole(), '--without', list, '--without', created])).toMatchObject({ code: 0 });
   });
 
+  test('is not made if a log that is to be left out does not exist', async () => {
+    const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
+    await (await openLearnerStore({ folder: source, identity })).close();
+    const { code, err } = await restore([...whole(), '--without', 'typo']);
+    expect([code, err]).toEqual([2, expect.stringContaining('--without "typo": this learner has no such log')]);
+  });
+
   test('is not made with a store that was created after the end of the list, and a dry run says so', async () => {
     const [list, listed, unlisted] = ['synod.machine.stores', 'synod.machine.store.2', 'synod.machine.store.3'];
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };

@@ -41,6 +41,7 @@ export async function openSource(folder: string, options: RestoreOptions): Promi
   try {
     const disputed = disputedIn(folder);
     const store = await readLearnerStore(folder, without);
+    await requireKnown(store, options.without ?? []);
     const ends = new Map(
       [...store.logs()]
         // The learner may have stopped before it removed a log that was ended.
@@ -73,4 +74,14 @@ function disputedIn(folder: string): Disputed[] {
       `${folder}/${DISPUTED.file}, ${DISPUTED.what}, cannot be read: ${messageOf(error)}. Restore from another learner, or move the file away`,
     );
   }
+}
+
+/** With a mistyped name, the log that was meant would be restored. Closes the store if it throws. */
+async function requireKnown(store: LearnerStore, without: readonly string[]): Promise<void> {
+  const known = new Set([...store.logs(), ...store.stopped()].map(({ log }) => log));
+  // `#7` stands for a log whose name cannot be read.
+  const unknown = without.find((log) => !known.has(log) && !/^#\d+$/.test(log));
+  if (unknown === undefined) return;
+  await store.close();
+  throw new UsageError(`--without ${JSON.stringify(unknown)}: this learner has no such log. Nothing was restored`);
 }
