@@ -80,6 +80,8 @@ export type Note =
   | { readonly kind: 'reproposed'; readonly log: string; readonly first: number; readonly count: number }
   /** A leader asked for slots below its watermark, but the replies did not determine their values: nothing is sent for them. */
   | { readonly kind: 'unfound'; readonly log: string; readonly from: number; readonly to: number }
+  /** The promise of an acceptor has at least `bytes`, which is above the limit: it cannot count. */
+  | { readonly kind: 'large-promise'; readonly log: string; readonly bytes: number; readonly bytesMax: number }
   /** The probe ended: a proposal that this proposer makes for itself. */
   | { readonly kind: 'probe'; readonly outcome: 'chosen' | 'timeout'; readonly ms: number }
   | { readonly kind: 'fast'; readonly log: string; readonly outcome: FastOutcome; readonly ms: number }

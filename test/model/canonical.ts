@@ -20,7 +20,7 @@ const IGNORED = new Set([
   ...['$out', 'out', '$now', 'now', 'random', '$isScheduled', '$events'],
   ...['$heard', '$heartbeatAt', '$tickAt', '$probe', '$trimAt', '$dirty', '$compactAt'],
   // Limits that these worlds never reach.
-  ...['$voteMemory', 'promiseRoom', 'openSlotBytes', 'ledAnswers', 'progressCount'],
+  ...['$voteMemory', 'promiseRoom', 'openSlotBytes', '$measuredBytes', 'ledAnswers', 'progressCount'],
   // What a proposal carries for people.
   ...['lastSlot', 'earlierSlot', 'rounds', 'cameAsRetry', '$watched', '$preparedAt'],
   ...['$position', 'position', 'index', 'oldVotesVersion', '$loadId', '$trimmedBelow'],

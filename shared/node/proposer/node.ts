@@ -250,6 +250,12 @@ export class ProposerNode {
           'no values are found for slots below a watermark: answers are late, an acceptor is away, or the watermark is false',
         );
         return;
+      case 'large-promise':
+        log.warn(
+          { log: note.log, bytesAtLeast: note.bytes, bytesMax: note.bytesMax },
+          'the promise of an acceptor is above the limit and does not count. If the log gets no leader, start all acceptors that are away, or continue in another log',
+        );
+        return;
       case 'stopped':
         log.error({ log: note.log, reason: note.why }, 'a log is stopped at this proposer; all others go on');
         return;

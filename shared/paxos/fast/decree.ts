@@ -47,7 +47,7 @@ export class FastDecree implements Attempt {
     this.since = ctx.now;
     this.#entry = entry;
     this.#identity = identityOf(entry);
-    this.#votes = new FastVotes(ctx.quorum);
+    this.#votes = new FastVotes(ctx.quorum, 'chosen');
     this.#votes.expect(this.#identity, entry);
     // Nothing is sent at ballot zero where the connected acceptors are no fast quorum.
     this.#isOut = this.#isOpen;

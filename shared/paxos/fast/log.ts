@@ -104,6 +104,11 @@ export class FastLog {
     return this.#admission?.bytes ?? 0;
   }
 
+  /** The next answer then needs a learner, as after a slot that was missed. */
+  forgetTable(): void {
+    this.#admission = undefined;
+  }
+
   propose(proposal: Proposal): void {
     this.usedAt = this.#ctx.now;
     this.#queue.push(proposal.caller, proposal);
@@ -151,7 +156,7 @@ export class FastLog {
       ballot,
       identity,
       since: ctx.now,
-      votes: new FastVotes(ctx.quorum),
+      votes: new FastVotes(ctx.quorum, 'chosen'),
       out: 0,
       promised: BALLOT_ZERO,
       open: undefined,

@@ -33,6 +33,7 @@ export class FastLogs {
   readonly #wishes = new Map<string, Wish>();
   /** Logs whose leader here resigns so that they can be opened. */
   readonly #resigning = new Set<string>();
+  #measuredBytes = 0;
 
   constructor(ctx: Context, election: Election, leaders: Leaders) {
     this.#ctx = ctx;
@@ -128,17 +129,33 @@ export class FastLogs {
       opener.onTick();
       this.#review(opener, wasPreparing);
     }
-    let bytes = 0;
+    this.#measuredBytes = 0;
     for (const [name, log] of this.#logs) {
       log.onTick();
-      bytes += log.tableBytes;
-      // Clients choose the names of logs: those that are not used are forgotten, and at once where their session tables have no room.
-      const isOver = now - log.usedAt >= IDLE_MS || bytes > options.tableBytesMax;
-      if (!log.isBusy && isOver) this.#logs.delete(name);
+      // Clients choose the names of logs: those that are not used are forgotten.
+      if (!log.isBusy && now - log.usedAt >= IDLE_MS) this.#logs.delete(name);
+      else if (this.#logs.has(name)) this.#measuredBytes += log.tableBytes;
     }
+    this.#fitTables(options.tableBytesMax / 2);
     for (const [name, { askedAt, waitMs }] of this.#wishes)
       if (now - askedAt >= Math.max(IDLE_MS, 2 * waitMs)) this.#wishes.delete(name);
     if (!this.#ctx.isDraining) this.#beginOpening();
+  }
+
+  /** Memory of the session tables, as of the last tick. */
+  get tableBytes(): number {
+    return this.#measuredBytes;
+  }
+
+  /** Forgets the largest session tables until the rest fits. A log at rest is forgotten with its table. */
+  #fitTables(bytesMax: number): void {
+    if (this.#measuredBytes <= bytesMax) return;
+    for (const log of [...this.#logs.values()].sort((a, b) => b.tableBytes - a.tableBytes)) {
+      if (this.#measuredBytes <= bytesMax) return;
+      this.#measuredBytes -= log.tableBytes;
+      if (log.isBusy) log.forgetTable();
+      else this.#logs.delete(log.log);
+    }
   }
 
   /** Forgets a log and its opening. The proposals in it are answered elsewhere. */

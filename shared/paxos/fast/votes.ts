@@ -18,8 +18,11 @@ export class FastVotes {
   readonly #quorum: QuorumSystem;
   /** By identity. */
   readonly #values = new Map<string, VotedValue>();
+  readonly #keeps: 'all' | 'chosen';
 
-  constructor(quorum: QuorumSystem) {
+  /** `keeps`: which of the values that come with votes are kept. One faulty acceptor can send a large one for every proposal (R14). */
+  constructor(quorum: QuorumSystem, keeps: 'all' | 'chosen' = 'all') {
+    this.#keeps = keeps;
     this.#quorum = quorum;
   }
 
@@ -35,7 +38,8 @@ export class FastVotes {
   add(acceptor: number, identity: string, value: Uint8Array | undefined): boolean {
     // R2, R14: an acceptor has one vote at a ballot. A faulty one must not add a value with each message.
     if ((this.voters & ~this.votersOf(identity) & (1 << acceptor)) !== 0) return false;
-    const voted = this.expect(identity, value);
+    const isKept = this.#keeps === 'all' || this.#quorum.isFast(this.votersOf(identity) | (1 << acceptor));
+    const voted = this.expect(identity, isKept ? value : undefined);
     const before = voted.voters;
     voted.voters |= 1 << acceptor;
     return voted.voters !== before;

@@ -111,9 +111,14 @@ export class Leader {
     return this.#leadership?.tableBytes ?? 0;
   }
 
-  /** Forgets the session table until the next proposal comes. False while something is under way. */
-  rest(): boolean {
-    return this.#queue.length === 0 && this.#leadership?.rest() === true;
+  /** Values wait, or are in flight. */
+  get isBusy(): boolean {
+    return this.#queue.length > 0 || this.#leadership?.hasFlights === true;
+  }
+
+  /** Forgets the session table until a proposal needs it. */
+  forgetTable(): void {
+    this.#leadership?.forgetTable();
   }
 
   get watermark(): number {

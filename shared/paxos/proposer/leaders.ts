@@ -77,7 +77,6 @@ export class Leaders {
       this.#forget(leader);
     }
     this.#touched.clear();
-    this.#fitTables();
   }
 
   #measure(leader: Leader): void {
@@ -87,12 +86,21 @@ export class Leaders {
     if (tableBytes > 0) this.#tables.set(leader, tableBytes);
   }
 
-  /** Has leaders forget the tables that were unused the longest, until the rest fits. */
-  #fitTables(): void {
+  /** Has leaders forget their tables until the rest fits: those that were unused the longest, and then the largest of the busy ones. */
+  fitTables(bytesMax: number): void {
     for (const leader of this.#tables.keys()) {
-      if (this.#tableBytes <= this.#ctx.options.tableBytesMax) return;
-      if (leader.rest()) this.#measure(leader);
+      if (this.#tableBytes <= bytesMax) return;
+      if (!leader.isBusy) this.#forgetTable(leader);
     }
+    for (const [leader] of [...this.#tables].sort(([, a], [, b]) => b - a)) {
+      if (this.#tableBytes <= bytesMax) return;
+      this.#forgetTable(leader);
+    }
+  }
+
+  #forgetTable(leader: Leader): void {
+    leader.forgetTable();
+    this.#measure(leader);
   }
 
   onTick(act: (leader: Leader) => void): void {

@@ -12,16 +12,7 @@ import { checkLog, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Found, Phase1 } from '../phase1.ts';
 import { leadPrepare } from './campaign.ts';
-import {
-  countVote,
-  feed,
-  flightEnd,
-  LeaderFlights,
-  portions,
-  type Flight,
-  type LeaderFlight,
-  transferMs,
-} from './flights.ts';
+import { countVote, feed, LeaderFlights, portions, type Flight, type LeaderFlight, transferMs } from './flights.ts';
 import { FullAcceptors } from './full-acceptors.ts';
 import { Finished, LeaderFinishing } from './leader-finishing.ts';
 import type { Watched } from './progress.ts';
@@ -171,13 +162,12 @@ export class Leadership {
     return this.#admission?.bytes;
   }
 
-  /** Forgets the session table if nothing is under way. Every slot below `next` is chosen then, so a learner can send it again. */
-  rest(): boolean {
-    if (this.#admission === undefined || this.hasFlights || this.#waiting.size > 0) return false;
+  /** Forgets the session table. What is in flight was judged already, and a learner sends the table again once it has applied that. */
+  forgetTable(): void {
+    if (this.#admission === undefined) return;
     this.#admission = undefined;
     this.#tableFrom = this.next;
     this.#isResting = true;
-    return true;
   }
 
   #askSessions(): void {
@@ -474,7 +464,6 @@ export class Leadership {
    */
   finish(from: number, to: number): void {
     this.#wantedBelow = to;
-    for (const flight of this.#flights.all) if (flight.first < to && flightEnd(flight) > from) this.#resend(flight);
     if (this.#finishing !== undefined) return;
     const end = Math.min(to, this.watermark, from + FINISH_SLOTS);
     if (from < end) this.#beginFinishing(from, end);
@@ -516,7 +505,9 @@ export class Leadership {
     hold(this.ballot.round <= usedRounds.last(this.#log), 'R2', 'a round that may be used again');
     hold(this.#start <= this.#told && this.#told <= this.watermark, 'R9', 'acceptors were told too high a watermark');
     this.#flights.checkInvariants();
-    const hasOwn = this.#flights.all.some(({ proposals }) => proposals !== undefined);
+    const hasOwn = this.#flights.all.some(
+      ({ first, proposals }) => proposals !== undefined && first >= this.#tableFrom,
+    );
     hold(!hasOwn || this.#admission !== undefined, 'R12', 'values were sent without a session table');
     for (const waitsFor of this.#waiting.keys())
       hold(waitsFor >= this.watermark, 'R12', 'a retry waits for a chosen slot');

@@ -5,6 +5,7 @@
 import { Batch } from '../../base/batch.ts';
 import { copyOf } from '../../base/bytes.ts';
 import type { Promised } from '../messages.ts';
+import type { Note } from '../notes.ts';
 import type { Heard, Phase1 } from '../phase1.ts';
 
 /** What a kept vote counts beside its values. More than it takes, because it is on the heap, which is the smaller part of the memory. */
@@ -14,6 +15,8 @@ interface Held {
   /** By acceptor. */
   readonly bytes: Map<number, number>;
   heardAt: number;
+  /** A promise was too large by itself, and that was noted. */
+  isNoted?: true;
 }
 
 export class PromiseRoom {
@@ -22,8 +25,10 @@ export class PromiseRoom {
   readonly #phases = new Map<Phase1, Held>();
   /** By acceptor. */
   readonly #bytes = new Map<number, number>();
+  readonly #note: (note: Note) => void;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, note: (note: Note) => void = () => undefined) {
+    this.#note = note;
     this.#bytesMax = bytesMax;
   }
 
@@ -32,6 +37,7 @@ export class PromiseRoom {
     return phase1.onPromised(acceptor, page, (votes) => {
       const bytes = votes.reduce((sum, { batch }) => sum + VOTE_BYTES + batch.bytes.length, 0);
       if (bytes === 0 && !this.#phases.has(phase1)) return votes;
+      this.#noteIfTooLarge(phase1, acceptor, page.log, bytes);
       if (!this.#makeRoom(phase1, acceptor, bytes)) return undefined;
       const held = this.#phases.get(phase1) ?? { bytes: new Map<number, number>(), heardAt: now };
       this.#phases.set(phase1, held);
@@ -51,6 +57,15 @@ export class PromiseRoom {
   /** Releases the phases that took no page for `ms`. So nothing stays of one that was simply dropped. */
   expire(now: number, ms: number): void {
     for (const [phase1, { heardAt }] of this.#phases) if (now - heardAt >= ms) this.release(phase1);
+  }
+
+  #noteIfTooLarge(phase1: Phase1, acceptor: number, log: string, pageBytes: number): void {
+    const held = this.#phases.get(phase1);
+    if (held === undefined || held.isNoted === true) return;
+    const bytes = (held.bytes.get(acceptor) ?? 0) + pageBytes;
+    if (bytes <= this.#bytesMax) return;
+    held.isNoted = true;
+    this.#note({ kind: 'large-promise', log, bytes, bytesMax: this.#bytesMax });
   }
 
   #makeRoom(phase1: Phase1, acceptor: number, bytes: number): boolean {

@@ -295,6 +295,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       this.#routing.route(leader);
       if (!this.#fast.openAfter(leader)) this.#moves.resign(leader);
     });
+    this.#leaders.fitTables(this.#options.tableBytesMax - this.#fast.tableBytes);
     this.#election.announce();
     this.#moves.endTurn();
   }

@@ -39,7 +39,7 @@ export interface ProposerOptions {
   readonly inFlightBytesMax: number;
   /** Logs whose proposals may exceed both limits by a quarter, so that those of other logs cannot keep them out. */
   readonly hasReserve: (log: string) => boolean;
-  /** Memory for the session tables of the logs that it leads. What is above it is loaded again when a proposal comes. */
+  /** Memory for the session tables of all logs; fast voting gets half at most. What is above it is loaded again when it is needed. */
   readonly tableBytesMax: number;
   /** Once its leaders together keep more than this of the values that they finished, the next values replace these. */
   readonly finishedBytesMax: number;
@@ -273,6 +273,7 @@ export function createContext(
   noOp: Uint8Array,
   options: Partial<ProposerOptions> = {},
 ): Context {
+  const out: ProposerEffect[] = [];
   return {
     self,
     options: { ...PROPOSER_DEFAULTS, ...options },
@@ -289,9 +290,11 @@ export function createContext(
     watched: 0,
     stopped: new Map(),
     finished: { values: new Set(), bytes: 0 },
-    promiseRoom: new PromiseRoom(options.promisedBytesMax ?? PROPOSER_DEFAULTS.promisedBytesMax),
+    promiseRoom: new PromiseRoom(options.promisedBytesMax ?? PROPOSER_DEFAULTS.promisedBytesMax, (n) => {
+      out.push({ kind: 'note', note: n });
+    }),
     openSlotBytes: new Map(),
-    out: [],
+    out,
   };
 }
 

@@ -919,6 +919,25 @@ test.each([
   expect(rig.answerTo(second)).toMatchObject({ kind: 'chosen', slot: 1 });
 });
 
+test.each([
+  ['answers from its session table while that has room', 100, []],
+  ['forgets a session table that has no room, and asks a learner for its answer', 0, [1]],
+])('a log with a FAST value under way %s', (_, tableBytesMax, loads) => {
+  const rig = new ProposerRig(owner(1), [], { tableBytesMax });
+  const token = rig.propose('x', { protocol: 'fast' });
+  rig.step({ kind: 'sessions', log: LOG, next: 0, admission: { ...table(), bytes: 1 } });
+  rig.tick(25);
+  const acceptors = new Acceptors();
+  for (const sent of rig.take('accept'))
+    for (const a of [0, 1, 2]) {
+      const reply = acceptors.give(a, owner(1), sent);
+      if (reply !== undefined) rig.from(a, reply);
+    }
+  expect(rig.out.flatMap((e) => (e.kind === 'load-sessions' ? [e.slot] : []))).toEqual(loads);
+  rig.step({ kind: 'sessions', log: LOG, next: 1, admission: table({ x: 0 }) });
+  expect(rig.answerTo(token)).toMatchObject({ kind: 'chosen', slot: 0 });
+});
+
 test('history: a leader that was cut off does not make FAST answers of what it sent in vain (R12)', () => {
   const rig = new ProposerRig();
   const acceptors = new Acceptors();

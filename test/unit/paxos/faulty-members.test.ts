@@ -271,6 +271,28 @@ describe('what a proposer keeps of the votes of one acceptor', () => {
     expect(led).toEqual([1, 2, 3, 4]);
   });
 
+  test.each([
+    ['is reported once if it is above the limit by itself', ['a'], [{ log: 'a', bytesMax: MIB }]],
+    ['is not reported if it only waits for the room of another log', ['a', 'b'], []],
+  ])('its promise %s', (_, logs, expected) => {
+    const rig = proposing(logs);
+    for (const { log, ballot } of rig.take('prepare'))
+      for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+    for (const asked of rig.take('prepare'))
+      for (let from = 0; from <= PAGES / logs.length; from++)
+        for (let again = 0; again < 2; again++) rig.from(0, pageOf({ ...asked, from }, 100));
+    expect(rig.notes().filter(({ kind }) => kind === 'large-promise')).toMatchObject(expected);
+  });
+
+  test('a fast proposal keeps the value of another one only once that is chosen', () => {
+    const fastVotes = new FastVotes(majority(3), 'chosen');
+    const kept = [0, 0, 1, 2].map((a) => {
+      fastVotes.add(a, 'other', value.bytes);
+      return fastVotes.voted.some(([, voted]) => voted.value !== undefined);
+    });
+    expect(kept).toEqual([false, false, false, true]);
+  });
+
   test('the room of a campaign that was dropped comes back', () => {
     const rig = proposing(['a']);
     answer(rig, [0], PAGES);

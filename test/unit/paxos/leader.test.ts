@@ -4,7 +4,7 @@ import { describe, expect, test } from '@jest/globals';
 import { sumsOf } from '../../../services/proposer/status.ts';
 import { compareBallots, type Ballot } from '../../../shared/paxos/ballot.ts';
 import type { Promised, Rejected } from '../../../shared/paxos/messages.ts';
-import type { Verdict } from '../../../shared/paxos/proposer/types.ts';
+import type { Admission, Verdict } from '../../../shared/paxos/proposer/types.ts';
 import { bySize, majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { Acceptors, converse, ProposerRig, table } from './hearts.ts';
 import { accepted, bytes, classic, LOG, owner, prepare, promised, rejected, vote, words } from './support.ts';
@@ -108,6 +108,66 @@ test('a leader at rest forgets a session table that has no room, and has it load
   rig.step({ kind: 'sessions', log: LOG, next: 1, admission: table({ x: 0 }) });
   expect(rig.answerTo(again)).toEqual(expect.objectContaining({ kind: 'chosen', slot: 0 }));
   expect(sentBy(rig)).toEqual(['1 y']);
+});
+
+describe('the session tables of busy logs (R14)', () => {
+  const sized = (size: number): Admission => ({ ...table(), bytes: size });
+
+  /** Leads a log for each size, with a value in flight. Returns which of them still have their tables. */
+  function lead(rig: ProposerRig, sizes: readonly number[]): (boolean | undefined)[] {
+    for (const [at, size] of sizes.entries()) {
+      const log = String(at);
+      rig.propose('x', { log });
+      const { ballot } = only(rig.take('prepare'));
+      for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+      for (const a of [0, 1]) rig.from(a, promised(ballot, { log }));
+      rig.step({ kind: 'sessions', log, next: 0, admission: sized(size) });
+      expect(sentBy(rig)).toEqual(['0 x']);
+    }
+    return sizes.map((_, at) => rig.machine.statusOf(String(at))?.hasTable);
+  }
+
+  test.each([
+    [1_000, [true, true, true, true]],
+    [100, [true, false, true, false]],
+  ])('are forgotten, the largest first, until the rest fits into %i bytes', (tableBytesMax, kept) => {
+    expect(lead(new ProposerRig(owner(1), [], { tableBytesMax }), [1, 90, 70, 80])).toEqual(kept);
+  });
+
+  test.each([
+    [40, true],
+    [50, false],
+    [51, true],
+  ])('share their room with those of fast voting, which get half of it at most (%i of 100 bytes)', (size, isKept) => {
+    const rig = new ProposerRig(owner(1), [], { tableBytesMax: 100 });
+    rig.propose('x', { protocol: 'fast' });
+    rig.step({ kind: 'sessions', log: LOG, next: 0, admission: sized(size) });
+    rig.tick(25);
+    expect(lead(rig, [60])).toEqual([isKept]);
+  });
+
+  test('come back only with all that was in flight, so that a retry takes no second slot (R12)', () => {
+    const { rig, ballot, token } = led([{}, {}], {}, new ProposerRig(owner(1), [], { tableBytesMax: 0 }));
+    expect(sentBy(rig)).toEqual(['0 x']);
+    const again = rig.propose('x', { retry: true });
+    rig.propose('y');
+    expect(rig.out).toContainEqual({ kind: 'load-sessions', log: LOG, slot: 1 });
+    rig.step({ kind: 'sessions', log: LOG, next: 0, admission: table() });
+    expect(sentBy(rig)).toEqual([]);
+    rig.step({ kind: 'sessions', log: LOG, next: 1, admission: table({ x: 0 }) });
+    expect(sentBy(rig)).toEqual(['1 y']);
+    for (const a of [0, 1]) rig.from(a, accepted(ballot, 0, 1));
+    for (const each of [token, again]) expect(rig.answerTo(each)).toMatchObject({ kind: 'chosen', slot: 0 });
+  });
+});
+
+test('a leader sends its open batches again when that is due, however often a peer asks to finish them (R14)', () => {
+  const { rig } = led([{}, {}], {}, new ProposerRig(owner(1), [2]));
+  expect(sentBy(rig)).toEqual(['0 x']);
+  for (let i = 0; i < 3; i++) rig.peer(2, { kind: 'finish', log: LOG, from: 0, to: 1 });
+  expect(sentBy(rig)).toEqual([]);
+  rig.tick(200);
+  expect(sentBy(rig)).toEqual(['0 x', '0 x', '0 x']);
 });
 
 describe('proposals whose time is up (R14)', () => {
@@ -751,6 +811,7 @@ describe('R10: finishing below the watermark', () => {
     const { rig } = led();
     const first = only(rig.take('accept'));
     rig.step({ kind: 'finish', log: LOG, from: 0, to: 1 });
+    rig.tick(200);
     expect(rig.take('accept')).toEqual([first, first, first]);
   });
 
