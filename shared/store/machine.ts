@@ -42,9 +42,10 @@ import { Writing } from './writing.ts';
  * The newest commands that this version understands. Version 2 limits leases, users and roles (`usage.ts`), counts more of the work of a
  * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses requests whose token has
  * ended (`rights.ts`), and puts off those that need more than the budget of their command (`work.ts`). Version 4 adds, updates and
- * promotes members, and version 5 does not remove the last one (`members.ts`).
+ * promotes members, and version 5 does not remove the last one (`members.ts`). Version 6 reads earlier revisions before a transaction
+ * changes anything (`txn.ts`).
  */
-export const STORE_VERSION = 5;
+export const STORE_VERSION = 6;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
 export const STORE_MACHINE = 'store.*';
 
@@ -229,7 +230,7 @@ function begin(head: Head, revision: number): void {
 }
 
 /** Whoever finds a reason to refuse does so before the first change. */
-function* changeKeys({ rows, head, answers }: State, request: KeyChange): Steps<Response> {
+function* changeKeys({ rows, head, answers, version }: State, request: KeyChange): Steps<Response> {
   // A long deletion keeps the whole log waiting, at every learner.
   const looked = request.$case === 'deleteRange' ? answers.counted(rows) : rows;
   const writing = new Writing(looked, head);
@@ -243,7 +244,7 @@ function* changeKeys({ rows, head, answers }: State, request: KeyChange): Steps<
     if (prevKv || rangeEnd.length > 0) answers.take(yield* sizeOf(looked, head.revision, [op]));
     response = { $case: 'deleteRange', value: yield* deleteRange(writing, request.value) };
   } else {
-    response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers }) };
+    response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers, version }) };
   }
   writing.end();
   return response;

@@ -12,6 +12,8 @@ import type {
   DeleteRangeResponse,
   PutRequest,
   PutResponse,
+  RangeRequest,
+  RangeResponse,
   RequestOp,
   ResponseOp,
   TxnRequest,
@@ -43,6 +45,20 @@ interface Branch {
   readonly inner: ReadonlyMap<number, Branch>;
 }
 
+type Past = ReadonlyMap<RangeRequest, RangeResponse>;
+
+/** From this version of commands on, ranges that name a revision are read before their transaction changes anything. */
+export const PAST_FIRST_VERSION = 6;
+
+/** Whether any range within it names a revision. */
+export function readsPast({ success, failure }: TxnRequest): boolean {
+  return [...success, ...failure].some(({ request }) =>
+    request?.$case === 'requestTxn'
+      ? readsPast(request.value)
+      : request?.$case === 'requestRange' && request.value.revision > 0n,
+  );
+}
+
 /** A transaction in which nothing writes. */
 export function isReadOnly({ success, failure }: TxnRequest): boolean {
   return [...success, ...failure].every(({ request }) => request?.$case === 'requestRange');
@@ -53,14 +69,15 @@ export function* txn(
   rows: ReadableRows,
   now: Readable,
   request: TxnRequest,
-  writing: { readonly changes: Writing; readonly answers: Answers } | undefined,
+  writing: { readonly changes: Writing; readonly answers: Answers; readonly version: number } | undefined,
 ): Steps<TxnResponse> {
   // One that writes keeps the whole log waiting, at every learner.
   const looked = writing === undefined ? rows : writing.answers.limited(rows, countOps(request));
   const branch = yield* choose(looked, now, request);
   check(looked, now, branch);
   if (writing !== undefined) writing.answers.take(yield* sizeOf(looked, now.revision, opsOf(branch)));
-  const response = yield* run(rows, now, branch, writing?.changes);
+  const past = (writing?.version ?? 0) >= PAST_FIRST_VERSION ? yield* readPast(rows, now, branch) : undefined;
+  const response = yield* run(rows, now, branch, writing?.changes, past);
   return { ...response, header: revisionHeader((writing?.changes.now ?? now).revision) };
 }
 
@@ -119,11 +136,26 @@ function check(rows: ReadableRows, { revision, compacted }: Readable, { ops, inn
   }
 }
 
+/**
+ * The answers to the ranges that name a revision, which the transaction's changes cannot alter. After the changes, each range would read
+ * the events of all changed keys, with their values, and no limit has counted those.
+ */
+function* readPast(rows: ReadableRows, now: Readable, branch: Branch): Steps<Past> {
+  const past = new Map<RangeRequest, RangeResponse>();
+  for (const { request } of opsOf(branch)) {
+    if (request?.$case !== 'requestRange' || request.value.revision <= 0n) continue;
+    past.set(request.value, yield* range(rows, now, request.value));
+    yield;
+  }
+  return past;
+}
+
 function* run(
   rows: ReadableRows,
   now: Readable,
   { succeeded, ops, inner }: Branch,
   writing: Writing | undefined,
+  past: Past | undefined,
 ): Steps<TxnResponse> {
   const responses: ResponseOp[] = [];
   let read = 0;
@@ -131,10 +163,15 @@ function* run(
     if (at % PAUSE_OPS === PAUSE_OPS - 1) yield;
     const within = inner.get(at);
     if (within !== undefined) {
-      const value = yield* run(rows, now, within, writing);
+      const value = yield* run(rows, now, within, writing, past);
       responses.push({ response: { $case: 'responseTxn', value } });
     } else if (request?.$case === 'requestRange') {
-      const value = yield* range(rows, writing?.now ?? now, request.value);
+      const present = writing?.now ?? now;
+      const early = past?.get(request.value);
+      const value =
+        early === undefined
+          ? yield* range(rows, present, request.value)
+          : { ...early, header: revisionHeader(present.revision) };
       responses.push({ response: { $case: 'responseRange', value } });
       // Each range may be too short for a pause of its own.
       read += value.kvs.reduce((sum, kv) => sum + kv.value.length / PAUSE_BYTES, Number(value.count) / PAGE);

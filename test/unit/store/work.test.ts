@@ -178,6 +178,20 @@ describe.each(Object.entries(COSTLY))('%s', (_, fill) => {
   });
 });
 
+test('a transaction reads no value to count, at an earlier revision, the keys that it deletes', async () => {
+  const count = op('requestRange', 'big', { revision: 2n, countOnly: true });
+  const inner = { request: { $case: 'requestTxn', value: { success: times(50, () => count) } } };
+  const request = txn({ success: [op('requestDeleteRange', 'big'), inner] });
+  const workOf = (version: number): Promise<number> => {
+    const learner = new Learner(withBig(), version);
+    return learner.workUntil(learner.submit(request, 'a'));
+  };
+  expect(await workOf(STORE_VERSION)).toBeLessThan(2_000);
+  // The control, with the same answers.
+  expect(await workOf(5)).toBeGreaterThan(50_000);
+  expect(withBig().apply({ requests: [request] })).toEqual(withBig().apply({ version: 5, requests: [request] }));
+});
+
 describe('requests that were put off', () => {
   test('take effect once', async () => {
     const store = withBig();
