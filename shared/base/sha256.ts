@@ -9,8 +9,18 @@ const H = Uint32Array.from(primes(8), (prime) => fraction(Math.sqrt(prime)));
 /** The message schedule. All calls share it, because proposers hash a key for each proposal. */
 const words = new Uint32Array(64);
 
+/** Shorter inputs are not worth a call into the platform. */
+const NATIVE_BYTES_MIN = 1024;
+let native: typeof sha256 | undefined;
+
+/** Leaves long inputs to the platform's SHA-256, which gives the same digests many times as fast. */
+export function useNativeSha256(digest: typeof sha256 | undefined): void {
+  native = digest;
+}
+
 /** The 32 bytes of the digest. */
 export function sha256(bytes: Uint8Array): Uint8Array {
+  if (native !== undefined && bytes.length >= NATIVE_BYTES_MIN) return native(bytes);
   const state = H.slice();
   const whole = bytes.length - (bytes.length % 64);
   for (let at = 0; at < whole; at += 64) block(state, words, bytes, at);

@@ -6,7 +6,9 @@
  *
  * One set of readiness checks feeds `/readyz`, gRPC health and `Status`.
  */
+import { createHash } from 'node:crypto';
 import { shortened, SynodError } from '../base/errors.ts';
+import { useNativeSha256 } from '../base/sha256.ts';
 import { quorumOf } from '../paxos/membership/configuration.ts';
 import type { Configuration } from '../paxos/membership/configuration.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
@@ -147,6 +149,8 @@ export class Host {
   constructor(options: HostOptions) {
     const { header, config, ports } = options;
     const { log, clock = realClock } = ports;
+    // Every role hashes whole values at fast ballots.
+    useNativeSha256((bytes) => createHash('sha256').update(bytes).digest());
     this.#options = options;
     this.header = { ...header };
     this.#quorum = options.quorum;

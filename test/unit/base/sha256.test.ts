@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { describe, expect, test } from '@jest/globals';
 import { compareBytes } from '../../../shared/base/batch.ts';
-import { sha256 } from '../../../shared/base/sha256.ts';
+import { sha256, useNativeSha256 } from '../../../shared/base/sha256.ts';
 
 const hex = (bytes: Uint8Array): string => Buffer.from(bytes).toString('hex');
 
@@ -16,6 +16,13 @@ describe('sha256', () => {
       const bytes = Buffer.from(Array.from({ length }, (_, i) => (i * 7 + length) & 255));
       expect(hex(sha256(bytes))).toBe(createHash('sha256').update(bytes).digest('hex'));
     }
+  });
+
+  test('leaves long inputs to the platform, if there is one', () => {
+    useNativeSha256(() => Uint8Array.of(1));
+    const digests = [3, 100_000].map((length) => sha256(new Uint8Array(length)));
+    useNativeSha256(undefined);
+    expect(digests.map(({ length }) => length)).toEqual([32, 1]);
   });
 
   test('reads a view of a larger buffer from where the view begins', () => {
