@@ -11,10 +11,12 @@ import { isThere, requireFile } from '../whole-file.ts';
 
 const MAGIC = 0xbeefc0de;
 /** Where the fields of a head stand in the first bytes of its page: numbers of this machine's order and 64 bits (`MDB_meta`). */
-const AT = { magic: 24, pageSize: 48, trees: [48, 96], end: 160 } as const;
+const AT = { magic: 24, pageSize: 48, flags: 52, trees: [48, 96], transaction: 152, end: 160 } as const;
 /** Within a tree: how many pages it has of each kind, and which one is its root. No root: all bits are set. */
 const IN_TREE = { pages: [8, 16, 24], root: 40 } as const;
 const NO_PAGE = 2n ** 64n - 1n;
+/** The flag of a head that was written before its pages were synced (`MDB_OVERLAPPINGSYNC`). */
+const EARLY = 0x1000;
 /** The first pages hold heads. */
 const HEAD_PAGES = 2n;
 const PAGE_BYTES_MAX = 65_536;
@@ -53,6 +55,25 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
 /** Throws FAILED_PRECONDITION if something other than a file has the name of one of LMDB's. */
 export function requireLmdbFiles(folder: string): void {
   for (const name of ['lock.mdb', 'data.mdb']) requireFile(join(folder, name));
+}
+
+/** Whether the newest head was written before its pages were synced, as earlier versions of Synod had LMDB do. */
+export function hasEarlyHead(folder: string): boolean {
+  let fd: number | undefined;
+  try {
+    requireLmdbFiles(folder);
+    fd = openSync(join(folder, 'data.mdb'), 'r');
+    const first = headAt(fd, 0);
+    if (first === undefined) return false;
+    const second = headAt(fd, first.readUInt32LE(AT.pageSize)) ?? first;
+    const newest = first.readBigUInt64LE(AT.transaction) > second.readBigUInt64LE(AT.transaction) ? first : second;
+    return (newest.readUInt16LE(AT.flags) & EARLY) !== 0;
+  } catch {
+    // There is no store yet, or `checkLmdbFiles` will say what is wrong.
+    return false;
+  } finally {
+    if (fd !== undefined) closeSync(fd);
+  }
 }
 
 /** What is wrong with the store's file; undefined where nothing is found, and for an empty one, which LMDB begins anew. */

@@ -5,6 +5,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
+import { hasEarlyHead } from './files.ts';
 import { LmdbRows } from './rows.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
@@ -21,6 +22,7 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
 
 /** Opens or makes a store. Errors as `LearnerStore.open`; DATA_LOSS where LMDB cannot read its file, RESOURCE_EXHAUSTED where the disk is full. */
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
+  if (hasEarlyHead(options.folder)) await new LmdbRows({ folder: options.folder, rollsBack: true }).close();
   const rows = new LmdbRows(options);
   try {
     requireOwnNumbers(rows, options.folder);

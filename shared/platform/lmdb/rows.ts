@@ -2,6 +2,8 @@
  * The rows of a learner's store in LMDB.
  *
  * - Every value ends in a CRC-32 of itself and its key, because LMDB has no checksums: a byte that changed on disk is noticed when it is read.
+ * - The pages of a transaction are synced before the head that names them is written (R4). With lmdb-js's default, `overlappingSync`, a
+ *   restart after a failed sync would go on from pages that are only in the page cache, and that the kernel never writes again.
  * - A transaction begins only while the disk has space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
  *   is waited out before the transaction begins. Meanwhile the rows of logs that were ended are removed.
  */
@@ -25,6 +27,8 @@ import type { Change, Rows, RowSnapshot } from '../../replica/rows.ts';
 export interface LmdbRowsOptions {
   readonly folder: string;
   readonly isReadOnly?: boolean;
+  /** Takes a store with an early head (`hasEarlyHead`) back to its last synced transaction. Close it again without a write. */
+  readonly rollsBack?: boolean;
   /** Told that the disk is full and transactions wait, and with undefined that they go on. Default: none waits, and each fails. */
   readonly onFull?: (why: string | undefined) => void;
 }
@@ -60,7 +64,7 @@ export class LmdbRows implements Rows {
 
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
-    const { folder, isReadOnly = false } = options;
+    const { folder, isReadOnly = false, rollsBack = false } = options;
     // LMDB maps files into memory; a page of them for which there is no space would end the process without a word.
     const isNew = !existsSync(join(folder, 'lock.mdb'));
     if (!isReadOnly && isNew && (!hasSpace(folder, 0) || (spaceIn(folder)?.files ?? Infinity) < STORE_FILES))
@@ -70,6 +74,7 @@ export class LmdbRows implements Rows {
       this.#db = open<Uint8Array, Uint8Array>({
         path: folder,
         readOnly: isReadOnly,
+        ...syncOptions(rollsBack),
         // A dot in the folder's name must not make it a file's.
         noSubdir: false,
         encoding: 'binary',
@@ -184,8 +189,7 @@ export class LmdbRows implements Rows {
 
   async flush(): Promise<void> {
     if (this.#options.isReadOnly === true) return;
-    // LMDB takes what an earlier process wrote for synced, and after a loss of power for not written. A transaction of this process
-    // settles both.
+    // An earlier process may have ended while it wrote its last head. A transaction of this process makes sure that it is on disk.
     const identity = this.#hasWritten ? undefined : this.#stored(keys.identity());
     if (identity !== undefined && hasSpace(this.#options.folder, SMALL_BYTES)) {
       this.#hasWritten = true;
@@ -302,6 +306,11 @@ export class LmdbRows implements Rows {
       // The transaction is committed, and the next one tries again.
     }
   }
+}
+
+/** LMDB knows the last synced transaction of a store with an early head only in the mode that wrote it. */
+export function syncOptions(rollsBack: boolean): { overlappingSync: boolean; safeRestore: boolean } {
+  return { overlappingSync: rollsBack, safeRestore: rollsBack };
 }
 
 /** LMDB keeps the reason of a failed commit behind its error, as a promise that is rejected. */

@@ -8,7 +8,8 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
-import { requireLmdbFiles } from './files.ts';
+import { hasEarlyHead, requireLmdbFiles } from './files.ts';
+import { syncOptions } from './rows.ts';
 
 /** Has a byte for every start since all of the store was last known to be readable. */
 const FILE = 'unread';
@@ -26,7 +27,7 @@ const READ_ALL = `
 const { open } = require(process.argv[1]);
 const { writeSync } = require('node:fs');
 writeSync(1, '<');
-const db = open({ path: process.argv[2], noSubdir: false, encoding: 'binary', keyEncoding: 'binary' });
+const db = open({ path: process.argv[2], noSubdir: false, encoding: 'binary', keyEncoding: 'binary', ...JSON.parse(process.argv[3]) });
 let first;
 for (const row of db.getRange()) first ??= { key: Buffer.from(row.key), value: Buffer.from(row.value) };
 if (first !== undefined) db.putSync(first.key, first.value);
@@ -82,7 +83,8 @@ export function storeIsReadable(folder: string): void {
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */
 function readAll(folder: string): Promise<string | undefined> {
   const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const options = JSON.stringify(syncOptions(hasEarlyHead(folder)));
+  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder, options], { stdio: ['ignore', 'pipe', 'pipe'] });
   let marks = '';
   child.stdout.on('data', (text: Buffer) => (marks += text.toString()));
   let said = '';

@@ -1,13 +1,17 @@
 // Goal: a crash at any moment leaves a prefix of what was applied, whole; damage stops its log, failed writes the store. Method: a
 // disk in memory that forgets what was not flushed, and a real process on LMDB that is killed while it writes.
 import { spawn } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import { once } from 'node:events';
-import { mkdtemp, rm } from 'node:fs/promises';
+import { mkdtemp, readFile, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { createInterface } from 'node:readline';
 import { fileURLToPath } from 'node:url';
-import { describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { hasEarlyHead } from '../../../shared/platform/lmdb/files.ts';
+import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
+import { LearnerStore } from '../../../shared/replica/store.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import { keys, KINDS, lastNumberIn } from '../../../shared/replica/rows.ts';
@@ -248,3 +252,43 @@ async function writeUntilKilled(folder: string): Promise<number> {
   expect(signal).toBe('SIGKILL'); // control: it was in the middle of its work
   return reported;
 }
+
+describe('the head of a store in LMDB (R4)', () => {
+  let folder: string;
+  beforeEach(async () => {
+    folder = await mkdtemp(join(tmpdir(), 'synod-head-'));
+  });
+  afterEach(() => rm(folder, { recursive: true }));
+
+  test('is written only after its pages are synced', async () => {
+    await (await openLearnerStore({ folder, identity: IDENTITY })).close();
+    expect(hasEarlyHead(folder)).toBe(false);
+  });
+
+  test.each([
+    ['that an earlier version wrote before a sync that failed is given up', false, 10],
+    ['that an earlier version wrote and synced is kept (the control)', true, 20],
+  ])('%s', async (_, isSynced, next) => {
+    const file = join(folder, 'data.mdb');
+    const rows = new LmdbRows({ folder, rollsBack: true });
+    const earlier = await LearnerStore.open(rows, { identity: IDENTITY, newHash: () => createHash('sha256') });
+    const files: Buffer[] = [];
+    for (const batch of batchesOf('x', someLog(20), () => 10).slice(0, 2)) {
+      await applyAll(earlier, [batch]);
+      await earlier.save();
+      files.push(await readFile(file));
+    }
+    await earlier.close();
+    const [before, after] = files as [Buffer, Buffer];
+    // The second half of the first page names the last synced transaction.
+    const half = after.readUInt32LE(48) / 2;
+    if (!isSynced) before.copy(after, half, half, 2 * half);
+    await writeFile(file, after);
+    expect(hasEarlyHead(folder)).toBe(true);
+
+    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const found = store.progress('x')?.next;
+    await store.close();
+    expect([found, hasEarlyHead(folder)]).toEqual([next, false]);
+  });
+});
