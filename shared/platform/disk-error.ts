@@ -8,6 +8,9 @@ import { diskErrorCode, isShortage } from '../ports/disk.ts';
 const MIB = 1024 * 1024;
 /** LMDB writes less than it was to write where a disk is full, and calls that an input or output error. */
 const FULL_BELOW_BYTES = MIB;
+/** With so much free space, a file system is hardly the one that is full. */
+const AMPLE_BYTES = 256 * MIB;
+const FULL_BELOW = '. If that should be enough, check the storage below the file system, such as a thin pool, and its quotas';
 /** LMDB's own number for a file that may not grow. */
 const MDB_MAP_FULL = -30792;
 
@@ -56,7 +59,7 @@ export function folderError(what: string, error: unknown, folder: string): Synod
 export function diskErrorText(error: unknown, folder: string): string {
   switch (nameOf(error)) {
     case 'ENOSPC':
-      return fullText(folder);
+      return fullText(folder) + ((spaceIn(folder)?.free ?? 0) < AMPLE_BYTES ? '' : FULL_BELOW);
     case 'EDQUOT':
       return `the disk quota is used up in ${folder}`;
     case 'EROFS':

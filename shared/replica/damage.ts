@@ -1,6 +1,6 @@
 /** What is wrong with a log at a learner, for the learner and for people. */
 import { SynodError } from '../base/errors.ts';
-import { STORES_LOG } from '../machine/machines.ts';
+import { MACHINE_LOG_PREFIX, STORES_LOG } from '../machine/machines.ts';
 import type { Stopped } from './types.ts';
 
 /** Stored data of a log is missing or was changed. The log stops at this learner, and no other log does. */
@@ -41,10 +41,13 @@ export class StoreDamage extends SynodError {
  */
 export function stoppedError({ log, slot, reason, isDamaged, isEnded }: Stopped): SynodError {
   if (isEnded === true) return endedError(log);
+  const readable = log.startsWith(MACHINE_LOG_PREFIX)
+    ? 'reads of its state can fail'
+    : 'what stands below can still be read';
   const others = log === STORES_LOG ? 'but created stores may not be served here' : 'and other logs go on';
   return new SynodError(
     isDamaged === true ? 'UNAVAILABLE' : 'FAILED_PRECONDITION',
-    `log "${log}" is stopped at slot ${String(slot)} of this learner; what stands below can still be read, ${others}. The reason: ${reason}`,
+    `log "${log}" is stopped at slot ${String(slot)} of this learner; ${readable}, ${others}. The reason: ${reason}`,
   );
 }
 
