@@ -29,6 +29,8 @@ const NO_VOTES: AnyTraceEvent['votes'] = [];
 export interface TraceBudget {
   readonly burst: number;
   readonly aSecond: number;
+  /** While so many events wait for all followers together, no queue grows beyond `burst`. Default: no limit. */
+  readonly waitingMax?: number;
 }
 
 interface Wants {
@@ -135,7 +137,10 @@ export class Tracer {
     };
     this.#newest = event;
     const proposals = draft.batches === undefined ? undefined : proposalsIn(draft.batches);
-    for (const queue of this.#queues) queue.offer(event, proposals);
+    const { burst, waitingMax = Infinity } = this.#budget;
+    let waiting = 0;
+    for (const queue of this.#queues) waiting += queue.length;
+    for (const queue of this.#queues) queue.offer(event, proposals, waiting < waitingMax ? Infinity : burst);
     return event.sequence;
   }
 
@@ -197,9 +202,10 @@ export class TraceQueue {
     this.#dropped++;
   }
 
-  offer(event: AnyTraceEvent, proposals: TracedProposals | undefined): void {
+  offer(event: AnyTraceEvent, proposals: TracedProposals | undefined, lengthMax = Infinity): void {
     if (!this.#wants(event, proposals)) return;
-    if (this.#events.length >= this.filter.queueEvents || !(this.hasBudget || this.refill(event.atMs))) {
+    const isFull = this.#events.length >= Math.min(lengthMax, this.filter.queueEvents);
+    if (isFull || !(this.hasBudget || this.refill(event.atMs))) {
       this.#dropped++;
       return;
     }

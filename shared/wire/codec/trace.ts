@@ -118,8 +118,8 @@ export const TRACE_LIMITS = {
   queueEventsDefault: 16_384,
   /** Limit for followers of one role. */
   followersMax: 16,
-  /** The budget of one follower at one role: a number of events at once, and then a number per second. */
-  budget: { burst: 1_000, aSecond: 100 },
+  /** The budget of one follower at one role: a number of events at once, and then a number per second. `waitingMax` is for all together. */
+  budget: { burst: 1_000, aSecond: 100, waitingMax: 262_144 },
   /** Limit for the bytes of a value that is shown. */
   valueBytes: 64,
   /** Limit for the ranges of votes of one promise. */

@@ -45,6 +45,17 @@ describe('a tracer', () => {
     expect(each.dropped).toBe(2);
   });
 
+  test('limits what waits for all followers together, and still serves one that keeps up', () => {
+    const each = new Tracer(() => 0, { burst: 2, aSecond: 1_000, waitingMax: 10 });
+    const queues = [each.follow(EVERYTHING), each.follow(EVERYTHING)];
+    const quick = each.follow(EVERYTHING);
+    for (let slot = 0; slot < 20; slot++) {
+      each.record({ ...voted('a', slot), atMs: 10 * slot });
+      expect(quick.take(1)).toHaveLength(1);
+    }
+    expect(queues.map(({ length }) => length)).toEqual([5, 5]);
+  });
+
   test('tells a burst and then so many a second; while nobody may hear more, nothing is made, and that is counted', () => {
     let now = 0;
     const each = new Tracer(() => now, { burst: 3, aSecond: 100 });
