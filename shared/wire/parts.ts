@@ -11,12 +11,12 @@ export const PARTS_MAX = {
   bulk: 1_000_000,
 } as const;
 
-/** Decodes with generated code, and counts the parts. Throws as soon as there are more than `partsMax`. */
+/** Decodes with generated code, and counts the parts and the characters of texts. Throws as soon as there are more than `partsMax`. */
 export function decodeCounting<T>(
   decode: (bytes: Buffer) => T,
   bytes: Uint8Array,
   partsMax: number,
-): { message: T; parts: number } {
+): { message: T; parts: number; characters: number } {
   const reader = new BinaryReader(bytes);
   const read = reader.uint32.bind(reader);
   let parts = 0;
@@ -24,9 +24,16 @@ export function decodeCounting<T>(
     if (++parts > partsMax) throw new Error(`it has too many fields; the limit is about ${String(partsMax / 2)}`);
     return read();
   };
+  const readText = reader.string.bind(reader);
+  let characters = 0;
+  reader.string = (strict) => {
+    const text = readText(strict);
+    characters += text.length;
+    return text;
+  };
   // Generated code takes a reader in the place of bytes.
   const message = decode(reader as unknown as Buffer);
-  return { message, parts };
+  return { message, parts, characters };
 }
 
 /** Decodes under the same limit. A part takes at least one byte, so a message of up to `partsMax` bytes is not counted. */

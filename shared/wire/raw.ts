@@ -14,6 +14,8 @@ import { isForMembers } from './rights.ts';
 /** The memory that one part of a request may come to, and how many are not worth a note. */
 const PART_BYTES = 200;
 const FEW_PARTS = 32;
+/** A text is a copy on the heap, and one character beyond Latin-1 makes all of them take two bytes. */
+const CHARACTER_BYTES = 2;
 
 const decodedBytes = new WeakMap<object, number>();
 
@@ -92,8 +94,9 @@ function tolerant(method: Method): Method {
 }
 
 function decodeRequest(method: Method, bytes: Buffer): unknown {
-  const { message, parts } = decodeCounting(method.requestDeserialize, bytes, PARTS_MAX.request);
-  if (parts > FEW_PARTS) decodedBytes.set(message as object, parts * PART_BYTES);
+  const { message, parts, characters } = decodeCounting(method.requestDeserialize, bytes, PARTS_MAX.request);
+  const held = parts * PART_BYTES + characters * CHARACTER_BYTES;
+  if (held > FEW_PARTS * PART_BYTES) decodedBytes.set(message as object, held);
   return message;
 }
 
