@@ -7,6 +7,8 @@ import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, shortened } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
+import { Backlog } from '../../shared/grpc-server/backlog.ts';
+import type { WaitingStream } from '../../shared/grpc-server/backlog.ts';
 import { CLIENT_KEY_BYTES, clientIdOf } from '../../shared/machine/client-id.ts';
 import { encodeEntry } from '../../shared/machine/entry.ts';
 import { sameBallot } from '../../shared/paxos/ballot.ts';
@@ -14,6 +16,7 @@ import type { Ballot } from '../../shared/paxos/ballot.ts';
 import type { Answer, Chosen, Refused } from '../../shared/paxos/peers.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
 import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
+import type { WritableFrames } from '../../shared/platform/grpc/stream-writer.ts';
 import { readProposals, readProposeStreamHello } from '../../shared/wire/codec/client.ts';
 import type { ProposalsDemand, StreamHello } from '../../shared/wire/codec/client.ts';
 import { writeBallot } from '../../shared/wire/codec/fields.ts';
@@ -47,18 +50,21 @@ const PROGRESS_BYTES_MAX = 1024 * 1024;
 /** The same limit for the progress messages of one turn. */
 const PROGRESS_MAX = 10_000;
 const PROGRESS_BYTES = 64;
+/** All streams together may fill so many queues. Answers wait there on the heap, in about twice the bytes that they count. */
+const FULL_QUEUES_MAX = 2;
 
 export class ProposeStreams {
   readonly #ports: StreamPorts;
   /** Streams with answers that are not written yet. */
   readonly #dirty = new Set<OpenStream>();
+  readonly #backlog = new Backlog();
 
   constructor(ports: StreamPorts) {
     this.#ports = ports;
   }
 
   open(stream: ProposeWire, context: StreamContext): void {
-    const open = new OpenStream(this.#ports, stream, context, () => {
+    const open = new OpenStream(this.#ports, stream, context, this.#backlog, () => {
       this.#dirty.add(open);
     });
   }
@@ -101,12 +107,12 @@ class OpenStream {
   #log = '';
   #ended = false;
 
-  constructor(ports: StreamPorts, stream: ProposeWire, context: StreamContext, onDirty: () => void) {
+  constructor(ports: StreamPorts, stream: ProposeWire, context: StreamContext, backlog: Backlog, onDirty: () => void) {
     this.#ports = ports;
     this.#stream = stream;
     this.#context = context;
     this.#onDirty = onDirty;
-    this.#writer = new StreamWriter<ProposeStreamResponse, ProposeStreamResponse>(stream, {
+    this.#writer = new StreamWriter<ProposeStreamResponse, ProposeStreamResponse>(this.#countedIn(backlog), {
       frame: joinResponses,
       bytesOf: responseBytes,
       queueBytesMax: ports.queueBytesMax,
@@ -130,6 +136,28 @@ class OpenStream {
       this.#maybeEnd();
     });
     stream.once('close', gone).once('cancelled', gone).once('error', gone);
+  }
+
+  /** The stream for the writer, whose queue then counts together with those of all other clients (R14). */
+  #countedIn(backlog: Backlog): WritableFrames<ProposeStreamResponse> {
+    const bytesMax = FULL_QUEUES_MAX * this.#ports.queueBytesMax;
+    const waiting: WaitingStream = {
+      holder: { name: this.#context.source, address: '' },
+      shed: () => {
+        const message = `more than ${String(bytesMax)} bytes of answers wait for all clients together (${String(FULL_QUEUES_MAX)} times stream.queue.bytes); read faster`;
+        this.#cutOff(new SynodError('RESOURCE_EXHAUSTED', message, 'unknown'));
+      },
+    };
+    return {
+      write: (frame, callback) => this.#stream.write(frame, callback),
+      end: () => {
+        this.#stream.end();
+      },
+      countQueued: (bytes) => {
+        backlog.adjust(waiting, bytes, performance.now());
+        if (bytes > 0) backlog.relieve(waiting, bytesMax, performance.now());
+      },
+    };
   }
 
   #onMessage(message: ProposeStreamRequest | SynodError): void {
@@ -329,7 +357,11 @@ class OpenStream {
   }
 
   #fail(error: unknown): void {
-    if (this.#state.kind === 'closed') return;
+    if (this.#state.kind !== 'closed') this.#cutOff(error);
+  }
+
+  /** Also ends a stream that is closed, but whose last answers still wait. */
+  #cutOff(error: unknown): void {
     this.#close();
     this.#writer.close();
     this.#context.fail(error);
