@@ -10,7 +10,7 @@ import { Room } from '../../shared/grpc-server/relief.ts';
 import { encodeJson, parseObject } from '../../shared/machine/json.ts';
 import { CallContext } from '../../shared/platform/grpc/context.ts';
 import { Unread } from '../../shared/platform/grpc/http1.ts';
-import { KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import { AuthService, KVService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { decodedBytesOf, served } from '../../shared/wire/raw.ts';
 import { until } from '../support/until.ts';
@@ -18,7 +18,7 @@ import { LocalStore } from './local-store.ts';
 
 let store: LocalStore;
 beforeEach(async () => {
-  store = await LocalStore.start({ answerBytesMax: 32_000_000 });
+  store = await LocalStore.start({ answerBytesMax: 32_000_000, watchBytesMax: 6_000 });
 });
 afterEach(() => {
   jest.restoreAllMocks();
@@ -30,6 +30,28 @@ test('a request with very many fields is not decoded to its end, and the fields 
     served(KVService).txn.requestDeserialize(Buffer.alloc(2 * count, Uint8Array.of(10, 0)));
   expect(decode(30_000) instanceof Error).toBe(true);
   expect([1, 1_000].map(decode).map(decodedBytesOf)).toEqual([0, 400_000]);
+});
+
+test('the texts of a request are counted with two bytes for each character', () => {
+  const { requestSerialize, requestDeserialize } = served(AuthService).userGet;
+  const request = requestDeserialize(requestSerialize({ name: `${'a'.repeat(8_000)}€` }));
+  expect(decodedBytesOf(request)).toBeGreaterThan(16_000);
+});
+
+test('a store takes no more watches than fit into their part of the heap', () => {
+  expect(store.served.watches.max).toBe(4);
+});
+
+test('a read of short keys is large by the memory that they take', async () => {
+  const read = jest.spyOn(store.node, 'read');
+  const isLarge = (keys: number): Promise<boolean | undefined> =>
+    store.served.read(callOf('somebody'), true, function* (rows) {
+      const { hold } = store.served.answerable(rows);
+      for (let i = 0; i < keys; i++) hold?.(4);
+      yield;
+      return read.mock.lastCall?.[4]?.isLarge(rows);
+    });
+  expect([await isLarge(1_000), await isLarge(2_000)]).toEqual([false, true]);
 });
 
 test('JSON with very many fields is not read', async () => {
@@ -90,7 +112,7 @@ test('requests that wait behind a watch keep nothing once their connection has e
 
 const callOf = (source: string): CallContext =>
   new CallContext(
-    { getPeer: () => source, metadata: new Metadata(), cancelled: false, once: () => undefined },
+    { getPeer: () => source, metadata: new Metadata(), cancelled: false, once: () => undefined, off: () => undefined },
     Infinity,
   );
 

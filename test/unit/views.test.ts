@@ -12,10 +12,13 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { electionService } from '../../services/learner/etcd/election.ts';
 import { lockService } from '../../services/learner/etcd/lock.ts';
 import { streamRange } from '../../services/learner/etcd/range-stream.ts';
+import { sendSnapshot } from '../../services/learner/etcd/snapshot.ts';
 import { watchService } from '../../services/learner/etcd/watch.ts';
 import { Subscriptions } from '../../services/learner/subscriptions.ts';
 import { ProposeStreams } from '../../services/proposer/propose-stream.ts';
 import { Batch } from '../../shared/base/batch.ts';
+import { SynodError } from '../../shared/base/errors.ts';
+import { Shares } from '../../shared/base/shares.ts';
 import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
 import type { ReadableRows } from '../../shared/machine/state-machine.ts';
 import { Agreement } from '../../shared/node/learner/agreement.ts';
@@ -24,6 +27,7 @@ import { StreamContext } from '../../shared/platform/grpc/context.ts';
 import type { ServedService } from '../../shared/platform/grpc/methods.ts';
 import { range } from '../../shared/store/range.ts';
 import { atOnce } from '../../shared/store/steps.ts';
+import type { Steps } from '../../shared/store/steps.ts';
 import { PutRequest, RangeRequest, WatchRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Proposals, ProposeStreamHello } from '../../shared/wire/gen/synod/v1/proposer.ts';
@@ -150,6 +154,63 @@ test('a stream of proposals keeps none of its messages while its session opens',
   expect(payloads).toEqual(['one', 'two']);
 });
 
+test('streams of proposals that take no answers share one limit, and one that has left does not count', async () => {
+  const ports = {
+    expected: { cluster: 'test', configuration: '' },
+    open: () => Promise.resolve({ slot: 0 }),
+    roomFor: () => ({
+      take: () => {
+        throw new SynodError('RESOURCE_EXHAUSTED', 'x'.repeat(900));
+      },
+    }),
+    leaderOf: () => undefined,
+    queueBytesMax: 1_200_000,
+  };
+  const streams = new ProposeStreams(ports as never);
+  const errors: string[] = [];
+  const proposals = Array(550).fill({ ...Proposals.decode(utf8('')), firstSequence: 1, payloads: [utf8('a')] });
+  const stall = async (): Promise<Stream> => {
+    const stream = new Stream();
+    streams.open(
+      stream as never,
+      new StreamContext(stream as never, Infinity, undefined, (error) => errors.push(String(error))),
+    );
+    // The first answers fill the window, and the others wait.
+    stream.emit('data', { hello: { ...ProposeStreamHello.decode(utf8('')), log: 'a' }, proposals });
+    await turn();
+    stream.emit('data', { proposals });
+    return stream;
+  };
+  Object.assign(await stall(), { destroyed: true }).leave();
+  for (let i = 0; i < 4; i++) await stall();
+  expect(errors).toEqual([]);
+  await stall();
+  expect(errors).toEqual([expect.stringContaining('wait for all clients together')]);
+});
+
+test('a snapshot reads only a few thousand keys at a time, however short they are', async () => {
+  const store = new TestStore();
+  for (let i = 0; i < 4_200; i++) store.put(String(i), '');
+  let reads = 0;
+  const served = {
+    requireRoot: () => undefined,
+    header: () => undefined,
+    snapshots: new Shares(1),
+    node: { now: 0 },
+    read: (_call: unknown, _serializable: boolean, work: (...values: unknown[]) => Steps<unknown>) => {
+      reads++;
+      return atOnce(work(store.rows, store.head, { manage: () => undefined }));
+    },
+  };
+  const write = (_message: unknown, onSent: () => void): void => {
+    onSent();
+  };
+  const stream = Object.assign(new Stream(), { write, end: () => undefined });
+  await sendSnapshot(served as never, stream as never, stream.call);
+  // The beginning, and two parts.
+  expect(reads).toBe(3);
+});
+
 test('a count at an earlier revision keeps only the keys of the later events, and these count for its answer', async () => {
   const store = new TestStore();
   for (let i = 0; i < 70; i++) store.put(`k${i % 60}`, 'x'.repeat(LARGE));
@@ -244,6 +305,14 @@ describe('in a store', () => {
     void call(lockService(store.served), 'lock', { name: utf8('line'), lease: 2n });
     await until(() => store.node.watches.length === 1);
     expect(await stillKept()).toBe(0);
+  });
+
+  test('whoever waits in line keeps nothing for those ahead that have left', async () => {
+    const locked = call(lockService(store.served), 'lock', { name: utf8('line'), lease: 2n });
+    await until(() => store.node.watches.length === 1);
+    await store.node.submit({ request: { $case: 'leaseRevoke', value: { ID: 1n } } });
+    expect(await locked).toBeDefined();
+    expect(stream.listenerCount('cancelled')).toBe(0);
   });
 
   test('an observer does not keep what the leader said', async () => {

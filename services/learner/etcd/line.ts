@@ -144,6 +144,8 @@ function deletion({ node }: ServedStore, call: CallContext, key: Uint8Array, rev
   return new Promise((resolve, reject) => {
     const end = (): void => {
       node.watches.delete(watcher);
+      // A call may wait for thousands of keys, one after the other.
+      call.offCancelled(end);
       resolve();
     };
     const watcher = {

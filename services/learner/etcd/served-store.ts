@@ -32,6 +32,8 @@ export interface StoreSettings {
   readonly progressMs: number;
   /** Keys and values that one answer may hold. Bytes; several times as many are needed until it is sent. */
   readonly answerBytesMax: number;
+  /** Bytes of the heap for all watches. Default: only their number is limited. */
+  readonly watchBytesMax?: number;
 }
 
 export interface Identity {
@@ -47,6 +49,8 @@ const HEALTH_MS = 5_000;
 const LEASE_BYTES = 64;
 /** What a key without its value counts in an answer. It needs several times as much. */
 const KEY_BYTES = 200;
+/** What a key of an answer and a watch take of the heap, as measured. */
+const HEAP_BYTES = { key: 700, watch: 1_500 };
 /** Of a store at one learner (R14). */
 const WATCHES_MAX = 200_000;
 const SNAPSHOTS_MAX = 8;
@@ -79,7 +83,7 @@ export class ServedStore {
   readonly led: LedStreams;
   readonly renewing: Renewing;
   /** Each change is compared with each watch. */
-  readonly watches = new Shares(WATCHES_MAX);
+  readonly watches: Shares;
   /** Each holds all leases, users and roles in memory until its caller has taken them. */
   readonly snapshots = new Shares(SNAPSHOTS_MAX);
   /** Each may wait for a read before it is proposed. Other changes are calls, which have places of their own. */
@@ -101,6 +105,8 @@ export class ServedStore {
     this.renewing = renewing;
     this.identity = identity;
     this.settings = settings;
+    const { watchBytesMax = Infinity } = settings;
+    this.watches = new Shares(Math.min(WATCHES_MAX, Math.floor(watchBytesMax / HEAP_BYTES.watch)));
     this.led = new LedStreams(node);
   }
 
@@ -174,13 +180,15 @@ export class ServedStore {
   answerable(rows: ReadableRows): AnswerRows {
     const { answerBytesMax } = this.settings;
     let held = 0;
+    let keys = 0;
     const take = (bytes: number): void => {
       held += bytes;
-      if (held > answerBytesMax / LONG_READS_MAX) this.#large.add(rows);
+      if (Math.max(held, keys * HEAP_BYTES.key) > answerBytesMax / LONG_READS_MAX) this.#large.add(rows);
       if (held > answerBytesMax) throw new Refusal('request is too large');
     };
     return {
       hold: (bytes = 0) => {
+        keys++;
         take(Math.max(KEY_BYTES, bytes));
       },
       range: (from, below) => rows.range(from, below),

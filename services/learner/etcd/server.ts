@@ -48,6 +48,8 @@ export interface VirtualTime {
 
 /** The values of one answer may take this part of the memory that Node may use: it is copied several times before it is sent. */
 const MEMORY_PART = 8;
+/** The part for the watches of a store. */
+const WATCHES_PART = 4;
 /** How long calls may take to end when a store is deleted. Milliseconds. */
 const END_MS = 1_000;
 const LIMITS_MS = 5_000;
@@ -234,6 +236,7 @@ export class StoreServer {
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
       answerBytesMax: getHeapStatistics().heap_size_limit / MEMORY_PART,
+      watchBytesMax: getHeapStatistics().heap_size_limit / WATCHES_PART,
     };
   }
 }

@@ -22,6 +22,8 @@ import type { ServedStore } from './served-store.ts';
 
 /** Bytes of keys and values that are read at a time, and of one message. */
 const PART_BYTES = 1024 * 1024;
+/** What a key counts at least: however short it is, it takes hundreds of bytes until its part is encoded. */
+const KEY_BYTES = 256;
 const NOTHING = new Uint8Array(0);
 
 export async function sendSnapshot(
@@ -124,7 +126,7 @@ function* partOf(rows: ReadableRows, { compacted }: Head, from: Uint8Array, revi
   const keys = eachKey(rows, { from, below: undefined }, revision, (each) => {
     found.push(each);
     if (bytes < PART_BYTES) fitting = found.length;
-    bytes += each.key.length + each.state.size;
+    bytes += Math.max(KEY_BYTES, each.key.length + each.state.size);
   });
   // It pauses now and then, and need not be brought to its end.
   let step = keys.next();

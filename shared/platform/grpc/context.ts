@@ -9,6 +9,7 @@ interface AnyCall {
   readonly metadata: Metadata;
   readonly cancelled: boolean;
   once(event: 'cancelled', listener: () => void): unknown;
+  off(event: 'cancelled', listener: () => void): unknown;
 }
 
 /** With `tls.clients anybody`, the caller that shows none. */
@@ -62,6 +63,11 @@ export class CallContext {
   onCancelled(callback: () => void): void {
     if (this.#call.cancelled) callback();
     else this.#call.once('cancelled', callback);
+  }
+
+  /** Forgets a callback of `onCancelled`. */
+  offCancelled(callback: () => void): void {
+    this.#call.off('cancelled', callback);
   }
 
   /**
