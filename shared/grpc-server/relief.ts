@@ -53,6 +53,26 @@ export function relieveAnswers(connections: Iterable<Connection>, hub: RequestHu
   }
 }
 
+/** A caller with fewer open calls is not blamed for a full heap. */
+const BLAMED_CALLS_MIN = 16;
+
+/**
+ * Closes connections of the caller with the most open calls, the busiest first, until half of its calls are gone. Nobody knows whose
+ * objects fill a heap, so this is a guess. Trusted callers stay.
+ */
+export function relieveHeap(connections: Iterable<Connection>, why: string): void {
+  const callsOf = ({ calls, isTrusted }: Connection): number => (isTrusted ? 0 : calls.size);
+  const losers = [...whoGivesWay(connections, callsOf, Infinity)].sort((a, b) => callsOf(b) - callsOf(a));
+  const calls = losers.reduce((sum, each) => sum + callsOf(each), 0);
+  if (calls < BLAMED_CALLS_MIN) return;
+  let left = calls;
+  for (const each of losers) {
+    if (left <= calls / 2) return;
+    left -= callsOf(each);
+    each.refuse(new ConnectionError(CODE.calm, `${why}, and this caller has the most open calls: ${calls}`, 'heap'));
+  }
+}
+
 /** Undefined if none has anything. */
 function mostOf(connections: Iterable<Connection>, bytesOf: (each: Connection) => number): Connection | undefined {
   let most: Connection | undefined;

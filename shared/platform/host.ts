@@ -27,7 +27,7 @@ import { realClock } from './clock.ts';
 import { httpAddress } from './config/common.ts';
 import { hostPortText } from './config/values.ts';
 import type { HostPort } from './config/values.ts';
-import { Room } from '../grpc-server/relief.ts';
+import { relieveHeap, Room } from '../grpc-server/relief.ts';
 import { Arrival } from './discovery/arrival.ts';
 import type { ArrivalOptions } from './discovery/arrival.ts';
 import { OwnAddress } from './discovery/own-address.ts';
@@ -40,6 +40,7 @@ import { serve } from './grpc/server.ts';
 import type { RunningServer, ServeOptions } from './grpc/server.ts';
 import type { LimitSettings } from './grpc/transport.ts';
 import { EventLoop } from './telemetry/event-loop.ts';
+import { watchHeap } from './heap.ts';
 import { Member } from './member.ts';
 import type { Membership, MemberRole } from './membership.ts';
 import { membershipOf } from './membership-of.ts';
@@ -283,7 +284,14 @@ export class Host {
       deadlineMs: config['call.deadline'],
       ...(ports.reflectionFile === undefined ? {} : { reflectionFile: ports.reflectionFile }),
     };
-    for (const port of this.membership.ports(config.listen)) this.#servers.push(await serve({ ...common, ...port }));
+    const own = this.membership.ports(config.listen).map((port) => ({ ...common, ...port, room: new Room() }));
+    for (const port of own) this.#servers.push(await serve(port));
+    // The heap of an embedded role is the application's.
+    if (ports.isEmbedded === true) return;
+    const stop = watchHeap((why) => {
+      relieveHeap([...this.#room, ...own.flatMap(({ room }) => [...room])], why);
+    });
+    this.#timers.push(stop);
   }
 
   /** Serves other services to clients, at another address. Throws SynodError when it cannot listen. */

@@ -2,6 +2,8 @@
 import { expect, test } from '@jest/globals';
 import { Bodies } from '../../../services/learner/etcd/bodies.ts';
 import { whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
+import { relieveHeap } from '../../../shared/grpc-server/relief.ts';
+import { heapLimit } from '../../../shared/platform/heap.ts';
 
 type Holding = readonly [name: string | undefined, address: string, amount: number];
 
@@ -37,4 +39,19 @@ test.each([
   bodies.hold(body('slow', 'ann'), 40);
   for (const label of ['first', 'second', 'third']) bodies.hold(body(label, name), 25);
   expect(ended).toEqual([loser]);
+});
+
+test.each([
+  ['costs the caller with the most calls its busiest connections, and spares members', [10, 30, 20, 25], [30, 25]],
+  ['costs nobody a connection while all callers have few calls', [7, 8], []],
+])('a full heap %s', (_, greedy, expected) => {
+  const closed: number[] = [];
+  const of = (name: string, size: number): never =>
+    ({ name, address: '', calls: { size }, isTrusted: name === 'member', refuse: () => closed.push(size) }) as never;
+  relieveHeap([of('member', 500), of('other', 12), ...greedy.map((size) => of('greedy', size))], 'full');
+  expect(closed).toEqual(expected);
+});
+
+test('the limit of the heap is the last one that Node was given', () => {
+  expect(heapLimit(['--disable-proto=delete --max-old-space-size=640', '--max_old_space_size=320'])).toBe(320 * 2 ** 20);
 });
