@@ -20,7 +20,7 @@ export function exposeCallers(metrics: Metrics, counts: () => readonly (Transpor
   );
   metrics.counterOf(
     `${prefix}_refused_total`,
-    'Connections and calls refused, by the setting that limits them; protocol: no correct HTTP/2; tls: no handshake or no right certificate',
+    'Connections and calls refused, by the setting that limits them; heap: nearly full; protocol: no correct HTTP/2; tls: no handshake or no right certificate',
     { limit: REFUSALS },
     () => REFUSALS.map((limit) => [{ limit }, sum(({ refusals }) => refusals.get(limit) ?? 0)] as const),
   );
