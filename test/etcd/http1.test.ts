@@ -3,6 +3,7 @@ import { connect, createServer } from 'node:net';
 import type { AddressInfo, Server, Socket } from 'node:net';
 import type { ServerResponse } from 'node:http';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { HttpCall } from '../../services/learner/etcd/http-call.ts';
 import { Http1 } from '../../shared/platform/grpc/http1.ts';
 import type { Unread } from '../../shared/platform/grpc/http1.ts';
 import { until } from '../support/until.ts';
@@ -75,6 +76,30 @@ test('while there is no room for the answers of others, who has let most of them
   expect(areOpen()).toEqual([false, true]);
   unread.release(90);
   expect(unread.hold(20)).toBeUndefined();
+});
+
+test.each([
+  ['respond', 'end', '"longer"'],
+  ['write', 'write', '{"result":"longer"}\n'],
+] as const)('JSON from %s waits outside the heap, and counts with its own length', async (how, sends, json) => {
+  const socket = connect((server.address() as AddressInfo).port, '127.0.0.1').on('error', () => undefined);
+  callers.push(socket);
+  socket.write('GET /endless HTTP/1.1\r\nhost: x\r\n\r\n');
+  await until(() => answers.length > 0);
+  const response = answers[0]!;
+  const [sent, hold, release] = [
+    jest.spyOn(response, sends),
+    jest.spyOn(unread, 'hold'),
+    jest.spyOn(unread, 'release'),
+  ];
+  const method = { path: '', read: () => Buffer.of(), write: () => 'longer' };
+  new HttpCall(response.req, response, { method, identity: undefined, isStream: how === 'write', unread })[how](
+    Buffer.of(1),
+  );
+  expect(sent.mock.calls[0]?.[0]).toEqual(Buffer.from(json));
+  expect(hold).toHaveBeenLastCalledWith(json.length);
+  await until(() => release.mock.calls.length > 0);
+  expect(release.mock.calls).toEqual([[json.length]]);
 });
 
 test('a request that cannot arrive, because it waits behind an answer without an end, is cut off after a time', async () => {

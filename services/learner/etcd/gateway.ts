@@ -125,7 +125,7 @@ function sendPage(response: ServerResponse, { type, body, code = 200 }: Page, un
       unread.release(body.length);
     });
   }
-  response.writeHead(code, { 'content-type': type }).end(body);
+  response.writeHead(code, { 'content-type': type }).end(Buffer.from(body));
 }
 
 /** Hands the messages of a body to their handler; undefined: there was no room for them. */

@@ -79,19 +79,19 @@ export class HttpCall implements ServedCall {
   }
 
   respond(message: Buffer): void {
-    const text = this.#jsonOf(message);
-    if (text === undefined) return;
+    const json = this.#jsonOf(message);
+    if (json === undefined) return;
     this.#response.writeHead(200, { 'content-type': 'application/json' });
-    this.#finish(text);
+    this.#finish(json);
   }
 
   /** One line for each message of a stream. */
   write(message: Buffer, onSent?: () => void): void {
-    const text = this.#jsonOf(message);
-    if (text === undefined) return;
+    const json = this.#jsonOf(message, '{"result":', '}\n');
+    if (json === undefined) return;
     if (!this.#response.headersSent) this.#response.writeHead(200, { 'content-type': 'application/json' });
-    this.#response.write(`{"result":${text}}\n`, () => {
-      if (this.#held > 0) this.#release(message.length);
+    this.#response.write(json, () => {
+      if (this.#held > 0) this.#release(json.length);
       onSent?.();
     });
   }
@@ -112,15 +112,18 @@ export class HttpCall implements ServedCall {
   }
 
   /** Undefined where there is no room for the answer, or where it is too large; the call has failed then. */
-  #jsonOf(message: Buffer): string | undefined {
+  #jsonOf(message: Buffer, before = '', after = ''): Buffer | undefined {
     if (message.length > ANSWER_BYTES_MAX) {
       const why = `the answer has ${String(message.length)} bytes, and by JSON the limit is ${String(ANSWER_BYTES_MAX)}`;
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `${why}; ask for less at a time, or use gRPC` });
       return undefined;
     }
-    if (!this.#hold(message.length)) return undefined;
+    // Without room, the work is saved.
+    if (!this.#hold(0)) return undefined;
     try {
-      return JSON.stringify(this.#method.write(message));
+      // A text would wait on the heap, which is not much larger than the room for answers.
+      const json = Buffer.from(before + JSON.stringify(this.#method.write(message)) + after);
+      return this.#hold(json.length) ? json : undefined;
     } catch (error) {
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `the answer cannot be JSON: ${messageOf(error)}` });
       return undefined;
@@ -174,7 +177,7 @@ export class HttpCall implements ServedCall {
     }
   }
 
-  #finish(last = ''): void {
+  #finish(last: Buffer | string = ''): void {
     if (this.#isDone) return;
     this.#isDone = true;
     this.#response.end(last);
