@@ -84,6 +84,7 @@ export class Applier {
   #queuedBytes = 0;
   #dropped = 0;
   #isScheduled = false;
+  #isStopping = false;
   #isStopped = false;
   /** Logs that are being replaced by a copy. What is chosen meanwhile is dropped, and learned again (R14). */
   readonly #replacing = new Set<string>();
@@ -224,7 +225,7 @@ export class Applier {
   /** Call often: it tells the machine that time has passed. Nothing is requested for logs that have no room. */
   tick(): void {
     // Somebody may wait for room, which a save makes.
-    if (this.#onTurn.size > 0) this.#schedule();
+    if (this.#onTurn.size > 0 || this.#work.size > 0) this.#schedule();
     this.#lookAtSpace();
     if (this.#machine.behind === 0) return;
     if (this.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
@@ -277,6 +278,7 @@ export class Applier {
     const { clock } = this.#options;
     const end = clock.now() + msMax;
     this.#inbox.stop();
+    this.#isStopping = true;
     await this.#until(() => this.#work.size === 0 || clock.now() >= end);
     this.#isStopped = true;
   }
@@ -314,6 +316,7 @@ export class Applier {
     const until = this.#options.clock.now() + TURN_MS;
     try {
       for (const [log, work] of [...this.#work]) {
+        if (this.#waitsForSave(log, work)) continue;
         this.#work.delete(log);
         if (!this.#advance(log, work, until)) this.#work.set(log, work);
         this.#tellApplied(log);
@@ -323,8 +326,17 @@ export class Applier {
       this.#isStopped = true;
       this.#options.onFatal(error);
     }
-    if (this.#work.size > 0) this.#schedule();
+    if ([...this.#work].some(([log, work]) => !this.#waitsForSave(log, work))) this.#schedule();
     for (const listener of this.#onTurn) listener();
+  }
+
+  /**
+   * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. Those that
+   * are long enough to pause wait until the changes before them are on disk. While the learner stops, nobody saves.
+   */
+  #waitsForSave(log: string, { running }: Work): boolean {
+    if (running === undefined || this.#store.unsavedBytes < this.#options.queueBytesMax) return false;
+    return !this.#isStopping && log !== RETENTION_LOG && !this.#store.isGone(log);
   }
 
   /** Applies batches of one log. Returns true when none are left. */

@@ -107,6 +107,29 @@ test('what is chosen while a log is copied is learned again, whether there was a
   expect(store.progress('a')?.next).toBe(2);
 });
 
+test('long commands wait while earlier changes fill the memory, until these are saved or the learner stops (R14)', async () => {
+  const machine: StateMachine = {
+    ...counters(1),
+    *apply(command, rows) {
+      yield;
+      rows.set(command, new Uint8Array(10_000));
+      return command;
+    },
+  };
+  const { applier, store, run } = await rigOf(1, 10_000, machine);
+  applier.post(chosen('a', [[1], [2], [3], [4]]));
+  run();
+  expect(store.progress('a')?.next).toBe(2);
+  await store.save();
+  applier.tick();
+  run();
+  expect(store.progress('a')?.next).toBe(3);
+  const stopped = applier.stop();
+  run();
+  await stopped;
+  expect(store.progress('a')?.next).toBe(5);
+});
+
 test('a log whose values wait behind a long command leaves room for other logs, and asks for no more (R14)', async () => {
   let isLong = true;
   const machine: StateMachine = {
