@@ -2,7 +2,8 @@
  * Rows whose latest changes are in memory only. All reads go through the buffer, so a change can be read at once; the disk follows, one
  * transaction at a time. Answers therefore never wait for a disk: what was chosen is durable at the acceptors.
  */
-import { after, textOfBytes } from '../base/bytes.ts';
+import { after } from '../base/bytes.ts';
+import { textOfKey } from '../base/key-text.ts';
 import type { Passed, Row } from '../machine/state-machine.ts';
 import { Changes, merge } from './changes.ts';
 import type { Change, Rows, RowSnapshot } from './rows.ts';
@@ -40,13 +41,13 @@ export class RowBuffer {
 
   /** Writes a row, or removes it if the value is undefined. Neither key nor value may change afterwards. */
   put(key: Uint8Array, value: Uint8Array | undefined): void {
-    const text = textOfBytes(key);
+    const text = textOfKey(key);
     this.#kept.delete(text);
     this.#fresh.put(key, value, text);
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const change = this.#changeOf(textOfBytes(key));
+    const change = this.#changeOf(textOfKey(key));
     return change === undefined ? this.#rows.get(key) : change.value;
   }
 
@@ -56,7 +57,7 @@ export class RowBuffer {
   }
 
   #getAndKeep(key: Uint8Array): Uint8Array | undefined {
-    const text = textOfBytes(key);
+    const text = textOfKey(key);
     const kept = this.#kept.get(text);
     if (kept !== undefined) return kept ?? undefined;
     const change = this.#changeOf(text);

@@ -1,6 +1,8 @@
 /** Changes of rows that are not written yet, and how they change what a reader sees. */
 import { compareBytes } from '../base/batch.ts';
-import { after, textOfBytes } from '../base/bytes.ts';
+import { after } from '../base/bytes.ts';
+import { isBelow, textOfKey, withText } from '../base/key-text.ts';
+import type { KeyText } from '../base/key-text.ts';
 import { partitionPoint } from '../base/search.ts';
 import type { Row } from '../machine/state-machine.ts';
 import type { Change } from './rows.ts';
@@ -9,7 +11,7 @@ import type { Change } from './rows.ts';
 const CHANGE_BYTES = 200;
 
 export interface TextChange extends Change {
-  /** The key as text: nothing else is looked up or compared as fast. */
+  /** From `textOfKey`. */
   readonly text: string;
 }
 
@@ -30,9 +32,9 @@ export class Changes {
    * one and asks for the order again.
    */
   #runs: Entry[][] = [];
-  /** Those that came since somebody asked for an order, and the greatest of their texts. */
+  /** Those that came since somebody asked for an order, and the one with the greatest key. */
   #unsorted: Entry[] = [];
-  #greatest = '';
+  #greatest: Entry | undefined;
   bytes = 0;
 
   /** All changes, in no particular order. */
@@ -52,14 +54,14 @@ export class Changes {
     return this.#byText.get(text);
   }
 
-  put(key: Uint8Array, value: Uint8Array | undefined, text = textOfBytes(key)): void {
+  put(key: Uint8Array, value: Uint8Array | undefined, text = textOfKey(key)): void {
     const known = this.#byText.get(text);
     this.bytes += (value?.length ?? 0) - (known?.value?.length ?? 0);
     if (known === undefined) {
       const entry = { text, key, value, isSorted: false };
       this.#byText.set(text, entry);
       this.#unsorted.push(entry);
-      if (text > this.#greatest) this.#greatest = text;
+      if (this.#greatest === undefined || isBelow(this.#greatest, entry)) this.#greatest = entry;
       this.bytes += key.length + CHANGE_BYTES;
     } else if (known.isSorted) this.#replace({ text, key: known.key, value, isSorted: true });
     else known.value = value;
@@ -73,7 +75,7 @@ export class Changes {
   /** The changes with from ≤ key < below, ascending. */
   within(from: Uint8Array, below?: Uint8Array): readonly Change[] {
     const runs = this.#between(from, below);
-    return runs.length > 1 ? runs.flat().sort(byText) : (runs[0] ?? []);
+    return runs.length > 1 ? runs.flat().sort(byKey) : (runs[0] ?? []);
   }
 
   /** Those with from ≤ key ≤ to, descending. */
@@ -84,9 +86,9 @@ export class Changes {
   /** What each run has of this range, if anything. */
   #between(from: Uint8Array, below: Uint8Array | undefined): readonly Entry[][] {
     if (this.#runs.length === 0 && this.#unsorted.length === 0) return [];
-    const [first, end] = [textOfBytes(from), below === undefined ? undefined : textOfBytes(below)];
+    const [first, end] = [withText(from), below === undefined ? undefined : withText(below)];
     // After each command, a store looks for leases that are due. Their rows come after those of its keys, which need no order for that.
-    const runs = this.#greatest < first ? this.#runs : this.#inOrder();
+    const runs = this.#greatest === undefined || isBelow(this.#greatest, first) ? this.#runs : this.#inOrder();
     return runs
       .map((run) => run.slice(lowerBound(run, first), end === undefined ? run.length : lowerBound(run, end)))
       .filter((run) => run.length > 0);
@@ -96,7 +98,7 @@ export class Changes {
   #replace(entry: Entry): void {
     this.#byText.set(entry.text, entry);
     for (const run of this.#runs) {
-      const at = lowerBound(run, entry.text);
+      const at = lowerBound(run, entry);
       if (run[at]?.text !== entry.text) continue;
       run[at] = entry;
       return;
@@ -105,16 +107,16 @@ export class Changes {
 
   #inOrder(): readonly Entry[][] {
     if (this.#unsorted.length === 0) return this.#runs;
-    let latest = this.#unsorted.sort(byText);
+    let latest = this.#unsorted.sort(byKey);
     for (const entry of latest) entry.isSorted = true;
     this.#unsorted = [];
-    this.#greatest = '';
+    this.#greatest = undefined;
     for (
       let run = this.#runs.at(-1);
       run !== undefined && run.length < LONGER * latest.length;
       run = this.#runs.at(-1)
     ) {
-      latest = run.concat(latest).sort(byText);
+      latest = run.concat(latest).sort(byKey);
       this.#runs.pop();
     }
     this.#runs.push(latest);
@@ -122,14 +124,14 @@ export class Changes {
   }
 }
 
-/** No two have the same text. */
-function byText(a: Entry, b: Entry): number {
-  return a.text < b.text ? -1 : 1;
+/** No two have the same key. */
+function byKey(a: Entry, b: Entry): number {
+  return isBelow(a, b) ? -1 : 1;
 }
 
-/** The position of the first entry that is not below this text. */
-function lowerBound(run: readonly Entry[], text: string): number {
-  return partitionPoint(run, (entry) => entry.text < text);
+/** The position of the first entry that is not below this key. */
+function lowerBound(run: readonly Entry[], bound: KeyText): number {
+  return partitionPoint(run, (entry) => isBelow(entry, bound));
 }
 
 /** The rows with the changes applied to them. Both are sorted: ascending for a `direction` of 1, descending for −1. */

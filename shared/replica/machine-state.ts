@@ -1,6 +1,7 @@
 /** The rows of one log's state machine: in the learner's store, with a fingerprint that every command updates (R16). */
-import { after, briefCopy, copyOf, textOfBytes } from '../base/bytes.ts';
+import { after, briefCopy, copyOf } from '../base/bytes.ts';
 import { SynodError, messageOf } from '../base/errors.ts';
+import { textOfKey } from '../base/key-text.ts';
 import { decodeText } from '../base/text.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
@@ -259,17 +260,19 @@ class Draft implements WritableRows {
 
   /** The row as it was before the command. */
   before(key: Uint8Array, text: string): Uint8Array | undefined {
-    const known = this.#read.get(text);
-    if (known !== undefined || this.#read.has(text)) return known;
-    const value = this.#rows.get(key);
+    return this.#read.has(text) ? this.#read.get(text) : this.#rows.get(key);
+  }
+
+  #lookUp(key: Uint8Array, text: string): Uint8Array | undefined {
+    const value = this.before(key, text);
     if ((value?.length ?? 0) <= KEPT_BYTES_MAX) this.#read.set(text, value);
     return value;
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
-    const text = textOfBytes(key);
+    const text = textOfKey(key);
     const change = this.#changes.get(text);
-    const value = change === undefined ? this.#reading(() => this.before(key, text)) : change.value;
+    const value = change === undefined ? this.#reading(() => this.#lookUp(key, text)) : change.value;
     return value === undefined ? undefined : copyOf(value);
   }
 

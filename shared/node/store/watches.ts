@@ -2,8 +2,8 @@
  * Watches of a store. Those that are up to date get each change as it is applied; those that are behind read the stored events until they have
  * caught up. A watch whose caller reads too slowly falls behind, and loses nothing (R14).
  */
-import { textOfBytes } from '../../base/bytes.ts';
 import { SynodError } from '../../base/errors.ts';
+import { isBelow, textOfKey, withText } from '../../base/key-text.ts';
 import { partitionPoint } from '../../base/search.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
 import { readHead } from '../../store/head.ts';
@@ -386,12 +386,12 @@ function finder(events: readonly Event[], watches: number): (bounds: Bounds) => 
       const found = events.filter(({ key }) => isWithin(bounds, key));
       return { count: found.length, list: () => found, comparisons: LOOK + events.length * weightOf(bounds) };
     };
-  const sorted = events.map((event) => ({ text: textOfBytes(event.key), event }));
-  sorted.sort((a, b) => (a.text < b.text ? -1 : a.text > b.text ? 1 : 0));
+  const sorted = events.map((event) => ({ key: event.key, text: textOfKey(event.key), event }));
+  sorted.sort((a, b) => (a.text === b.text ? 0 : isBelow(a, b) ? -1 : 1));
   /** How many have keys below this one. */
   const countBelow = (key: Uint8Array): number => {
-    const text = textOfBytes(key);
-    return partitionPoint(sorted, (each) => each.text < text);
+    const bound = withText(key);
+    return partitionPoint(sorted, (each) => isBelow(each, bound));
   };
   return (bounds) => {
     const { from, below } = bounds;

@@ -403,14 +403,21 @@ test('one save follows the other, whenever the next one is asked for', async () 
   }
 });
 
-test('changes have the order of their keys, whenever somebody asks for it', () => {
+test('the change of a long key keeps only a short text on the heap', () => {
+  const changes = new Changes();
+  for (const last of 'aba') changes.put(Buffer.from(last.padStart(1_900)), undefined);
+  expect(changes.all.map(({ text }) => text.length)).toEqual([224, 224]);
+});
+
+test.each([0, 191, 300])('changes always have the order of their keys, which share %i bytes', (shared) => {
   const prng = new Prng(4);
-  const key = (): Buffer => Buffer.from(Array.from({ length: prng.below(4) }, () => prng.pick([0, 1, 127, 128, 255])));
+  const end = (): Buffer => Buffer.from(Array.from({ length: prng.below(4) }, () => prng.pick([0, 1, 127, 128, 255])));
+  const key = (): Buffer => Buffer.concat([Buffer.alloc(shared), end()]);
   const changes = new Changes();
   const expected = new Map<string, Change>();
   const sorted = (): Change[] => [...expected.values()].sort((a, b) => Buffer.compare(a.key, b.key));
   const plain = (all: readonly Change[]): Change[] => all.map(({ key: name, value }) => ({ key: name, value }));
-  for (let i = 0; i < 50; i++) {
+  for (let i = 0; i < (shared === 0 ? 50 : 5); i++) {
     for (let left = prng.below(60); left >= 0; left--) {
       const change = { key: key(), value: prng.chance(0.3) ? undefined : Buffer.alloc(prng.below(9) + 1) };
       changes.put(change.key, change.value);
