@@ -8,6 +8,8 @@ import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
 import { RangeRequest_SortTarget as Target } from '../wire/gen-store/etcd/rpc.ts';
 import type { PutRequest, RangeRequest, RequestOp } from '../wire/gen-store/etcd/rpc.ts';
 import { Refusal } from './errors.ts';
+import type { Head } from './head.ts';
+import { weightOf } from './long-keys.ts';
 import { boundsOf, eachKey, stateOf } from './reading.ts';
 import type { AnswerRows, Bounds, Found } from './reading.ts';
 import type { Steps } from './steps.ts';
@@ -47,7 +49,7 @@ export const DELETED_MAX = 20_000;
 export interface Size {
   /** Of its answer. */
   readonly bytes: number;
-  /** Keys that it deletes. */
+  /** Keys that it deletes; long ones count as several. */
   readonly deleted: number;
   /** Rows that its ranges look at because it puts them itself: they are not there yet when the others are counted. */
   readonly ownRows?: number;
@@ -160,7 +162,8 @@ export function bytesOfPut(rows: ReadableRows, { key, prevKv, ignoreValue }: Put
 }
 
 /** The answers to these operations, at most, with the values that they copy. */
-export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly RequestOp[]): Steps<Size> {
+export function* sizeOf(rows: ReadableRows, head: Head, ops: readonly RequestOp[]): Steps<Size> {
+  const { revision } = head;
   let bytes = 0;
   let deleted = 0;
   let ownRows = 0;
@@ -184,7 +187,7 @@ export function* sizeOf(rows: ReadableRows, revision: number, ops: readonly Requ
     } else if (request?.$case === 'requestDeleteRange') {
       const { key, rangeEnd, prevKv } = request.value;
       yield* eachKey(rows, boundsOf(key, rangeEnd), revision, (found) => {
-        deleted++;
+        deleted += weightOf(head, found.key);
         if (prevKv) bytes += sizeOfKey(found.key, found.state.size);
       });
     }

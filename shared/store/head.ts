@@ -25,6 +25,8 @@ export interface Head {
   bytes: number;
   /** Members that raised the alarm that there is no space. */
   full: number;
+  /** Whether long keys count as several (`long-keys.ts`). Until then, the row is as earlier versions wrote it. */
+  hasLongKeys: boolean;
 }
 
 /** The least that an advance may count. Milliseconds. */
@@ -52,6 +54,7 @@ export function readHead(rows: ReadableRows): Head {
       unmoved: 0,
       bytes: 0,
       full: 0,
+      hasLongKeys: false,
     };
   const from = new ByteReader(row, 'the head of the store');
   return {
@@ -65,6 +68,7 @@ export function readHead(rows: ReadableRows): Head {
     unmoved: from.varint(),
     bytes: from.varint(),
     full: from.varint(),
+    hasLongKeys: !from.ended,
   };
 }
 
@@ -77,5 +81,6 @@ export function writeHead(rows: WritableRows, head: Head): void {
     .varint(sweepAt.revision)
     .varint(sweepAt.sub);
   to.varint(round).varint(clock).varint(stepMax).varint(unmoved).varint(bytes).varint(full);
+  if (head.hasLongKeys) to.varint(1);
   rows.set(rowKeys.head, to.done());
 }

@@ -12,6 +12,7 @@ import type { Answers } from './answers.ts';
 import { STEP_MS } from './head.ts';
 import type { Head } from './head.ts';
 import { Refusal } from './errors.ts';
+import { weightOf } from './long-keys.ts';
 import { PRESENT, deadlineIn, idIn, KIND, readLease, rowKeys, writeLease } from './rows.ts';
 import type { Lease } from './rows.ts';
 import { eachRow } from './reading.ts';
@@ -129,7 +130,7 @@ export function* revoke(rows: WritableRows, head: Head, id: bigint, answers: Ans
   const lease = leaseOf(rows, id);
   if (lease === undefined) throw new Refusal('requested lease not found');
   if (answers.countsAll) {
-    const deleted = firstKeys(answers.counted(rows), id, ENDED_KEYS_MAX).length;
+    const deleted = firstKeys(answers.counted(rows), head, id, ENDED_KEYS_MAX).weight;
     if (deleted > PAGE) yield;
     answers.take({ bytes: 0, deleted });
   }
@@ -175,19 +176,25 @@ function keyIn(key: Uint8Array): Uint8Array {
   return key.subarray(9);
 }
 
-function firstKeys(rows: ReadableRows, id: bigint, most: number): Uint8Array[] {
+/** `weight`: as how many they count, `most` at most. */
+function firstKeys(rows: ReadableRows, head: Head, id: bigint, most: number): { keys: Uint8Array[]; weight: number } {
+  let weight = 0;
   const keys: Uint8Array[] = [];
-  for (const { key } of rows.range(...rowKeys.attachedTo(id))) if (keys.push(keyIn(key)) === most) break;
-  return keys;
+  for (const { key } of rows.range(...rowKeys.attachedTo(id))) {
+    keys.push(keyIn(key));
+    weight = Math.min(most, weight + weightOf(head, keyIn(key)));
+    if (weight === most) break;
+  }
+  return { keys, weight };
 }
 
-/** Returns how many keys were deleted, `most` at most. */
+/** Returns the weight of the keys that were deleted, `most` at most. */
 function* remove(rows: WritableRows, head: Head, id: bigint, most: number): Steps<number> {
   const writing = new Writing(rows, head);
-  const keys = firstKeys(rows, id, most);
+  const { keys, weight } = firstKeys(rows, head, id, most);
   yield* writing.delete(keys);
   writing.end();
-  if (keys.length < most) {
+  if (weight < most) {
     count(rows, 'leases', -1);
     rows.delete(rowKeys.lease(id));
   } else {
@@ -195,7 +202,7 @@ function* remove(rows: WritableRows, head: Head, id: bigint, most: number): Step
     // Not in this command any more.
     rows.set(rowKeys.due(head.clock + 1, id), PRESENT);
   }
-  return keys.length;
+  return weight;
 }
 
 function dueUpTo(rows: ReadableRows, clock: number): { readonly key: Uint8Array; readonly id: bigint }[] {

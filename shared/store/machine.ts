@@ -14,6 +14,7 @@ import { Refusal } from './errors.ts';
 import { readHead, writeHead } from './head.ts';
 import type { Head } from './head.ts';
 import { Clock, grant, renew, revoke } from './leases.ts';
+import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
 import { Permits } from './rights.ts';
@@ -43,7 +44,7 @@ import { Writing } from './writing.ts';
  * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses requests whose token has
  * ended (`rights.ts`), and puts off those that need more than the budget of their command (`work.ts`). Version 4 adds, updates and
  * promotes members, and version 5 does not remove the last one (`members.ts`). Version 6 reads earlier revisions before a transaction
- * changes anything (`txn.ts`).
+ * changes anything (`txn.ts`), and limits the bytes of the keys that a command deletes (`long-keys.ts`).
  */
 export const STORE_VERSION = 6;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
@@ -241,12 +242,13 @@ function* changeKeys({ rows, head, answers, version }: State, request: KeyChange
   } else if (request.$case === 'deleteRange') {
     const { rangeEnd, prevKv } = request.value;
     const op = { request: { $case: 'requestDeleteRange', value: request.value } } as const;
-    if (prevKv || rangeEnd.length > 0) answers.take(yield* sizeOf(looked, head.revision, [op]));
+    if (prevKv || rangeEnd.length > 0) answers.take(yield* sizeOf(looked, head, [op]));
     response = { $case: 'deleteRange', value: yield* deleteRange(writing, request.value) };
   } else {
     response = { $case: 'txn', value: yield* txn(rows, head, request.value, { changes: writing, answers, version }) };
   }
   writing.end();
+  head.hasLongKeys ||= version >= LONG_KEYS_VERSION && putsLongKey({ request });
   return response;
 }
 

@@ -3,6 +3,8 @@ import { compareBytes } from '../base/batch.ts';
 import { after, copyOf, textOfBytes } from '../base/bytes.ts';
 import type { Passed, ReadableRows, Row } from '../machine/state-machine.ts';
 import type { KeyValue } from '../wire/gen-store/etcd/kv.ts';
+import type { Head } from './head.ts';
+import { weightOf } from './long-keys.ts';
 import { KIND, readEvent, readKey, rowKeys } from './rows.ts';
 import type { Event, KeyState, Place } from './rows.ts';
 import { PAGE } from './steps.ts';
@@ -190,11 +192,19 @@ function* countRows(rows: ReadableRows, kind: number, { from, below }: Bounds): 
   return count;
 }
 
-/** The key that comes so many rows after the beginning of the range, deleted keys included; undefined if the range ends before. */
-export function keyAfterRows(rows: ReadableRows, { from, below }: Bounds, count: number): Uint8Array | undefined {
+/** The key that comes so many rows, by their weights, after the beginning of the range, deleted keys included; undefined if the range ends before. */
+export function keyAfterRows(
+  rows: ReadableRows,
+  head: Head,
+  { from, below }: Bounds,
+  count: number,
+): Uint8Array | undefined {
   const end = below === undefined ? rowKeys.all(KIND.key)[1] : rowKeys.key(below);
   let left = count;
-  for (const { key } of rows.range(rowKeys.key(from), end)) if (left-- === 0) return key.subarray(1);
+  for (const { key } of rows.range(rowKeys.key(from), end)) {
+    if (left <= 0) return key.subarray(1);
+    left -= weightOf(head, key.subarray(1));
+  }
   return undefined;
 }
 

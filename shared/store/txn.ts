@@ -75,7 +75,7 @@ export function* txn(
   const looked = writing === undefined ? rows : writing.answers.limited(rows, countOps(request));
   const branch = yield* choose(looked, now, request);
   check(looked, now, branch);
-  if (writing !== undefined) writing.answers.take(yield* sizeOf(looked, now.revision, opsOf(branch)));
+  if (writing !== undefined) writing.answers.take(yield* sizeOf(looked, writing.changes.head, opsOf(branch)));
   const past = (writing?.version ?? 0) >= PAST_FIRST_VERSION ? yield* readPast(rows, now, branch) : undefined;
   const response = yield* run(rows, now, branch, writing?.changes, past);
   return { ...response, header: revisionHeader((writing?.changes.now ?? now).revision) };

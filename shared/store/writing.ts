@@ -14,17 +14,17 @@ const NOWHERE: Place = { revision: 0, sub: 0 };
 
 export class Writing {
   readonly rows: WritableRows;
-  readonly #head: Head;
+  readonly head: Head;
   #changes = 0;
 
   constructor(rows: WritableRows, head: Head) {
     this.rows = rows;
-    this.#head = head;
+    this.head = head;
   }
 
   /** What can be read now, these changes included. */
   get now(): { readonly revision: number; readonly compacted: number } {
-    return { revision: this.#head.revision + (this.#changes > 0 ? 1 : 0), compacted: this.#head.compacted };
+    return { revision: this.head.revision + (this.#changes > 0 ? 1 : 0), compacted: this.head.compacted };
   }
 
   put(key: Uint8Array, value: Uint8Array, lease: bigint): void {
@@ -69,7 +69,7 @@ export class Writing {
 
   /** Ends the revision. Without a change, there was none. */
   end(): void {
-    this.#head.revision = this.now.revision;
+    this.head.revision = this.now.revision;
     this.#changes = 0;
   }
 
@@ -103,11 +103,11 @@ export class Writing {
 
   #writeEvent(key: Uint8Array, state: KeyState, value: Uint8Array, before: Place = NOWHERE): void {
     this.rows.set(rowKeys.event(state), writeEvent(state, key, value, before));
-    this.#head.bytes += key.length + value.length;
+    this.head.bytes += key.length + value.length;
   }
 
   #next(): Place {
-    return { revision: this.#head.revision + 1, sub: this.#changes++ };
+    return { revision: this.head.revision + 1, sub: this.#changes++ };
   }
 
   #newest(key: Uint8Array): KeyState | undefined {

@@ -111,7 +111,7 @@ async function deleteInParts(
   try {
     for (let { key } = request; ;) {
       const bounds = boundsOf(key, request.rangeEnd);
-      const next = await store.look(call, true, (rows) => keyAfterRows(rows, bounds, DELETED_MAX / 2));
+      const next = await store.look(call, true, (rows, head) => keyAfterRows(rows, head, bounds, DELETED_MAX / 2));
       const part = await deleteRange(store, { ...request, key, rangeEnd: next ?? request.rangeEnd }, call);
       deleted += part.deleted;
       if (next === undefined) return { ...part, deleted };
