@@ -10,7 +10,8 @@ const MIB = 1024 * 1024;
 const FULL_BELOW_BYTES = MIB;
 /** With so much free space, a file system is hardly the one that is full. */
 const AMPLE_BYTES = 256 * MIB;
-const FULL_BELOW = '. If that should be enough, check the storage below the file system, such as a thin pool, and its quotas';
+const FULL_BELOW =
+  '. If that should be enough, check the storage below the file system, such as a thin pool, and its quotas';
 /** LMDB's own number for a file that may not grow. */
 const MDB_MAP_FULL = -30792;
 

@@ -53,5 +53,7 @@ test.each([
 });
 
 test('the limit of the heap is the last one that Node was given', () => {
-  expect(heapLimit(['--disable-proto=delete --max-old-space-size=640', '--max_old_space_size=320'])).toBe(320 * 2 ** 20);
+  expect(heapLimit(['--disable-proto=delete --max-old-space-size=640', '--max_old_space_size=320'])).toBe(
+    320 * 2 ** 20,
+  );
 });
