@@ -25,7 +25,7 @@ import type { FolderLock } from '../../../shared/platform/journal-lock.ts';
 import { makeFolder } from '../../../shared/platform/make-folder.ts';
 import { sealOf } from '../../../shared/platform/seal.ts';
 import { writeWhole } from '../../../shared/platform/whole-file.ts';
-import { reasonOf } from '../../../shared/platform/lmdb/rows.ts';
+import { reasonOf, WriteFailure } from '../../../shared/platform/lmdb/rows.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../../shared/replica/copies.ts';
@@ -112,6 +112,8 @@ async function writeLearner(
       try {
         await copyLog(source, store, log, end);
       } catch (error) {
+        // Leaving the log out would lose it, and would not mend the new disk.
+        if (isOfNewDisk(error)) throw error;
         const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellText(log)}`;
         throw new SynodError(
           'DATA_LOSS',
@@ -134,6 +136,10 @@ async function writeLearner(
       await store.save();
     },
   );
+}
+
+function isOfNewDisk(error: unknown): boolean {
+  return error instanceof WriteFailure || (error instanceof Error && isOfNewDisk(error.cause));
 }
 
 /** Fills the store, and closes it. */

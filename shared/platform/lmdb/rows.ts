@@ -48,6 +48,9 @@ const AGAIN_MS = 500;
 const SAMPLE_ROWS = 8;
 const DAMAGED = new Uint8Array(0);
 
+/** The disk did not take a transaction. This says nothing against the rows that were to be written. */
+export class WriteFailure extends Error {}
+
 export class LmdbRows implements Rows {
   readonly #db: RootDatabase<Uint8Array, Uint8Array>;
   readonly #options: LmdbRowsOptions;
@@ -212,7 +215,7 @@ export class LmdbRows implements Rows {
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
     if (!this.#fits(changes)) {
-      if (onFull === undefined) throw new Error(fullText(folder));
+      if (onFull === undefined) throw new WriteFailure(fullText(folder));
       onFull(fullText(folder));
       do {
         if (!(await this.#makeSpace())) await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
@@ -290,7 +293,7 @@ export class LmdbRows implements Rows {
         }
       });
     } catch (error) {
-      throw new Error(diskErrorText(await reasonOf(error), this.#options.folder), { cause: error });
+      throw new WriteFailure(diskErrorText(await reasonOf(error), this.#options.folder), { cause: error });
     }
     this.#keepTail();
   }
