@@ -2,7 +2,7 @@
  * The files of an LMDB store, looked at before LMDB opens them. LMDB maps its file into memory and takes it for whole: a copy that was
  * cut off, a file of another program, or one that cannot be opened would end the process without a word.
  */
-import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
+import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
 import { diskErrorCode } from '../../ports/disk.ts';
@@ -73,6 +73,20 @@ export function hasEarlyHead(folder: string): boolean {
     return false;
   } finally {
     if (fd !== undefined) closeSync(fd);
+  }
+}
+
+/**
+ * Clears the third head, in which that mode named its last synced transaction. Its pages will be used again, and after a downgrade LMDB
+ * could go back to them. Call it once the newest head is not early; the next transaction syncs it.
+ */
+export function forgetSyncedHead(folder: string): void {
+  const fd = openSync(join(folder, 'data.mdb'), 'r+');
+  try {
+    const pageSize = headAt(fd, 0)?.readUInt32LE(AT.pageSize);
+    if (pageSize !== undefined) writeSync(fd, Buffer.alloc(8), 0, 8, pageSize / 2 + AT.transaction);
+  } finally {
+    closeSync(fd);
   }
 }
 

@@ -5,7 +5,7 @@ import { createHash } from 'node:crypto';
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
-import { hasEarlyHead } from './files.ts';
+import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { LmdbRows } from './rows.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
@@ -22,11 +22,15 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
 
 /** Opens or makes a store. Errors as `LearnerStore.open`; DATA_LOSS where LMDB cannot read its file, RESOURCE_EXHAUSTED where the disk is full. */
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
-  if (hasEarlyHead(options.folder)) await new LmdbRows({ folder: options.folder, rollsBack: true }).close();
+  const { folder } = options;
+  const wasEarly = hasEarlyHead(folder);
+  if (wasEarly) await new LmdbRows({ folder, rollsBack: true }).close();
   const rows = new LmdbRows(options);
   try {
-    requireOwnNumbers(rows, options.folder);
-    return await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
+    requireOwnNumbers(rows, folder);
+    const store = await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
+    if (wasEarly && !hasEarlyHead(folder)) forgetSyncedHead(folder);
+    return store;
   } catch (error) {
     await rows.close();
     throw error;

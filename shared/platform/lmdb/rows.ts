@@ -312,7 +312,7 @@ export class LmdbRows implements Rows {
 }
 
 /** LMDB knows the last synced transaction of a store with an early head only in the mode that wrote it. */
-export function syncOptions(rollsBack: boolean): { overlappingSync: boolean; safeRestore: boolean } {
+function syncOptions(rollsBack: boolean): { overlappingSync: boolean; safeRestore: boolean } {
   return { overlappingSync: rollsBack, safeRestore: rollsBack };
 }
 

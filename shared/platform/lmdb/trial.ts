@@ -9,7 +9,6 @@ import { join } from 'node:path';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { hasEarlyHead, requireLmdbFiles } from './files.ts';
-import { syncOptions } from './rows.ts';
 
 /** Has a byte for every start since all of the store was last known to be readable. */
 const FILE = 'unread';
@@ -20,6 +19,7 @@ const ENDS = 2;
 const READ_MS_MAX = 60_000;
 
 /**
+ * Opens the store as `openLearnerStore` does.
  * Reads every value, and writes one as it is: that needs the pages that are free. It prints `<` before and `>` after: Node also aborts
  * when it gets no thread or no memory, which says nothing about the store.
  */
@@ -27,11 +27,15 @@ const READ_ALL = `
 const { open } = require(process.argv[1]);
 const { writeSync } = require('node:fs');
 writeSync(1, '<');
-const db = open({ path: process.argv[2], noSubdir: false, encoding: 'binary', keyEncoding: 'binary', ...JSON.parse(process.argv[3]) });
-let first;
-for (const row of db.getRange()) first ??= { key: Buffer.from(row.key), value: Buffer.from(row.value) };
-if (first !== undefined) db.putSync(first.key, first.value);
-writeSync(1, '>');
+const opened = (overlappingSync) =>
+  open({ path: process.argv[2], noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync, safeRestore: true });
+Promise.resolve(process.argv[3] === 'true' && opened(true).close()).then(() => {
+  const db = opened(false);
+  let first;
+  for (const row of db.getRange()) first ??= { key: Buffer.from(row.key), value: Buffer.from(row.value) };
+  if (first !== undefined) db.putSync(first.key, first.value);
+  writeSync(1, '>');
+});
 `;
 const ENDED_BY_LMDB: ReadonlySet<string | null> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGILL', 'SIGTRAP']);
 
@@ -83,8 +87,9 @@ export function storeIsReadable(folder: string): void {
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */
 function readAll(folder: string): Promise<string | undefined> {
   const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  const options = JSON.stringify(syncOptions(hasEarlyHead(folder)));
-  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder, options], { stdio: ['ignore', 'pipe', 'pipe'] });
+  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder, String(hasEarlyHead(folder))], {
+    stdio: ['ignore', 'pipe', 'pipe'],
+  });
   let marks = '';
   child.stdout.on('data', (text: Buffer) => (marks += text.toString()));
   let said = '';

@@ -290,5 +290,7 @@ describe('the head of a store in LMDB (R4)', () => {
     const found = store.progress('x')?.next;
     await store.close();
     expect([found, hasEarlyHead(folder)]).toEqual([next, false]);
+    // After a downgrade, nothing leads back to that transaction.
+    expect((await readFile(file)).readBigUInt64LE(half + 152)).toBe(0n);
   });
 });
