@@ -35,7 +35,7 @@ export const STEP_MS = 1_000;
 /** The start of 2026, in milliseconds since 1970. */
 const REVISIONS_SINCE = 1_767_225_600_000;
 
-/** One revision for each microsecond. No store is written so fast, so one that began at an earlier such revision is still below it. */
+/** One revision for each microsecond: faster than any store is written. */
 export function revisionOfTime(unixMs: number): number {
   return (unixMs - REVISIONS_SINCE) * 1_000;
 }

@@ -2,7 +2,8 @@
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { OwnMember } from '../../services/learner/etcd/own-member.ts';
 import { store as machine } from '../../shared/store/machine.ts';
-import { membersOf, versionFor } from '../../shared/store/members.ts';
+import { membersOf } from '../../shared/store/members.ts';
+import { versionFor } from '../../shared/store/versions.ts';
 import { Member } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { silentLog } from '../support/silent-log.ts';

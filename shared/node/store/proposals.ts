@@ -15,7 +15,7 @@ import { ByteWriter, varintSize } from '../../machine/bytes.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Advance } from '../../store/leases.ts';
 import { Refusal, refusalOf } from '../../store/errors.ts';
-import { MEMBERS_VERSION, versionFor } from '../../store/members.ts';
+import { MEMBERS_VERSION, versionFor } from '../../store/versions.ts';
 import { opsIn } from '../../store/work.ts';
 import { encoded } from '../../wire/encoded.ts';
 import { Command, Outcome, Request } from '../../wire/gen-store/synod/store/v1/store.ts';

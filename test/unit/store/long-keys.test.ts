@@ -2,7 +2,7 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { useNativeSha256 } from '../../../shared/base/sha256.ts';
-import { versionFor } from '../../../shared/store/members.ts';
+import { versionFor } from '../../../shared/store/versions.ts';
 import { boundsOf, keyAfterRows } from '../../../shared/store/reading.ts';
 import { KIND } from '../../../shared/store/rows.ts';
 import { Request } from '../../../shared/wire/gen-store/synod/store/v1/store.ts';
