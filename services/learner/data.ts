@@ -1,8 +1,8 @@
 /** The data folder of a learner, locked by this process, with the store in it. While its disk is full, nothing is saved. */
 import { createHash } from 'node:crypto';
-import { getHeapStatistics } from 'node:v8';
 import { statSync } from 'node:fs';
 import { dirname, join } from 'node:path';
+import { heapLimit } from '../../shared/platform/heap.ts';
 import type { RolePorts } from '../../shared/platform/host.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
@@ -138,5 +138,5 @@ export class Data {
 
 /** A quarter of the memory that Node may use: tables that do not fit are read anew whenever their log is written. */
 function cacheBytes(): number {
-  return getHeapStatistics().heap_size_limit / 4;
+  return heapLimit() / 4;
 }

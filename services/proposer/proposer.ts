@@ -14,6 +14,7 @@ import { newId, newIncarnation, realRandom, within } from '../../shared/platform
 import { configurationId } from '../../shared/platform/configuration.ts';
 import { directoryOf } from '../../shared/platform/discovery/directory-of.ts';
 import { Hearsay } from '../../shared/platform/discovery/hearsay.ts';
+import { heapLimit } from '../../shared/platform/heap.ts';
 import { Host } from '../../shared/platform/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/host.ts';
 import type { Queue } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -390,6 +391,7 @@ function machineOptions(config: ProposerConfig): ProposerNodeOptions['machine'] 
     fastWaitMsMax: config['fast.wait.max'],
     pipeline: config.pipeline,
     hasReserve: isStoreLog,
+    tableBytesMax: heapLimit() / 2,
     inFlightMax: config['proposals.in-flight.max'],
     probeMs: config['probe.interval'],
   };

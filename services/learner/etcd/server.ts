@@ -1,5 +1,4 @@
 /** Serves one store to etcd's clients, at an address of its own. */
-import { getHeapStatistics } from 'node:v8';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { STORES_LOG } from '../../../shared/machine/machines.ts';
@@ -9,6 +8,7 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { Compactor } from '../../../shared/node/store/compactor.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
 import type { StoreNodePorts } from '../../../shared/node/store/node.ts';
+import { heapLimit } from '../../../shared/platform/heap.ts';
 import { urlAbove } from '../../../shared/platform/config/values.ts';
 import type { HostPort } from '../../../shared/platform/config/values.ts';
 import type { RunningServer } from '../../../shared/platform/grpc/server.ts';
@@ -235,8 +235,8 @@ export class StoreServer {
       quotaNow: () => this.#quotaNow(),
       ttlMin: Math.ceil(this.#config['store.lease.min'] / 1_000),
       progressMs: this.#config['store.progress'],
-      answerBytesMax: getHeapStatistics().heap_size_limit / MEMORY_PART,
-      watchBytesMax: getHeapStatistics().heap_size_limit / WATCHES_PART,
+      answerBytesMax: heapLimit() / MEMORY_PART,
+      watchBytesMax: heapLimit() / WATCHES_PART,
     };
   }
 }

@@ -3,7 +3,7 @@ import { expect, test } from '@jest/globals';
 import { Bodies } from '../../../services/learner/etcd/bodies.ts';
 import { whoGivesWay } from '../../../shared/grpc-server/giving-way.ts';
 import { relieveHeap } from '../../../shared/grpc-server/relief.ts';
-import { heapLimit } from '../../../shared/platform/heap.ts';
+import { heapAlarm, heapLimit } from '../../../shared/platform/heap.ts';
 
 type Holding = readonly [name: string | undefined, address: string, amount: number];
 
@@ -56,4 +56,8 @@ test('the limit of the heap is the last one that Node was given', () => {
   expect(heapLimit(['--disable-proto=delete --max-old-space-size=640', '--max_old_space_size=320'])).toBe(
     320 * 2 ** 20,
   );
+});
+
+test('a heap that stays full raises one alarm, and another only if it grows or was relieved in between', () => {
+  expect([70, 76, 77, 76, 80, 50, 75].filter(heapAlarm(100))).toEqual([76, 80, 75]);
 });
