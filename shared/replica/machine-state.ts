@@ -291,10 +291,13 @@ class Draft implements WritableRows {
       throw new Error(
         `a row has a key of ${String(key.length)} bytes and a value of ${String(value.length)}; up to ${String(KEY_BYTES_MAX)} and at least 1 are allowed`,
       );
-    if (value.length > ROW_VALUE_BYTES_MAX)
-      throw new Error(
+    if (value.length > ROW_VALUE_BYTES_MAX) {
+      // R11: earlier versions take such a row, so a module that caught this would come to another state there.
+      this.#damage ??= new Error(
         `a row has a value of ${String(value.length)} bytes; the limit is ${String(ROW_VALUE_BYTES_MAX)}: split it into several rows`,
       );
+      throw this.#damage;
+    }
     this.#changes.put(key, value);
   }
 

@@ -84,7 +84,6 @@ export class Applier {
   #queuedBytes = 0;
   #dropped = 0;
   #isScheduled = false;
-  #isStopping = false;
   #isStopped = false;
   /** Logs that are being replaced by a copy. What is chosen meanwhile is dropped, and learned again (R14). */
   readonly #replacing = new Set<string>();
@@ -153,6 +152,9 @@ export class Applier {
 
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
+    const work = this.#work.get(log);
+    if (work !== undefined && this.#waitsForSave(log, work))
+      return 'a long command waits until earlier changes are on disk (apply.queue.max)';
     const running = this.running(log);
     if (running !== undefined)
       return `applying slot ${String(running.slot)} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
@@ -273,13 +275,12 @@ export class Applier {
     });
   }
 
-  /** Stops handling events. Resolves when everything that was learned is applied, or after `msMax`: a command may never end. */
+  /** Stops handling events. Resolves when everything that was learned is applied or waits for a save, or after `msMax`: a command may never end. */
   async stop(msMax = Infinity): Promise<void> {
     const { clock } = this.#options;
     const end = clock.now() + msMax;
     this.#inbox.stop();
-    this.#isStopping = true;
-    await this.#until(() => this.#work.size === 0 || clock.now() >= end);
+    await this.#until(() => !this.#canGoOn() || clock.now() >= end);
     this.#isStopped = true;
   }
 
@@ -326,17 +327,22 @@ export class Applier {
       this.#isStopped = true;
       this.#options.onFatal(error);
     }
-    if ([...this.#work].some(([log, work]) => !this.#waitsForSave(log, work))) this.#schedule();
+    if (this.#canGoOn()) this.#schedule();
     for (const listener of this.#onTurn) listener();
+  }
+
+  #canGoOn(): boolean {
+    for (const [log, work] of this.#work) if (!this.#waitsForSave(log, work)) return true;
+    return false;
   }
 
   /**
    * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. Those that
-   * are long enough to pause wait until the changes before them are on disk. While the learner stops, nobody saves.
+   * are long enough to pause wait until the changes before them are on disk.
    */
   #waitsForSave(log: string, { running }: Work): boolean {
     if (running === undefined || this.#store.unsavedBytes < this.#options.queueBytesMax) return false;
-    return !this.#isStopping && log !== RETENTION_LOG && !this.#store.isGone(log);
+    return log !== RETENTION_LOG && !this.#store.isGone(log);
   }
 
   /** Applies batches of one log. Returns true when none are left. */

@@ -103,7 +103,11 @@ test('a row that no learner could copy is refused where it is written', async ()
   const store = await storeWith({
     apply(command, rows) {
       // The control: the command in slot 2 writes the largest row.
-      rows.set(A, command[0] === 2 ? value.subarray(1) : value);
+      try {
+        rows.set(A, command[0] === 2 ? value.subarray(1) : value);
+      } catch {
+        // The log stops all the same.
+      }
       rows.delete(A);
       return A;
     },

@@ -107,7 +107,7 @@ test('what is chosen while a log is copied is learned again, whether there was a
   expect(store.progress('a')?.next).toBe(2);
 });
 
-test('long commands wait while earlier changes fill the memory, until these are saved or the learner stops (R14)', async () => {
+test('long commands wait while earlier changes fill the memory, until these are saved, and hold up no stop (R14)', async () => {
   const machine: StateMachine = {
     ...counters(1),
     *apply(command, rows) {
@@ -127,7 +127,7 @@ test('long commands wait while earlier changes fill the memory, until these are 
   const stopped = applier.stop();
   run();
   await stopped;
-  expect(store.progress('a')?.next).toBe(5);
+  expect([store.progress('a')?.next, applier.waitsFor('a')]).toEqual([3, expect.stringContaining('on disk')]);
 });
 
 test('a log whose values wait behind a long command leaves room for other logs, and asks for no more (R14)', async () => {
