@@ -164,7 +164,7 @@ export class Opener {
     const { now, quorum } = this.#ctx;
     const slot: OpenSlot = {
       since: now,
-      votes: new FastVotes(quorum),
+      votes: new FastVotes(quorum, 'all'),
       sent: undefined,
       voters: 0,
       sentAt: now,

@@ -21,7 +21,7 @@ export class FastVotes {
   readonly #keeps: 'all' | 'chosen';
 
   /** `keeps`: which of the values that come with votes are kept. One faulty acceptor can send a large one for every proposal (R14). */
-  constructor(quorum: QuorumSystem, keeps: 'all' | 'chosen' = 'all') {
+  constructor(quorum: QuorumSystem, keeps: 'all' | 'chosen') {
     this.#keeps = keeps;
     this.#quorum = quorum;
   }

@@ -138,7 +138,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
   /** Acceptors with a different roster. */
   readonly #strangers = new Set<number>();
   readonly #answered = new Set<number>();
-  /** Acceptors with a durable record of this start, and the time of the first such reply. */
+  /** Acceptors with a durable record of this start, and the time of the first such reply; before it, that of the start. */
   readonly #witnesses = new Set<number>();
   #witnessedAt = 0;
   readonly #askAt = new Map<number, number>();
@@ -234,6 +234,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     this.#draw = Math.floor(moment.random * 2 ** 48);
     this.#cameBare = roster.kind === 'none';
     this.#durable = state;
+    this.#witnessedAt = moment.now;
     this.#awaitsLearners = state.isFollowed === true && state.start > 0;
     this.#want(withStart(state, this.#draw, position));
     if (roster.kind === 'none') return;
@@ -426,8 +427,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** R5: at least one other acceptor has recorded this start, and those that can be reached had time to object. */
   #isWitnessed(now: number): boolean {
-    if (this.#others.length === 0) return true;
-    if (this.#witnesses.size === 0) return false;
+    if (this.#others.length > 0 && this.#witnesses.size === 0) return false;
     // Acceptors hear of the position only now and then. Learners hear of it with every vote.
     if (this.#awaitsLearners && now - this.#witnessedAt < (this.#own.learnersWaitMs ?? 0)) return false;
     return this.#others.every((id) => this.#answered.has(id)) || now - this.#witnessedAt >= OBJECTION_MS;
@@ -523,7 +523,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
       return missing(this.#holders) === ''
         ? 'roster pending: it is being written'
         : `roster pending: waiting until acceptors ${missing(this.#holders)} have stored it`;
-    if (this.#witnesses.size > 0) return 'waiting a moment for acceptors and learners that may object to this start';
+    if (this.#witnesses.size > 0 || this.#others.length === 0)
+      return 'waiting a moment for acceptors and learners that may object to this start';
     return `waiting until one of acceptors ${this.#others.join(', ')} has stored start ${String(this.#self().start)}`;
   }
 

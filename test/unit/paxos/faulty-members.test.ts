@@ -88,7 +88,7 @@ describe('state that does not grow with the number of messages', () => {
   });
 
   test('a proposer counts one fast vote of each acceptor in a slot', () => {
-    const counted = new FastVotes(majority(3));
+    const counted = new FastVotes(majority(3), 'all');
     for (let i = 0; i < 10; i++) counted.add(0, `value ${String(i)}`, undefined);
     expect(counted.voted.map(([identity]) => identity)).toEqual(['value 0']);
   });

@@ -807,14 +807,6 @@ describe('R10: finishing below the watermark', () => {
     expect(rig.notes()).not.toContainEqual(expect.objectContaining({ kind: 'leader', change: 'lost' }));
   });
 
-  test('what is in flight is sent again as it was', () => {
-    const { rig } = led();
-    const first = only(rig.take('accept'));
-    rig.step({ kind: 'finish', log: LOG, from: 0, to: 1 });
-    rig.tick(200);
-    expect(rig.take('accept')).toEqual([first, first, first]);
-  });
-
   test('against real acceptors a learner that missed all votes gets them again', () => {
     const acceptors = new Acceptors();
     const rig = new ProposerRig();

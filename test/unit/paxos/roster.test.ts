@@ -317,6 +317,12 @@ describe('starts', () => {
     expect(restarted().feed({ kind: 'followed' }).speaks).toBe(true);
   });
 
+  test('the only acceptor of a cluster waits for its learners, too', () => {
+    const roster: Roster = { kind: 'complete', disks: new Map([[1, 'd1']]) };
+    const a = new Bench(1, 'd1', [1]).start({ ...stored(roster), isFollowed: true });
+    expect([a.speaks, a.after(LEARNERS_WAIT_MS).speaks]).toEqual([false, true]);
+  });
+
   test('start and position are told again every ten seconds, and on demand', () => {
     const a = new Bench(1).start(stored(COMPLETE));
     a.answer(2, COMPLETE, a.mine()).answer(3, COMPLETE, a.mine());
