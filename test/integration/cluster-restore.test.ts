@@ -28,6 +28,7 @@ import { openFolder, readFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import type { FolderLock } from '../../shared/platform/journal-lock.ts';
 import { openLearnerStore, readLearnerStore } from '../../shared/platform/lmdb/open.ts';
+import { LmdbRows, WriteFailure } from '../../shared/platform/lmdb/rows.ts';
 import { keys } from '../../shared/replica/rows.ts';
 import { readHead } from '../../shared/store/head.ts';
 import { storeLog, withStores } from '../../shared/store/log.ts';
@@ -236,6 +237,20 @@ describe('what is wrong is said, and nothing is written', () => {
     await db.close();
     const ran = await restore(whole());
     expect([ran.code, ran.err]).toEqual([1, expect.stringMatching(why)]);
+    expect(readdirSync(into)).toEqual([]);
+  });
+
+  test('a new disk that fills while a log is copied; the log is not blamed', async () => {
+    const commit = jest.spyOn(LmdbRows.prototype, 'commit');
+    commit.mockImplementation((changes) => {
+      // The first transactions, of the store's identity and of what it knows of acceptors, are small.
+      if (changes.length < SLOTS / 2) return Promise.resolve();
+      return Promise.reject(new WriteFailure('the disk is full'));
+    });
+    const ran = await restore(whole()).finally(() => {
+      commit.mockRestore();
+    });
+    expect([ran.code, ran.err]).toEqual([1, expect.stringMatching(/new cluster could not be written: .*disk is full/)]);
     expect(readdirSync(into)).toEqual([]);
   });
 });
