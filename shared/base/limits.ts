@@ -32,6 +32,8 @@ export const LIMITS = {
   roundMax: 2 ** 52,
   /** Slots of a log are below this number, so that the numbers after them are exact, too. */
   slotsMax: 2 ** 52,
+  /** A store begins at this revision at the latest, so that the revisions after it are exact, too. */
+  firstRevisionMax: 2 ** 53 - 2 ** 48,
   /** Sequence numbers of a session end here, so that the numbers after them are exact, too. */
   sequenceMax: 2 ** 52,
   /** How far a sequence number may be above the last one that the client acknowledged. */

@@ -10,7 +10,7 @@
  * A store has a number, which names its log and is never used again, and a port. A store that comes after a deleted one begins above the
  * revisions of that one: clients that watched the old store hear so, instead of waiting for revisions that were long ago.
  */
-import { RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
 import { decodeJson, encodeJson, encodeText, parseObject, refusal, requireFields, wholeNumber } from './json.ts';
 import { countWith, forLog, lateness, seenIn } from './seen.ts';
@@ -71,6 +71,8 @@ export interface StoresList {
 /** Between the ports of two stores, so that learners on one host can have adjacent ones. */
 export const PORT_STEP = 10;
 const STORES_MAX = 1_000;
+/** Each number that is skipped belongs to a log, present or ended. Only a faulty member names more, and could use up the numbers. */
+const SKIPPED_MAX = LIMITS.logsMax + LIMITS.ownLogsMax + LIMITS.endedLogsMax;
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
 const LIMIT_FIELDS = ['quota', 'keepMs', 'keepRevisions'] as const;
 
@@ -142,11 +144,16 @@ function create(command: Extract<StoresCommand, { create: string }>, rows: Writa
   const ports = new Set([...entriesIn(rows)].map(({ port }) => port));
   if (ports.size >= STORES_MAX)
     return { refused: `there are ${String(STORES_MAX)} stores (the limit): delete one first` };
+  if (used - past.last > SKIPPED_MAX)
+    return {
+      refused: `the numbers of stores up to ${String(used)} cannot have been used: the last one is ${String(past.last)}`,
+    };
   let port = PORT_STEP;
   while (ports.has(port)) port += PORT_STEP;
   const number = Math.max(past.last, used) + 1;
   rows.set(PAST_KEY, encodeJson({ ...past, last: number }));
-  return write(rows, { name, number, port, from: past.revision + 1, ...limitsOf(command), changed: past.changes });
+  const from = Math.min(past.revision + 1, LIMITS.firstRevisionMax);
+  return write(rows, { name, number, port, from, ...limitsOf(command), changed: past.changes });
 }
 
 function write(rows: WritableRows, store: StoreEntry): StoresResult {

@@ -3,6 +3,7 @@
  * requests that one learner gathered. Each of them succeeds or fails by itself, and one that fails changes nothing.
  */
 import { SynodError } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import { AlarmRequest_AlarmAction, AlarmType, RangeRequest, RangeResponse } from '../wire/gen-store/etcd/rpc.ts';
 import type { AlarmMember, AlarmRequest, TxnRequest } from '../wire/gen-store/etcd/rpc.ts';
@@ -54,8 +55,6 @@ export const STORE_MACHINE = 'store.*';
 const PAUSE = 200;
 /** Clients may raise alarms for any member, so somebody has to stop them. */
 const ALARMS_MAX = 100;
-/** So that the revisions after it can be stored, too. */
-const FIRST_REVISION_MAX = 2 ** 53 - 2 ** 48;
 
 export const store: StateMachine = {
   version: STORE_VERSION,
@@ -167,7 +166,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return undefined;
     }
     case 'begin':
-      begin(head, Math.min(Number(request.value), FIRST_REVISION_MAX));
+      begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax));
       return undefined;
     case 'publish':
       setMember(rows, request.value);

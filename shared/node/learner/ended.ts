@@ -6,6 +6,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { LearnerStore } from '../../replica/store.ts';
+import { isLogName } from '../../wire/codec/fields.ts';
 import type { Acceptors } from './acceptors.ts';
 
 export interface EndedLogsPorts {
@@ -51,6 +52,8 @@ export class EndedLogs {
     if (!store.isEnded(log)) return;
     store.end(log);
     onEnded(log);
+    // A faulty member's command can name anything. No acceptor has such a log, and each would end the stream that names it.
+    if (!isLogName(log)) return;
     this.#open.set(log, 0);
     this.#tell(log, 0);
   }

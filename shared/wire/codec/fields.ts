@@ -73,6 +73,11 @@ export function logName(name: string): string {
   return name;
 }
 
+/** Whether `logName` takes it. */
+export function isLogName(name: string): boolean {
+  return name !== '' && utf8Size(name) <= LIMITS.logNameBytesMax && isSoundText(name);
+}
+
 /** The number of an acceptor, proposer or learner, from 1. */
 export function member(id: number, field: string): number {
   if (!Number.isInteger(id) || id < 1 || id > 0xffffffff)

@@ -18,12 +18,12 @@ import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { BALLOT, clientOf, IDENTITY, open } from '../learner-store/support.ts';
 
-/** A learner that has applied the end of log `x`, and to which acceptors spoke of these logs. */
-async function learner(heard: readonly string[]) {
+/** A learner that has applied the end of a log, and to which acceptors spoke of these logs. */
+async function learner(heard: readonly string[], name = 'x') {
   const machineOf = (log: string) => (log === RETENTION_LOG ? retention : undefined);
   const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY, machineOf });
   const end = { kind: 'command', client: clientOf(1), session: 0, sequence: 1, acknowledged: 0 } as const;
-  const entries = [open(1), { ...end, payload: Buffer.from('{"end":"x"}') }].map(encodeEntry);
+  const entries = [open(1), { ...end, payload: encodeJson({ end: name }) }].map(encodeEntry);
   await applyAll(store, [{ log: RETENTION_LOG, first: 0, ballot: BALLOT, batch: Batch.of(entries) }]);
   const told: string[] = [];
   const forgotten: string[] = [];
@@ -47,6 +47,16 @@ test('a log that it only heard of is forgotten and told when the commands that e
   const { ended, told, forgotten } = await learner(['x', 'y']);
   ended.dropAll();
   expect([forgotten, told]).toEqual([['x'], ['x 0', 'x 1', 'x 2']]);
+});
+
+test.each([
+  ['too long', `${storeLog(9)}${'9'.repeat(300)}`],
+  ['no UTF-8', 'x\ud800'],
+])('acceptors are not told of a name that is %s, for which they would end the stream of all logs', async (_, name) => {
+  const { ended, told, forgotten } = await learner([], name);
+  ended.drop(name);
+  ended.tick();
+  expect([forgotten, told]).toEqual([[name], []]);
 });
 
 test('acceptors are told again until all that are heard have dropped it, and then no more', async () => {

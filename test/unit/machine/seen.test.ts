@@ -4,6 +4,7 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
@@ -38,6 +39,24 @@ async function start(machine: StateMachine) {
   };
   return { store, list, execute, send };
 }
+
+describe('numbers that a faulty learner settles for a store', () => {
+  const unchecked: StateMachine = { ...stores, check: (bytes) => bytes };
+
+  test('cannot use up the numbers of stores', async () => {
+    const { execute } = await start(unchecked);
+    expect(await execute({ create: 'a', used: 2 ** 53 - 1 })).toEqual({ refused: expect.stringContaining('cannot') });
+    // The control: so many logs can exist.
+    expect(await execute({ create: 'a', used: 1_000_000 })).toMatchObject({ store: { number: 1_000_001 } });
+  });
+
+  test('leave later stores a first revision that they can reach', async () => {
+    const { execute } = await start(unchecked);
+    await execute({ create: 'a' });
+    await execute({ delete: 'a', revision: 2 ** 53 - 1 });
+    expect(await execute({ create: 'b' })).toMatchObject({ store: { from: LIMITS.firstRevisionMax } });
+  });
+});
 
 describe('a late command for a store', () => {
   test.each([{ delete: 'a' }, { set: 'a', keepRevisions: 1 }])(
