@@ -15,6 +15,7 @@ import { Refusal } from './errors.ts';
 import { readHead, writeHead } from './head.ts';
 import type { Head } from './head.ts';
 import { Clock, grant, renew, revoke } from './leases.ts';
+import { Lists } from './lists.ts';
 import { LONG_KEYS_VERSION, putsLongKey } from './long-keys.ts';
 import { addMember, promoteMember, removeMember, setMember, startMember, updateMember } from './members.ts';
 import { range } from './range.ts';
@@ -74,9 +75,11 @@ export const store: StateMachine = {
     const answers = new Answers(version, work);
     const state: State = { version, rows: work.rows, head, clock, work, answers, permits: undefined };
     const results: Result[] = [];
+    const lists = new Lists(rows);
     for (const request of command.requests) {
-      results.push(yield* one(state, request, results.length));
-      if (state.answers.isTimeToPause() || results.length % PAUSE === 0) yield;
+      const result = yield* one(state, request, results.length);
+      results.push(result);
+      if (lists.check(request, result) || state.answers.isTimeToPause() || results.length % PAUSE === 0) yield;
     }
     yield* clock.end(rows);
     writeHead(rows, head);
