@@ -85,8 +85,7 @@ export class Data {
       };
       if (given === undefined) takeBack = await tryStore(data, log);
       const store =
-        given ??
-        (await openLearnerStore({ folder: data, identity, machineOf, onFull, onUnnamed, cacheBytesMax: cacheBytes() }));
+        given ?? (await openLearnerStore({ folder: data, identity, machineOf, onFull, onUnnamed, ...memoryLimits() }));
       const file = given === undefined ? join(data, 'data.mdb') : undefined;
       const unwatch =
         file === undefined
@@ -136,7 +135,10 @@ export class Data {
   }
 }
 
-/** A quarter of the memory that Node may use: tables that do not fit are read anew whenever their log is written. */
-function cacheBytes(): number {
-  return heapLimit() / 4;
+/** The largest commands of a store fit into this. */
+const COMMAND_BYTES_MIN = 256 * 1024 * 1024;
+
+/** Session tables that do not fit into their quarter of the heap are read anew whenever their log is written. */
+function memoryLimits(): { readonly cacheBytesMax: number; readonly commandBytesMax: number } {
+  return { cacheBytesMax: heapLimit() / 4, commandBytesMax: Math.max(heapLimit(), COMMAND_BYTES_MIN) };
 }

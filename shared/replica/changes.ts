@@ -37,6 +37,10 @@ export class Changes {
   #greatest: Entry | undefined;
   bytes = 0;
 
+  get size(): number {
+    return this.#byText.size;
+  }
+
   /** All changes, in no particular order. */
   get all(): readonly TextChange[] {
     return [...this.#byText.values()];

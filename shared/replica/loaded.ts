@@ -17,6 +17,7 @@ import { keys } from './rows.ts';
 export interface LoadedLogsOptions {
   readonly rows: RowBuffer;
   readonly machineOf: MachineOf;
+  readonly commandBytesMax?: number | undefined;
   readonly newHash: () => Hash;
   readonly checkpointSlots: number;
   readonly sessions: SessionLimits | undefined;
@@ -182,7 +183,8 @@ export class LoadedLogs {
     const hashed = next - (next % block);
     const state = new LogState({
       sessions: yield* Sessions.fromRowsInSteps(saved, expired, sessionRows(rows, number), limits),
-      machine: machine === undefined ? undefined : new MachineState(machine, rows, entry),
+      machine:
+        machine === undefined ? undefined : new MachineState(machine, rows, entry, this.#options.commandBytesMax),
       newHash,
       block,
       hashed,

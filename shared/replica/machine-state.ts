@@ -17,6 +17,10 @@ import type { RowSnapshot } from './rows.ts';
 const READ_AT_ONCE = 1_000;
 /** Longer values are looked up again rather than kept until the end of the command. */
 const KEPT_BYTES_MAX = 1_024;
+/** After commands have changed so much, the next one begins with a pause, in which it can be made to wait for a save (R14). */
+const CHANGED_BYTES_AT_ONCE = 4 * 1024 * 1024;
+/** What a changed row needs until it is saved, beyond what `Changes` counts for it. */
+const SAVING_BYTES = 800;
 
 export class MachineState {
   /** The fingerprint of all rows. */
@@ -26,8 +30,12 @@ export class MachineState {
   /** Its number in the store. */
   readonly #log: number;
   readonly #rows: LogRows;
+  readonly #commandBytesMax: number;
+  #changedBytes = 0;
 
-  constructor(machine: StateMachine, buffer: RowBuffer, { name, number, sum }: LogEntry) {
+  /** `commandBytesMax`: see `StoreOptions`. */
+  constructor(machine: StateMachine, buffer: RowBuffer, { name, number, sum }: LogEntry, commandBytesMax = Infinity) {
+    this.#commandBytesMax = commandBytesMax;
     this.#machine = machine;
     this.#buffer = buffer;
     this.#log = number;
@@ -37,7 +45,11 @@ export class MachineState {
 
   /** Applies a command. Its changes become visible together, after the last `yield`; if it throws, there are none. */
   *apply(command: Uint8Array): Generator<void, Uint8Array> {
-    const draft = new Draft(this.#rows);
+    if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE) {
+      this.#changedBytes = 0;
+      yield;
+    }
+    const draft = new Draft(this.#rows, this.#commandBytesMax);
     // A copy: what the module does to its argument is not done to the log.
     let applied: unknown = draft.lend(() => this.#machine.apply(copyOf(command), draft));
     if (isGenerator(applied)) {
@@ -61,12 +73,13 @@ export class MachineState {
       yield;
     }
     this.sum.join(difference);
+    this.#changedBytes += draft.bytes;
     for (const { key, value } of changes) this.#buffer.put(keys.machine(this.#log, key), value);
     return result;
   }
 
   read(question: Uint8Array): Uint8Array {
-    const draft = new Draft(this.#rows);
+    const draft = new Draft(this.#rows, this.#commandBytesMax);
     return draft.lend(() => bytesOfMachine(this.#machine.read(question, draft), 'the answer of the state machine'));
   }
 }
@@ -195,11 +208,17 @@ class Draft implements WritableRows {
   readonly #read = new Map<string, Uint8Array | undefined>();
   /** The ranges of the store that the module has begun and not finished. Each holds one of the few readers of LMDB. */
   readonly #open = new Set<Iterator<Row>>();
+  readonly #bytesMax: number;
   #isLent = false;
   #damage: Error | undefined;
 
-  constructor(rows: ReadableRows) {
+  constructor(rows: ReadableRows, bytesMax: number) {
     this.#rows = rows;
+    this.#bytesMax = bytesMax;
+  }
+
+  get bytes(): number {
+    return this.#changes.bytes;
   }
 
   /** Runs code of the module up to its end or its next pause, and closes what it left open. Throws damage even if the module caught it. */
@@ -291,18 +310,29 @@ class Draft implements WritableRows {
       throw new Error(
         `a row has a key of ${String(key.length)} bytes and a value of ${String(value.length)}; up to ${String(KEY_BYTES_MAX)} and at least 1 are allowed`,
       );
-    if (value.length > ROW_VALUE_BYTES_MAX) {
-      // R11: earlier versions take such a row, so a module that caught this would come to another state there.
-      this.#damage ??= new Error(
+    if (value.length > ROW_VALUE_BYTES_MAX)
+      this.#stop(
         `a row has a value of ${String(value.length)} bytes; the limit is ${String(ROW_VALUE_BYTES_MAX)}: split it into several rows`,
       );
-      throw this.#damage;
-    }
-    this.#changes.put(key, value);
+    this.#put(key, value);
   }
 
   delete(key: Uint8Array): void {
-    if (key.length <= KEY_BYTES_MAX) this.#changes.put(bytesOfMachine(key, 'the key of a row'), undefined);
+    if (key.length <= KEY_BYTES_MAX) this.#put(bytesOfMachine(key, 'the key of a row'), undefined);
+  }
+
+  #put(key: Uint8Array, value: Uint8Array | undefined): void {
+    this.#changes.put(key, value);
+    const { size, bytes } = this.#changes;
+    if (bytes + size * SAVING_BYTES > this.#bytesMax)
+      this.#stop(
+        `its changes of ${String(size)} rows need more than ${String(this.#bytesMax)} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,
+      );
+  }
+
+  /** R11: other learners may have other limits, so a module that caught the error would come to another state than there. */
+  #stop(why: string): never {
+    throw (this.#damage ??= new Error(why));
   }
 }
 

@@ -51,6 +51,8 @@ export interface StoreOptions {
    * Default 64 MiB.
    */
   readonly cacheBytesMax?: number;
+  /** Memory for the changes of one command, at about 1 KB for each row beside its bytes. More stops the log (R11). Default: no limit. */
+  readonly commandBytesMax?: number;
   /** Number of slots after which session rows are written. Default 4,096. More slots mean fewer writes, and more time to load a log. */
   readonly saveSlots?: number;
   /** Slots between two digests of a log. Default `CHECKPOINT_SLOTS`; the simulator's logs are short, so it uses fewer. */
@@ -121,6 +123,7 @@ export class LearnerStore {
       newHash,
       checkpointSlots,
       sessions,
+      commandBytesMax: options.commandBytesMax,
       bytesMax: options.cacheBytesMax ?? 64 * 1024 * 1024,
     });
     this.#saver = new Saver({

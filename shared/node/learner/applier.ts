@@ -152,9 +152,8 @@ export class Applier {
 
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
-    const work = this.#work.get(log);
-    if (work !== undefined && this.#waitsForSave(log, work))
-      return 'a long command waits until earlier changes are on disk (apply.queue.max)';
+    if (this.#work.has(log) && this.#waitsForSave(log))
+      return 'commands wait until earlier changes are on disk (apply.queue.max)';
     const running = this.running(log);
     if (running !== undefined)
       return `applying slot ${String(running.slot)} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
@@ -317,7 +316,7 @@ export class Applier {
     const until = this.#options.clock.now() + TURN_MS;
     try {
       for (const [log, work] of [...this.#work]) {
-        if (this.#waitsForSave(log, work)) continue;
+        if (this.#waitsForSave(log)) continue;
         this.#work.delete(log);
         if (!this.#advance(log, work, until)) this.#work.set(log, work);
         this.#tellApplied(log);
@@ -332,17 +331,17 @@ export class Applier {
   }
 
   #canGoOn(): boolean {
-    for (const [log, work] of this.#work) if (!this.#waitsForSave(log, work)) return true;
+    for (const log of this.#work.keys()) if (!this.#waitsForSave(log)) return true;
     return false;
   }
 
   /**
-   * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. Those that
-   * are long enough to pause wait until the changes before them are on disk.
+   * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. So state
+   * machines wait, at the beginning of a batch and wherever they pause, until the changes before them are on disk.
    */
-  #waitsForSave(log: string, { running }: Work): boolean {
-    if (running === undefined || this.#store.unsavedBytes < this.#options.queueBytesMax) return false;
-    return log !== RETENTION_LOG && !this.#store.isGone(log);
+  #waitsForSave(log: string): boolean {
+    if (this.#store.unsavedBytes < this.#options.queueBytesMax) return false;
+    return this.#store.hasMachine(log) && log !== RETENTION_LOG && !this.#store.isGone(log);
   }
 
   /** Applies batches of one log. Returns true when none are left. */

@@ -52,9 +52,9 @@ function machineWith({ apply = () => A, read = () => A }: Partial<StateMachine>)
   return { identity: IDENTITY, machineOf: (log: string) => (log === 'own' ? machine : undefined) };
 }
 
-async function storeWith(methods: Partial<StateMachine>): Promise<LearnerStore> {
+async function storeWith(methods: Partial<StateMachine>, commandBytesMax = Infinity): Promise<LearnerStore> {
   const folder = mkdtempSync(join(tmpdir(), 'synod-careless-'));
-  const store = await openLearnerStore({ folder, ...machineWith(methods) });
+  const store = await openLearnerStore({ folder, commandBytesMax, ...machineWith(methods) });
   ends.push(
     () => {
       rmSync(folder, { recursive: true });
@@ -115,6 +115,24 @@ test('a row that no learner could copy is refused where it is written', async ()
   await applyAll(store, [commandAt(2), commandAt(3)]);
   expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringMatching(/67108865 bytes.*67108864/) }]);
 });
+
+test.each(['set', 'delete'] as const)(
+  'a command that would %s more rows than fit into memory stops its log',
+  async (change) => {
+    const apply: StateMachine['apply'] = (command, rows) => {
+      try {
+        // The control: the command in slot 2 changes few.
+        for (let i = 0; i < (command[0] === 2 ? 900 : Infinity); i++) rows[change](Buffer.from(String(i)), A);
+      } catch {
+        // The log stops all the same.
+      }
+      return A;
+    };
+    const store = await storeWith({ apply }, 1_000_000);
+    await applyAll(store, [commandAt(2), commandAt(3)]);
+    expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringContaining('--max-old-space-size') }]);
+  },
+);
 
 test('rows that a machine has kept open no reader after its call', async () => {
   const kept: ReadableRows[] = [];

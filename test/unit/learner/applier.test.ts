@@ -130,6 +130,28 @@ test('long commands wait while earlier changes fill the memory, until these are 
   expect([store.progress('a')?.next, applier.waitsFor('a')]).toEqual([3, expect.stringContaining('on disk')]);
 });
 
+test('so do short commands that change much, within a batch and in other logs (R14)', async () => {
+  const machine: StateMachine = {
+    ...counters(1),
+    apply(command, rows) {
+      rows.set(command, new Uint8Array(3_000_000));
+      return command;
+    },
+  };
+  const { applier, store, run } = await rigOf(0, 1_000_000, machine);
+  const applied = (): unknown[] => ['a', 'b'].map((log) => store.progress(log)?.next);
+  applier.post(chosen('a', [[1], [2], [3], [4]]));
+  applier.post(chosen('b', [[1]]));
+  run();
+  expect(applied()).toEqual([3, undefined]);
+  for (let saves = 0; saves < 2; saves++) {
+    await store.save();
+    applier.tick();
+    run();
+  }
+  expect(applied()).toEqual([5, 2]);
+});
+
 test('a log whose values wait behind a long command leaves room for other logs, and asks for no more (R14)', async () => {
   let isLong = true;
   const machine: StateMachine = {
