@@ -84,7 +84,11 @@ export function forgetSyncedHead(folder: string): void {
   const fd = openSync(join(folder, 'data.mdb'), 'r+');
   try {
     const pageSize = headAt(fd, 0)?.readUInt32LE(AT.pageSize);
-    if (pageSize !== undefined) writeSync(fd, Buffer.alloc(8), 0, 8, pageSize / 2 + AT.transaction);
+    if (pageSize === undefined) return;
+    const [transaction, at] = [Buffer.alloc(8), pageSize / 2 + AT.transaction];
+    readSync(fd, transaction, 0, 8, at);
+    // On a full disk that copies on write, even this write can fail.
+    if (transaction.readBigUInt64LE() !== 0n) writeSync(fd, transaction.fill(0), 0, 8, at);
   } finally {
     closeSync(fd);
   }

@@ -23,13 +23,12 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
 /** Opens or makes a store. Errors as `LearnerStore.open`; DATA_LOSS where LMDB cannot read its file, RESOURCE_EXHAUSTED where the disk is full. */
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
   const { folder } = options;
-  const wasEarly = hasEarlyHead(folder);
-  if (wasEarly) await new LmdbRows({ folder, rollsBack: true }).close();
+  if (hasEarlyHead(folder)) await new LmdbRows({ folder, rollsBack: true }).close();
   const rows = new LmdbRows(options);
   try {
     requireOwnNumbers(rows, folder);
     const store = await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
-    if (wasEarly && !hasEarlyHead(folder)) forgetSyncedHead(folder);
+    if (!hasEarlyHead(folder)) forgetSyncedHead(folder);
     return store;
   } catch (error) {
     await rows.close();
