@@ -82,6 +82,8 @@ export type Note =
   | { readonly kind: 'unfound'; readonly log: string; readonly from: number; readonly to: number }
   /** The promise of an acceptor has at least `bytes`, which is above the limit: it cannot count. */
   | { readonly kind: 'large-promise'; readonly log: string; readonly bytes: number; readonly bytesMax: number }
+  /** A busy log has lost its session table of `bytes` for lack of memory. Noted once a minute at most. */
+  | { readonly kind: 'table-dropped'; readonly log: string; readonly bytes: number }
   /** The probe ended: a proposal that this proposer makes for itself. */
   | { readonly kind: 'probe'; readonly outcome: 'chosen' | 'timeout'; readonly ms: number }
   | { readonly kind: 'fast'; readonly log: string; readonly outcome: FastOutcome; readonly ms: number }

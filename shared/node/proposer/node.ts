@@ -256,6 +256,12 @@ export class ProposerNode {
           'the promise of an acceptor is above the limit and does not count. If the log gets no leader, start all acceptors that are away, or continue in another log',
         );
         return;
+      case 'table-dropped':
+        log.warn(
+          { log: note.log, bytes: note.bytes },
+          'the session tables of busy logs do not fit into half of the heap, so these logs are slow: raise --max-old-space-size, or add proposers',
+        );
+        return;
       case 'stopped':
         log.error({ log: note.log, reason: note.why }, 'a log is stopped at this proposer; all others go on');
         return;

@@ -147,10 +147,11 @@ export class FastLogs {
     return this.#measuredBytes;
   }
 
-  /** Forgets the largest session tables until the rest fits. A log at rest is forgotten with its table. */
+  /** Forgets session tables until the rest fits: the largest of the logs at rest first, which are forgotten with them. */
   #fitTables(bytesMax: number): void {
     if (this.#measuredBytes <= bytesMax) return;
-    for (const log of [...this.#logs.values()].sort((a, b) => b.tableBytes - a.tableBytes)) {
+    const logs = [...this.#logs.values()];
+    for (const log of logs.sort((a, b) => Number(a.isBusy) - Number(b.isBusy) || b.tableBytes - a.tableBytes)) {
       if (this.#measuredBytes <= bytesMax) return;
       this.#measuredBytes -= log.tableBytes;
       if (log.isBusy) log.forgetTable();

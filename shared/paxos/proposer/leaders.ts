@@ -2,7 +2,10 @@
 import { assert } from '../../base/assert.ts';
 import type { Election } from './election.ts';
 import { Leader } from './leader.ts';
+import { note } from './types.ts';
 import type { Context, Proposal } from './types.ts';
+
+const NOTE_MS = 60_000;
 
 export class Leaders {
   readonly #ctx: Context;
@@ -15,6 +18,7 @@ export class Leaders {
   /** Memory of the session tables, by the last use of their logs: people may open thousands of sessions in every log (R14). */
   readonly #tables = new Map<Leader, number>();
   #tableBytes = 0;
+  #noteAt = 0;
 
   constructor(ctx: Context, election: Election) {
     this.#ctx = ctx;
@@ -92,9 +96,12 @@ export class Leaders {
       if (this.#tableBytes <= bytesMax) return;
       if (!leader.isBusy) this.#forgetTable(leader);
     }
-    for (const [leader] of [...this.#tables].sort(([, a], [, b]) => b - a)) {
+    for (const [leader, bytes] of [...this.#tables].sort(([, a], [, b]) => b - a)) {
       if (this.#tableBytes <= bytesMax) return;
       this.#forgetTable(leader);
+      if (this.#ctx.now < this.#noteAt) continue;
+      this.#noteAt = this.#ctx.now + NOTE_MS;
+      note(this.#ctx, { kind: 'table-dropped', log: leader.log, bytes });
     }
   }
 

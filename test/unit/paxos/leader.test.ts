@@ -114,7 +114,7 @@ describe('the session tables of busy logs (R14)', () => {
   const sized = (size: number): Admission => ({ ...table(), bytes: size });
 
   /** Leads a log for each size, with a value in flight. Returns which of them still have their tables. */
-  function lead(rig: ProposerRig, sizes: readonly number[]): (boolean | undefined)[] {
+  function lead(rig: ProposerRig, sizes: readonly number[], dropped: string[] = []): (boolean | undefined)[] {
     for (const [at, size] of sizes.entries()) {
       const log = String(at);
       rig.propose('x', { log });
@@ -122,6 +122,7 @@ describe('the session tables of busy logs (R14)', () => {
       for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
       for (const a of [0, 1]) rig.from(a, promised(ballot, { log }));
       rig.step({ kind: 'sessions', log, next: 0, admission: sized(size) });
+      dropped.push(...rig.notes().flatMap((note) => (note.kind === 'table-dropped' ? note.log : [])));
       expect(sentBy(rig)).toEqual(['0 x']);
     }
     return sizes.map((_, at) => rig.machine.statusOf(String(at))?.hasTable);
@@ -131,7 +132,10 @@ describe('the session tables of busy logs (R14)', () => {
     [1_000, [true, true, true, true]],
     [100, [true, false, true, false]],
   ])('are forgotten, the largest first, until the rest fits into %i bytes', (tableBytesMax, kept) => {
-    expect(lead(new ProposerRig(owner(1), [], { tableBytesMax }), [1, 90, 70, 80])).toEqual(kept);
+    const noted: string[] = [];
+    expect(lead(new ProposerRig(owner(1), [], { tableBytesMax }), [1, 90, 70, 80], noted)).toEqual(kept);
+    // Only the first one in a minute is noted.
+    expect(noted).toEqual(kept.includes(false) ? ['1'] : []);
   });
 
   test.each([
