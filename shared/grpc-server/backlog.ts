@@ -18,7 +18,7 @@ export interface WaitingStream {
 
 export class Backlog {
   /** `since`: when it began to wait, or last took a message. The earliest comes first. */
-  readonly #streams = new Map<WaitingStream, { bytes: number; readonly since: number }>();
+  readonly #streams = new Map<WaitingStream, { readonly bytes: number; readonly since: number }>();
   #bytes = 0;
 
   get bytes(): number {
@@ -30,22 +30,18 @@ export class Backlog {
     this.adjust(stream, MESSAGE_BYTES + length, now);
   }
 
-  /** So many more bytes wait behind its messages, or fewer. */
-  adjust(stream: WaitingStream, bytes: number, now: number): void {
-    const waiting = this.#streams.get(stream) ?? { bytes: 0, since: now };
-    this.#streams.set(stream, waiting);
-    waiting.bytes += bytes;
-    this.#bytes += bytes;
-    if (waiting.bytes <= 0) this.delete(stream);
+  /** So many more bytes wait behind its messages, or fewer: then its caller reads. */
+  adjust(stream: WaitingStream, change: number, now: number): void {
+    const before = this.#streams.get(stream) ?? { bytes: 0, since: now };
+    const bytes = Math.max(0, before.bytes + change);
+    this.#bytes += bytes - before.bytes;
+    if (change < 0 || bytes === 0) this.#streams.delete(stream);
+    if (bytes > 0) this.#streams.set(stream, { bytes, since: change < 0 ? now : before.since });
   }
 
   /** The caller has taken a message. */
   taken(stream: WaitingStream, length: number, now: number): void {
-    const bytes = (this.#streams.get(stream)?.bytes ?? 0) - MESSAGE_BYTES - length;
-    this.delete(stream);
-    if (bytes <= 0) return;
-    this.#streams.set(stream, { bytes, since: now });
-    this.#bytes += bytes;
+    this.adjust(stream, -MESSAGE_BYTES - length, now);
   }
 
   delete(stream: WaitingStream): void {

@@ -225,3 +225,18 @@ test('the stream of a member ends if no hello comes, and stays after a late one'
   await turn();
   expect([streams.map(({ destroyed }) => destroyed), hub.refusals]).toEqual([[true, false], ['members.hello.time']]);
 });
+
+test.each([
+  [true, 'large'],
+  [false, 'small'],
+])('a stream whose own queue shrinks is not stuck (it shrinks: %s)', (shrinks, ended) => {
+  const backlog = new Backlog();
+  const shed: string[] = [];
+  const streamOf = (name: string) => ({ holder: { name, address: '' }, shed: () => shed.push(name) });
+  const [small, large] = [streamOf('small'), streamOf('large')];
+  backlog.adjust(small, 10, 0);
+  backlog.adjust(small, shrinks ? -1 : 1, 10_000);
+  backlog.adjust(large, 100, 11_000);
+  backlog.relieve(large, 105, 11_000);
+  expect(shed).toEqual([ended]);
+});
