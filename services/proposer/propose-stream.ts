@@ -50,7 +50,7 @@ const PROGRESS_BYTES_MAX = 1024 * 1024;
 /** The same limit for the progress messages of one turn. */
 const PROGRESS_MAX = 10_000;
 const PROGRESS_BYTES = 64;
-/** All streams together may fill so many queues. Answers wait there on the heap, in about twice the bytes that they count. */
+/** All streams together may hold this many full queues. Answers wait there on the heap, in about twice the bytes that they count. */
 const FULL_QUEUES_MAX = 2;
 
 export class ProposeStreams {

@@ -10,7 +10,7 @@ const H = Uint32Array.from(primes(8), (prime) => fraction(Math.sqrt(prime)));
 const words = new Uint32Array(64);
 
 /** Shorter inputs are not worth a call into the platform. */
-const NATIVE_BYTES_MIN = 1024;
+const NATIVE_BYTES_MIN = 192;
 let native: typeof sha256 | undefined;
 
 /** Leaves long inputs to the platform's SHA-256, which gives the same digests many times as fast. */

@@ -10,7 +10,7 @@ const MIB = 1024 * 1024;
 const FULL_BELOW_BYTES = MIB;
 /** With so much free space, a file system is hardly the one that is full. */
 const AMPLE_BYTES = 256 * MIB;
-const FULL_BELOW =
+const POOL_HINT =
   '. If that should be enough, check the storage below the file system, such as a thin pool, and its quotas';
 /** LMDB's own number for a file that may not grow. */
 const MDB_MAP_FULL = -30792;
@@ -60,7 +60,7 @@ export function folderError(what: string, error: unknown, folder: string): Synod
 export function diskErrorText(error: unknown, folder: string): string {
   switch (nameOf(error)) {
     case 'ENOSPC':
-      return fullText(folder) + ((spaceIn(folder)?.free ?? 0) < AMPLE_BYTES ? '' : FULL_BELOW);
+      return fullText(folder) + ((spaceIn(folder)?.free ?? 0) < AMPLE_BYTES ? '' : POOL_HINT);
     case 'EDQUOT':
       return `the disk quota is used up in ${folder}`;
     case 'EROFS':

@@ -23,7 +23,7 @@ export function heapAlarm(limit: number): (used: number) => boolean {
   };
 }
 
-/** Calls `onFull`, with words for people, when `heapAlarm` says so. Returns what ends that. */
+/** Calls `onFull`, with words for people, when `heapAlarm` says so. Returns a function that stops watching. */
 export function watchHeap(onFull: (why: string) => void): () => void {
   const limit = heapLimit();
   const isAlarming = heapAlarm(limit);

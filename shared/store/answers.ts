@@ -40,8 +40,8 @@ const FREE = 4 * LOOKUP;
 const PAUSE_ROWS = 2_500;
 
 /**
- * Keys that one command may delete: all its changes are in memory until its end, some kilobytes for each key. Single keys count only for
- * others.
+ * Keys that one command may delete: all its changes are in memory until its end, some kilobytes for each key. A single short key counts
+ * only for others.
  */
 export const DELETED_MAX = 20_000;
 

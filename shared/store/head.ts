@@ -68,7 +68,7 @@ export function readHead(rows: ReadableRows): Head {
     unmoved: from.varint(),
     bytes: from.varint(),
     full: from.varint(),
-    hasLongKeys: !from.ended,
+    hasLongKeys: !from.ended && from.varint() === 1,
   };
 }
 

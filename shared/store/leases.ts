@@ -176,7 +176,7 @@ function keyIn(key: Uint8Array): Uint8Array {
   return key.subarray(9);
 }
 
-/** `weight`: as how many they count, `most` at most. */
+/** `weight`: how many they count as, `most` at most. */
 function firstKeys(rows: ReadableRows, head: Head, id: bigint, most: number): { keys: Uint8Array[]; weight: number } {
   let weight = 0;
   const keys: Uint8Array[] = [];

@@ -118,12 +118,13 @@ export class HttpCall implements ServedCall {
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `${why}; ask for less at a time, or use gRPC` });
       return undefined;
     }
-    // Without room, the work is saved.
+    // An answer that has no room is not encoded.
     if (!this.#hold(0)) return undefined;
     try {
       // A text would wait on the heap, which is not much larger than the room for answers.
       const json = Buffer.from(before + JSON.stringify(this.#method.write(message)) + after);
-      return this.#hold(json.length) ? json : undefined;
+      this.#hold(json.length);
+      return json;
     } catch (error) {
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `the answer cannot be JSON: ${messageOf(error)}` });
       return undefined;

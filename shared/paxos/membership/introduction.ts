@@ -84,7 +84,7 @@ export function contradiction(own: Remembered, remembered: Remembered): string |
   return undefined;
 }
 
-/** So many of its own starts an acceptor keeps. */
+/** How many of its own starts an acceptor keeps. */
 const STARTS_MAX = 64;
 
 /** The state of a disk that starts again, with this nonce and with its journal at this position. */

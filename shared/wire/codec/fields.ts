@@ -65,15 +65,14 @@ export function slotCount(first: number, count: number, field: string): number {
 
 /** A log's name: 1 to 256 bytes of valid UTF-8. */
 export function logName(name: string): string {
+  if (isLogName(name)) return name;
   const size = utf8Size(name);
   if (size < 1) refuse('the log has no name: 1 to 256 bytes of UTF-8 are needed');
   if (size > LIMITS.logNameBytesMax)
     refuse(`the log's name has ${String(size)} bytes of UTF-8: the limit is ${String(LIMITS.logNameBytesMax)}`);
-  if (!isSoundText(name)) refuse(`the log's name ${JSON.stringify(name)} is not valid UTF-8`);
-  return name;
+  return refuse(`the log's name ${JSON.stringify(name)} is not valid UTF-8`);
 }
 
-/** Whether `logName` takes it. */
 export function isLogName(name: string): boolean {
   return name !== '' && utf8Size(name) <= LIMITS.logNameBytesMax && isSoundText(name);
 }
