@@ -68,10 +68,7 @@ export class LmdbRows implements Rows {
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
     const { folder, isReadOnly = false, rollsBack = false } = options;
-    // LMDB maps files into memory; a page of them for which there is no space would end the process without a word.
-    const isNew = !existsSync(join(folder, 'lock.mdb'));
-    if (!isReadOnly && isNew && (!hasSpace(folder, 0) || (spaceIn(folder)?.files ?? Infinity) < STORE_FILES))
-      throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be made: ${fullText(folder)}`);
+    if (!isReadOnly) requireSpaceToOpen(folder);
     try {
       checkLmdbFiles(folder, isReadOnly);
       this.#db = open<Uint8Array, Uint8Array>({
@@ -309,6 +306,13 @@ export class LmdbRows implements Rows {
       // The transaction is committed, and the next one tries again.
     }
   }
+}
+
+/** Throws RESOURCE_EXHAUSTED. LMDB maps files into memory; a page of them for which there is no space would end the process without a word. */
+export function requireSpaceToOpen(folder: string): void {
+  const isNew = !existsSync(join(folder, 'lock.mdb'));
+  if (isNew && (!hasSpace(folder, 0) || (spaceIn(folder)?.files ?? Infinity) < STORE_FILES))
+    throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be made: ${fullText(folder)}`);
 }
 
 /** LMDB knows the last synced transaction of a store with an early head only in the mode that wrote it. */

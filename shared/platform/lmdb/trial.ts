@@ -9,6 +9,7 @@ import { join } from 'node:path';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { hasEarlyHead, requireLmdbFiles } from './files.ts';
+import { requireSpaceToOpen } from './rows.ts';
 
 /** Has a byte for every start since all of the store was last known to be readable. */
 const FILE = 'unread';
@@ -55,6 +56,7 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
   if (before >= ENDS) {
     // The other process would end at these, too, and a sound store would count as damaged.
     requireLmdbFiles(folder);
+    requireSpaceToOpen(folder);
     log.warn(
       { ends: before },
       'the process ended without a word, more than once: its store is read first, for a minute at most',

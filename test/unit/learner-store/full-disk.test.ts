@@ -11,6 +11,8 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
+import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
+import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { applyAll } from '../../../services/embedded/memory-learner-store.ts';
 import { BALLOT, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
@@ -176,5 +178,11 @@ function fill(left = 256 * 1024): void {
     await expect(openLearnerStore({ folder: join(folder, 'c'), identity: IDENTITY })).rejects.toThrow(
       /cannot be made: the disk is full/,
     );
+    // Nor is a sound store taken for damaged by the trial after two silent ends.
+    rmSync(join(folder, 'b', 'lock.mdb'));
+    writeFileSync(join(folder, 'b', 'unread'), '..');
+    rmSync(ballast);
+    fill(0);
+    await expect(tryStore(join(folder, 'b'), silentLog)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 });
