@@ -15,6 +15,7 @@ import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
 import { FOR_VALUES } from '../../shared/platform/grpc/options.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
+import { STORE_MACHINE } from '../../shared/store/machine.ts';
 import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../shared/wire/codec/fields.ts';
 import { checkHeader, readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -37,6 +38,8 @@ export interface PeerLink {
 const QUEUE_BYTES = 4 * 1024 * 1024;
 /** A learner whose last message is this recent is alive. Milliseconds. */
 const HEARD_MS = 2_000;
+/** For so long after its start, a learner takes others of an unknown version for the oldest that a store can have. Milliseconds. */
+const UNKNOWN_MS = 5_000;
 
 export class Peers {
   /** The other learners that are known now. */
@@ -47,6 +50,7 @@ export class Peers {
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #kept: KeptVersions;
   #isComparing = false;
+  #startedAt = Infinity;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
   constructor(
@@ -71,6 +75,7 @@ export class Peers {
   }
 
   start(): void {
+    this.#startedAt = this.#host.clock.now();
     for (const link of this.links) link.stream.start();
     this.#directory.watch({
       onMember: (id, address) => {
@@ -146,14 +151,18 @@ export class Peers {
 
   /** The version of commands that a state machine understands at all learners. One that was not heard yet has what it had before this start. */
   versionOf(machine: string): number {
-    // Others may run that were not found yet.
-    if (this.links.length === 0 && !this.#directory.isSettled) return 1;
     const own = this.#machines.get(machine)?.version ?? 1;
+    // Commands of a store's first version have no limits. They name their version, so an older learner that comes back only stops that log.
+    const isOverdue = this.#host.clock.now() - this.#startedAt >= UNKNOWN_MS;
+    const unknown = machine === STORE_MACHINE && isOverdue ? own : 1;
+    // Others may run that were not found yet.
+    if (this.links.length === 0 && !this.#directory.isSettled) return unknown;
+    const before = (id: number): number => (this.#kept.of(id, machine) > 1 ? this.#kept.of(id, machine) : unknown);
     const at = ({ id, machines }: PeerLink): number =>
-      machines.size === 0 ? this.#kept.of(id, machine) : Math.max(1, machines.get(machine) ?? 1);
+      machines.size === 0 ? before(id) : Math.max(1, machines.get(machine) ?? 1);
     // DNS does not list a learner that waits for a machine to run on.
     const awaited = this.#directory.isSettled ? [] : this.#unlisted();
-    return Math.min(own, ...this.links.map(at), ...awaited.map((id) => this.#kept.of(id, machine)));
+    return Math.min(own, ...this.links.map(at), ...awaited.map(before));
   }
 
   /** Learners that were heard once, and are not known now. */

@@ -13,7 +13,7 @@ type Row = readonly [learner: number, machine: string, version: number];
 export class KeptVersions {
   readonly #list: KeptList<Row>;
 
-  /** The caller holds the folder's lock. A file that is missing or damaged says nothing, which is always safe. So does no folder. */
+  /** The caller holds the folder's lock. A file that is missing or damaged says nothing. So does no folder. */
   constructor(folder: string | undefined, log: Log) {
     this.#list = new KeptList(folder, { file: FILE, what: 'the versions of other learners', isRow }, log);
   }

@@ -16,9 +16,13 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { Directory } from '../../../shared/platform/discovery/directory.ts';
 import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
+import { STORE_MACHINE } from '../../../shared/store/machine.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
-const MACHINES = new Map([['seats', { version: 2 } as StateMachine]]);
+const MACHINES = new Map([
+  ['seats', { version: 2 } as StateMachine],
+  [STORE_MACHINE, { version: 6 } as StateMachine],
+]);
 const NOTHING = (): undefined => undefined;
 
 const opened: Peers[] = [];
@@ -40,10 +44,11 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
     watch: ({ onMember }: { onMember: typeof place }) => (place = onMember),
     stop: NOTHING,
   } as unknown as Directory;
+  let now = 0;
   const host = {
     header: { cluster: 'test', configuration: '00'.repeat(8), role: 'learner', id: 1, incarnation: undefined },
     log: silentLog,
-    clock: { now: () => 0, after: () => NOTHING },
+    clock: { now: () => now, after: () => NOTHING },
     random: { next: () => 0.5 },
     faults: { towards: () => ({}) },
     membership: new MembershipSecret(undefined),
@@ -60,6 +65,10 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
   return {
     peers,
     kept,
+    runFor: (ms: number) => {
+      peers.start();
+      now += ms;
+    },
     move: (id: number) => {
       peers.start();
       place(id, '127.0.0.1:2');
@@ -74,6 +83,31 @@ test('a learner that moved, and does not run yet, is no older than it was', () =
   expect(peers.versionOf('seats')).toBe(2);
   move(3);
   expect(peers.versionOf('seats')).toBe(2);
+});
+
+test.each([
+  ['that is down', [2, 3], true],
+  ['that DNS may still name', [], false],
+])('an unknown learner %s leaves stores without their limits only at the start', (_, others, isSettled) => {
+  const versionsAfter = (ms: number): number[] => {
+    const { peers, runFor } = learner(others, isSettled);
+    runFor(ms);
+    return [STORE_MACHINE, 'seats'].map((machine) => peers.versionOf(machine));
+  };
+  expect([versionsAfter(4_999), versionsAfter(5_000)]).toEqual([
+    [1, 1],
+    [6, 1],
+  ]);
+});
+
+test('a learner that is known to be older holds the stores back, however long it is down', () => {
+  const { peers, kept, runFor } = learner([2, 3]);
+  kept.keep(2, STORE_MACHINE, 3);
+  runFor(60_000);
+  expect(peers.versionOf(STORE_MACHINE)).toBe(3);
+  peers.links[1]!.machines = new Map([['seats', 2]]);
+  expect(peers.versionOf(STORE_MACHINE)).toBe(1);
+  return kept.close();
 });
 
 test('a learner that names version 0 counts as version 1, since no machine could apply a command of version 0', () => {
