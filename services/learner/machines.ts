@@ -138,7 +138,7 @@ export class Machines {
     if (machine !== undefined) return machine;
     throw new SynodError(
       'NOT_FOUND',
-      `this learner has no state machine ${JSON.stringify(name)}; it has ${[...this.#machines.keys()].join(', ')}. Others come from modules, with which all learners are started (SYNOD_MACHINES)`,
+      `this learner has no state machine ${JSON.stringify(name.slice(0, LIMITS.logNameBytesMax))}; it has ${[...this.#machines.keys()].join(', ')}. Others come from modules, with which all learners are started (SYNOD_MACHINES)`,
     );
   }
 }

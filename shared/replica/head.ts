@@ -26,6 +26,8 @@ export interface LogEntry {
   sum: RowSum;
   /** A batch is being applied, and waits within a long command. */
   isBusy: boolean;
+  /** The changes of that command. */
+  draft: { readonly memoryBytes: number } | undefined;
   /** Where and why it is stopped. Determined again at every start: a newer version may be able to continue. */
   stopped: Stopped | undefined;
 }
@@ -42,6 +44,7 @@ export function newEntry(name: string, number: number): LogEntry {
     expired: -1,
     sum: new RowSum(),
     isBusy: false,
+    draft: undefined,
     stopped: undefined,
   };
 }

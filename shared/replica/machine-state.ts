@@ -30,11 +30,14 @@ export class MachineState {
   /** Its number in the store. */
   readonly #log: number;
   readonly #rows: LogRows;
+  readonly #entry: LogEntry;
   readonly #commandBytesMax: number;
   #changedBytes = 0;
 
   /** `commandBytesMax`: see `StoreOptions`. */
-  constructor(machine: StateMachine, buffer: RowBuffer, { name, number, sum }: LogEntry, commandBytesMax = Infinity) {
+  constructor(machine: StateMachine, buffer: RowBuffer, entry: LogEntry, commandBytesMax = Infinity) {
+    const { name, number, sum } = entry;
+    this.#entry = entry;
     this.#commandBytesMax = commandBytesMax;
     this.#machine = machine;
     this.#buffer = buffer;
@@ -50,6 +53,7 @@ export class MachineState {
       yield;
     }
     const draft = new Draft(this.#rows, this.#commandBytesMax);
+    this.#entry.draft = draft;
     // A copy: what the module does to its argument is not done to the log.
     let applied: unknown = draft.lend(() => this.#machine.apply(copyOf(command), draft));
     if (isGenerator(applied)) {
@@ -74,6 +78,7 @@ export class MachineState {
     }
     this.sum.join(difference);
     this.#changedBytes += draft.bytes;
+    this.#entry.draft = undefined;
     for (const { key, value } of changes) this.#buffer.put(keys.machine(this.#log, key), value);
     return result;
   }
@@ -221,6 +226,10 @@ class Draft implements WritableRows {
     return this.#changes.bytes;
   }
 
+  get memoryBytes(): number {
+    return this.#changes.bytes + this.#changes.size * SAVING_BYTES;
+  }
+
   /** Runs code of the module up to its end or its next pause, and closes what it left open. Throws damage even if the module caught it. */
   lend<T>(run: () => T): T {
     this.#isLent = true;
@@ -323,10 +332,9 @@ class Draft implements WritableRows {
 
   #put(key: Uint8Array, value: Uint8Array | undefined): void {
     this.#changes.put(key, value);
-    const { size, bytes } = this.#changes;
-    if (bytes + size * SAVING_BYTES > this.#bytesMax)
+    if (this.memoryBytes > this.#bytesMax)
       this.#stop(
-        `its changes of ${String(size)} rows need more than ${String(this.#bytesMax)} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,
+        `its changes of ${String(this.#changes.size)} rows need more than ${String(this.#bytesMax)} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,
       );
   }
 

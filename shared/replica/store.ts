@@ -257,8 +257,14 @@ export class LearnerStore {
       this.#stopBy(entry, error);
     } finally {
       entry.isBusy = false;
+      entry.draft = undefined;
     }
     this.#loaded.fit(entry);
+  }
+
+  /** Memory of the changes of the command in which `apply` has paused. */
+  commandBytes(log: string): number {
+    return this.#logs.get(log)?.draft?.memoryBytes ?? 0;
   }
 
   /** Brings the session table of a log into memory, with pauses if it is large. Whoever needs it without this loads it at once. */

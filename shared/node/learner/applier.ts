@@ -16,13 +16,14 @@ import type { ChosenBatch } from '../../replica/types.ts';
 import { Inbox } from '../inbox.ts';
 import { traced } from '../trace/role-trace.ts';
 import type { LearnerTrace } from '../trace/learner-trace.ts';
+import { PausedCommands } from './paused.ts';
 
 export interface ApplierOptions {
   readonly clock: Clock;
   readonly random: Random;
   /** Runs the callback once, after the event that is being handled. */
   readonly soon: (callback: () => void) => void;
-  /** Limit for the bytes of values that wait to be applied or to be saved (`apply.queue.max`). */
+  /** Limit for the bytes of values that wait to be applied or to be saved (`apply.queue.max`); also for `PausedCommands`. */
   readonly queueBytesMax: number;
   readonly fetch: (to: number, message: Fetch) => void;
   readonly catchUp: (log: string, floor: number) => void;
@@ -68,8 +69,6 @@ interface Work {
   bytes: number;
   /** The batch that is being applied, while a long command in it pauses. */
   running: { readonly run: Generator<void, void>; readonly bytes: number } | undefined;
-  /** The command that paused last, and when it first did. */
-  paused?: { readonly slot: number; readonly since: number };
   /** Called when the running batch has ended, before the next one begins. */
   between?: Set<() => void>;
 }
@@ -81,6 +80,7 @@ export class Applier {
   readonly #inbox: Inbox<LearnerEvent, LearnerEffect>;
   /** Logs with something to apply, the one whose turn is next first. */
   readonly #work = new Map<string, Work>();
+  readonly #paused: PausedCommands;
   #queuedBytes = 0;
   #dropped = 0;
   #isScheduled = false;
@@ -98,6 +98,7 @@ export class Applier {
     this.#machine = machine;
     this.#store = store;
     this.#options = options;
+    this.#paused = new PausedCommands(options.queueBytesMax);
     this.#inbox = new Inbox(
       options.trace === undefined ? machine : traced(machine, options.trace),
       {
@@ -139,9 +140,8 @@ export class Applier {
 
   /** The command of this log that has begun and not ended, and for how many milliseconds. */
   running(log: string): { readonly slot: number; readonly ms: number } | undefined {
-    const work = this.#work.get(log);
-    if (work?.running === undefined || work.paused === undefined) return undefined;
-    return { slot: work.paused.slot, ms: this.#options.clock.now() - work.paused.since };
+    const paused = this.#paused.of(log);
+    return paused === undefined ? undefined : { slot: paused.slot, ms: this.#options.clock.now() - paused.since };
   }
 
   /** Logs that wait for a long command, for their session table to be loaded, or for space. */
@@ -152,8 +152,8 @@ export class Applier {
 
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
-    if (this.#work.has(log) && this.#waitsForSave(log))
-      return 'commands wait until earlier changes are on disk (apply.queue.max)';
+    if (this.#work.has(log) && this.#waitsForMemory(log))
+      return 'commands wait until earlier changes are on disk, or a long command of another log has ended (apply.queue.max)';
     const running = this.running(log);
     if (running !== undefined)
       return `applying slot ${String(running.slot)} has taken ${(running.ms / 1_000).toFixed(1)} s so far, and later slots wait behind it`;
@@ -316,7 +316,7 @@ export class Applier {
     const until = this.#options.clock.now() + TURN_MS;
     try {
       for (const [log, work] of [...this.#work]) {
-        if (this.#waitsForSave(log)) continue;
+        if (this.#waitsForMemory(log)) continue;
         this.#work.delete(log);
         if (!this.#advance(log, work, until)) this.#work.set(log, work);
         this.#tellApplied(log);
@@ -331,16 +331,17 @@ export class Applier {
   }
 
   #canGoOn(): boolean {
-    for (const log of this.#work.keys()) if (!this.#waitsForSave(log)) return true;
+    for (const log of this.#work.keys()) if (!this.#waitsForMemory(log)) return true;
     return false;
   }
 
   /**
    * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. So state
-   * machines wait, at the beginning of a batch and wherever they pause, until the changes before them are on disk.
+   * machines wait, at the beginning of a batch and wherever they pause, until the changes before them are on disk and those of
+   * other logs' long commands leave room.
    */
-  #waitsForSave(log: string): boolean {
-    if (this.#store.unsavedBytes < this.#options.queueBytesMax) return false;
+  #waitsForMemory(log: string): boolean {
+    if (this.#store.unsavedBytes < this.#options.queueBytesMax && !this.#paused.mustWait(log)) return false;
     return this.#store.hasMachine(log) && log !== RETENTION_LOG && !this.#store.isGone(log);
   }
 
@@ -355,10 +356,10 @@ export class Applier {
       }
       // The command of a log that was ended is dropped: it might never end, and the rows that it would change are gone.
       if (!this.#store.isGone(log) && work.running.run.next().done !== true) {
-        const slot = this.#applied(log);
-        if (work.paused?.slot !== slot) work.paused = { slot, since: until - TURN_MS };
+        this.#paused.pause(log, this.#applied(log), this.#store.commandBytes(log), until - TURN_MS);
         return false;
       }
+      this.#paused.end(log);
       work.bytes -= work.running.bytes;
       this.#queuedBytes -= work.running.bytes;
       work.running = undefined;

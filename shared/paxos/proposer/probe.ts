@@ -1,4 +1,4 @@
-/** Shows that a quorum works: has a no-op chosen from time to time, in a log that belongs to this proposer alone. */
+/** Shows that a quorum works: has a no-op chosen from time to time, in a log in which only this proposer begins rounds of its own accord. */
 import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import type { FromAcceptor } from '../messages.ts';
 import { deliver } from './attempt.ts';

@@ -152,6 +152,56 @@ test('so do short commands that change much, within a batch and in other logs (R
   expect(applied()).toEqual([5, 2]);
 });
 
+describe('long commands of several logs (R14)', () => {
+  /** A command changes `count` rows, each about 1 KB of memory, and may then pause for ever. */
+  async function start(queueBytesMax: number) {
+    const rowsHeld = { now: 0, most: 0 };
+    const machine: StateMachine = {
+      ...counters(1),
+      *apply(command, rows) {
+        const [count, isEndless] = JSON.parse(Buffer.from(command).toString()) as [number, boolean];
+        for (let i = 0; i < count; i++) {
+          rows.delete(Buffer.from(String(i)));
+          rowsHeld.most = Math.max(rowsHeld.most, ++rowsHeld.now);
+          if (i % 10 === 0) yield;
+        }
+        if (isEndless) for (;;) yield;
+        rowsHeld.now -= count;
+        return command;
+      },
+    };
+    const rig = await rigOf(0, queueBytesMax, machine);
+    const applyAll = async (logs: readonly string[]): Promise<unknown[]> => {
+      for (let saves = 0; saves <= logs.length; saves++) {
+        rig.run(4_000);
+        await rig.store.save();
+        rig.applier.tick();
+      }
+      return logs.map((log) => rig.store.progress(log)?.next);
+    };
+    return { ...rig, rowsHeld, applyAll };
+  }
+
+  test.each([
+    [200_000, true],
+    [1e9, false],
+  ])('hold no more than the largest and apply.queue.max together (%i: %s)', async (bytesMax, isBounded) => {
+    const { applier, rowsHeld, applyAll } = await start(bytesMax);
+    const logs = ['a', 'b', 'c', 'd', 'e', 'f'];
+    for (const log of logs) applier.post(chosen(log, [[1_000]]));
+    expect(await applyAll(logs)).toEqual(logs.map(() => 2));
+    expect(rowsHeld.most < 1_300).toBe(isBounded);
+  });
+
+  test('do not wait for ever behind large ones that never end', async () => {
+    const { applier, applyAll } = await start(200_000);
+    for (const log of ['x', 'y']) applier.post(chosen(log, [[2_000, true]]));
+    await applyAll([]);
+    applier.post(chosen('a', [[1_000]]));
+    expect(await applyAll(['a', 'x', 'y'])).toEqual([2, 1, 1]);
+  });
+});
+
 test('a log whose values wait behind a long command leaves room for other logs, and asks for no more (R14)', async () => {
   let isLong = true;
   const machine: StateMachine = {

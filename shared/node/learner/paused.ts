@@ -1,0 +1,58 @@
+/**
+ * The long commands that are under way, one for each log. Each holds its changes in memory until its end, and chosen commands come again
+ * after a restart: so together they have a limit (R14). The largest is left out of it, and always goes on. So no command waits for ever, and
+ * one log alone holds up no other.
+ */
+
+/** A command with more pauses may never end. Others would wait for it in vain, so it does not count; a store's largest have some hundreds. */
+const PAUSES_MAX = 2_000;
+
+interface Paused {
+  readonly slot: number;
+  /** When it first paused. */
+  readonly since: number;
+  readonly pauses: number;
+  readonly bytes: number;
+}
+
+export class PausedCommands {
+  readonly #bytesMax: number;
+  readonly #byLog = new Map<string, Paused>();
+  /** While the others fill the limit, the log of the largest. */
+  #only: string | undefined;
+
+  constructor(bytesMax: number) {
+    this.#bytesMax = bytesMax;
+  }
+
+  of(log: string): Paused | undefined {
+    return this.#byLog.get(log);
+  }
+
+  /** Whether the commands of this log must wait for that of another one. */
+  mustWait(log: string): boolean {
+    return this.#only !== undefined && this.#only !== log;
+  }
+
+  /** The command in this slot pauses, with changes of so many bytes. */
+  pause(log: string, slot: number, bytes: number, now: number): void {
+    const before = this.#byLog.get(log);
+    const { since, pauses } = before?.slot === slot ? before : { since: now, pauses: 0 };
+    this.#byLog.set(log, { slot, since, pauses: pauses + 1, bytes: pauses < PAUSES_MAX ? bytes : 0 });
+    this.#weigh();
+  }
+
+  end(log: string): void {
+    if (this.#byLog.delete(log)) this.#weigh();
+  }
+
+  #weigh(): void {
+    let [total, most] = [0, 0];
+    let largest: string | undefined;
+    for (const [log, { bytes }] of this.#byLog) {
+      total += bytes;
+      if (bytes > most) [most, largest] = [bytes, log];
+    }
+    this.#only = total - most >= this.#bytesMax ? largest : undefined;
+  }
+}
