@@ -80,7 +80,8 @@ function read(authority: Pair): Signer {
 
 function whyNot({ certificate, key }: Signer, domain: string): string | undefined {
   if (!certificate.ca) return 'its certificate is not that of an authority';
-  if (!certificate.checkPrivateKey(key)) return 'its key does not belong to its certificate';
+  if (!certificate.checkPrivateKey(key))
+    return 'its key does not belong to its certificate. If you replaced the authority, issue from its new folder';
   if (key.asymmetricKeyDetails?.namedCurve !== 'prime256v1') return 'its key must be ECDSA P-256';
   const own = clusterOf(certificate);
   if (own === domain) return undefined;

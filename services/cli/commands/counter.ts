@@ -7,7 +7,7 @@ import { OK, parseNumber } from '../context.ts';
 import type { Context } from '../context.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
-import { showName } from '../../../shared/view/text.ts';
+import { countText, showName } from '../../../shared/view/text.ts';
 import { askBytes, executeBytes } from './machine.ts';
 
 export interface CounterOptions {
@@ -51,7 +51,7 @@ export async function clearCounters(
     more = next.more;
   }
   if (context.json) context.io.out(JSON.stringify({ cleared: value }));
-  else context.io.out(`${String(value)} counters removed`);
+  else context.io.out(`${countText(value, 'counter')} removed`);
   return OK;
 }
 

@@ -199,7 +199,7 @@ function itemLine(item: DumpItem): string {
 function recordText(record: AcceptorRecord): string {
   const { kind, ...rest } = plain(record);
   return `${kind} ${Object.entries(rest)
-    .map(([name, value]) => `${name}=${typeof value === 'string' ? showName(value) : JSON.stringify(value)}`)
+    .map(([name, value]) => `${name}=${typeof value === 'string' ? showName(value) : JSON.stringify(value ?? null)}`)
     .join(' ')}`;
 }
 

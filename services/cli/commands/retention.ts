@@ -67,6 +67,6 @@ export function keptText({ below, slots, bytes, ended = false }: Retention): str
     ...(bytes === undefined ? [] : [`the latest ${sizeText(bytes)}`]),
   ];
   if (limits.length === 0) return 'everything is kept';
-  const more = `up to ${String(CHECKPOINT_SLOTS - 1)} older slots, which learners need`;
-  return `kept are only ${limits.join(', and of these ')}; and ${more}`;
+  const more = `up to ${String(CHECKPOINT_SLOTS - 1)} older slots, which they need`;
+  return `learners keep only ${limits.join(', and of these ')}; and ${more}`;
 }

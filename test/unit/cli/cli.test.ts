@@ -737,11 +737,11 @@ describe('values', () => {
   });
 
   test('what is kept of a log includes the older slots that learners do not drop yet', () => {
-    const more = '; and up to 255 older slots, which learners need';
+    const more = '; and up to 255 older slots, which they need';
     expect(keptText({ below: 0 })).toBe('everything is kept');
-    expect(keptText({ below: 0, slots: 1 })).toBe(`kept are only the latest slot${more}`);
+    expect(keptText({ below: 0, slots: 1 })).toBe(`learners keep only the latest slot${more}`);
     expect(keptText({ below: 7, slots: 9 })).toBe(
-      `kept are only the slots from 7 on, and of these the latest 9 slots${more}`,
+      `learners keep only the slots from 7 on, and of these the latest 9 slots${more}`,
     );
   });
 
