@@ -421,8 +421,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #onHead(acceptor: number, head: Head | Fetched, hasFloor: boolean): void {
     const log = this.#log(head.log);
-    if (hasFloor) log.floor = log.named.floor(acceptor, head.floor);
-    this.#onNamed(log, acceptor, Math.max(head.highest, head.watermark - 1));
+    const last = Math.max(head.highest, head.watermark - 1);
+    // No sound acceptor drops slots that it does not name. Nobody would be asked for those, and the learner would lack them for ever.
+    if (hasFloor) log.floor = log.named.floor(acceptor, Math.min(head.floor, last + 1));
+    this.#onNamed(log, acceptor, last);
   }
 
   #onFetched(acceptor: number, fetched: Fetched): void {
@@ -465,7 +467,8 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     if (from < log.floor || (step % 4 === 2 && from < this.#believedBelow(log))) {
       this.#out.push({ kind: 'catch-up', log: log.name, from, floor: log.floor });
       this.#gap(log, to, 'learners');
-      if (from < log.floor) return;
+      // The floor may be one acceptor's mistake, so now and then all are asked again.
+      if (from < log.floor && (step === 0 || step % 4 !== 0)) return;
     }
     const chosen = chosenWithoutValue(log, this.#quorum);
     if (step % 4 === 3 || (step % 4 === 1 && chosen === undefined)) {

@@ -275,7 +275,7 @@ describe('a gap', () => {
     }
   });
 
-  test('below the floor is copied from another learner, and never from acceptors', () => {
+  test('below the floor is copied from another learner, not from acceptors', () => {
     const r = new Rig();
     r.step({
       kind: 'acceptor',
@@ -286,6 +286,23 @@ describe('a gap', () => {
     expect(r.learner.waitsFor(LOG)).toBe('slot 0 is below the floor 6: another learner must give it');
     r.step({ kind: 'applied', log: LOG, next: 7 });
     expect(asked(r.tick(300))).toContain('fetch 7,10 of 0 values');
+  });
+
+  test('does not exist below a floor that is above all that its acceptor names', () => {
+    const r = new Rig();
+    r.step({ kind: 'applied', log: LOG, next: 8 });
+    r.step({ kind: 'acceptor', from: 0, message: { kind: 'head', log: LOG, highest: 7, watermark: 8, floor: 1_008 } });
+    expect(r.learner.floor(LOG)).toBe(8);
+  });
+
+  test('below a floor that no learner helps with has the acceptors name their floors again', () => {
+    const r = new Rig();
+    const head = { kind: 'head', log: LOG, highest: 9, watermark: 8, floor: 6 } as const;
+    r.step({ kind: 'acceptor', from: 0, message: head });
+    const asksAcceptor = (): boolean => asked(r.tick(10_000)).includes('fetch 0,10 of 0 values');
+    expect(Array.from({ length: 5 }, asksAcceptor)).toEqual([false, false, false, false, true]);
+    r.step({ kind: 'acceptor', from: 0, message: { ...head, kind: 'fetched', from: 0, until: 0, floor: 0 } });
+    expect(r.learner.floor(LOG)).toBe(0);
   });
 
   test('says what it waits for', () => {
