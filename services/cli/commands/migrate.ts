@@ -167,12 +167,12 @@ async function copy(records: AsyncIterable<Recorded>, writer: StoreWriter, { io,
     await writer.close();
     const late = lateText(writer.target);
     if (!writer.hasBegun && late === undefined) throw error;
-    const { keys, written } = done;
+    const { keys, written, deleted } = done;
     const way = late ?? 'To go on, run the same again with --replace: what is there already is not written again';
     throw new PartialError(
-      `${messageOf(error)}. Copied so far: ${countText(keys, 'key')}. ${way}`,
+      `${messageOf(error)}. So far: ${countText(written, 'key')} written, ${String(deleted)} deleted. ${way}`,
       io.signal.aborted || late !== undefined ? EXIT.unknown : exitCodeOf(error),
-      { keys, written },
+      { keys, written, deleted },
     );
   } finally {
     await writer.close();

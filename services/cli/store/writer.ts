@@ -17,7 +17,7 @@ import {
   PutRequest,
   RangeRequest,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
-import type { TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { countText } from '../../../shared/view/text.ts';
 import { isRefusal, renewLeases } from '../../../shared/client/store/client.ts';
@@ -210,7 +210,8 @@ export class StoreWriter {
     const seen = new Map<KeyValue, bigint>();
     if (!this.#isEmpty) {
       const span = { key: this.#from, rangeEnd: next ?? ALL_KEYS.rangeEnd };
-      for await (const { kvs } of pagesOf(this.#client, span, { isPinned: false }))
+      const readPage = (request: RangeRequest): Promise<RangeResponse> => this.#range(request);
+      for await (const { kvs } of pagesOf(this.#client, span, { isPinned: false, readPage }))
         for (const there of kvs) {
           const { key, modRevision } = there;
           const name = nameOf(key);
@@ -326,9 +327,12 @@ export class StoreWriter {
   }
 
   async #read(key: Uint8Array): Promise<KeyValue | undefined> {
-    const request = RangeRequest.fromPartial({ key });
-    const { kvs } = await this.#insist(() => this.#client.call(KVService.range, request, { repeatable: true }));
+    const { kvs } = await this.#range(RangeRequest.fromPartial({ key }));
     return kvs[0];
+  }
+
+  #range(request: RangeRequest): Promise<RangeResponse> {
+    return this.#insist(() => this.#client.call(KVService.range, request, { repeatable: true }));
   }
 
   #count({ key, put }: Change): void {

@@ -55,12 +55,13 @@ export function lostRoster(own: Own, who: string, start: number | undefined): st
   );
 }
 
-export function olderThanItWas(own: Own, who: string, why: string): string {
+/** `isProven`: the record has this disk's seal, so it is about this disk. */
+export function olderThanItWas(own: Own, who: string, why: string, isProven = false): string {
   return (
     `${name(own)}: ${who} ${why}. The disk was restored or copied, or a second process runs on a copy of it. ` +
     `Stop the other process, or bring back the latest state of the disk. ${REPLACE_DISK} ` +
     `If several acceptors say this of ${who}, its own data may be the copy, which went on in another cluster: put that right instead.` +
-    leftOverLearner(who)
+    (isProven ? '' : leftOverLearner(who))
   );
 }
 

@@ -376,7 +376,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
         isOfOtherDisk && isBare ? 'empty' : undefined,
       );
     else if (why !== undefined)
-      this.#refuse(refusals.olderThanItWas(this.#own, who, why), out, isProven ? 'behind' : undefined);
+      this.#refuse(refusals.olderThanItWas(this.#own, who, why, isProven), out, isProven ? 'behind' : undefined);
   }
 
   /**
