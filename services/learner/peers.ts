@@ -38,7 +38,7 @@ export interface PeerLink {
 const QUEUE_BYTES = 4 * 1024 * 1024;
 /** A learner whose last message is this recent is alive. Milliseconds. */
 const HEARD_MS = 2_000;
-/** For so long after its start, a learner takes others of an unknown version for the oldest that a store can have. Milliseconds. */
+/** For this long after it starts, a learner assumes that those which it has never heard have version 1 of the store. Milliseconds. */
 const UNKNOWN_MS = 5_000;
 
 export class Peers {
@@ -157,7 +157,7 @@ export class Peers {
     const unknown = machine === STORE_MACHINE && isOverdue ? own : 1;
     // Others may run that were not found yet.
     if (this.links.length === 0 && !this.#directory.isSettled) return unknown;
-    const before = (id: number): number => (this.#kept.of(id, machine) > 1 ? this.#kept.of(id, machine) : unknown);
+    const before = (id: number): number => (this.#kept.has(id, machine) ? this.#kept.of(id, machine) : unknown);
     const at = ({ id, machines }: PeerLink): number =>
       machines.size === 0 ? before(id) : Math.max(1, machines.get(machine) ?? 1);
     // DNS does not list a learner that waits for a machine to run on.
@@ -177,7 +177,8 @@ export class Peers {
     for (const machine of this.#machines.keys()) {
       const ofAll = this.#directory.isSettled ? this.versionOf(machine) : 1;
       for (const { id, machines } of heard) {
-        const reached = Math.max(this.#kept.of(id, machine), ofAll);
+        // For the store it is simply the last one that was heard, so that version 1 is never a guess.
+        const reached = machine === STORE_MACHINE ? Infinity : Math.max(this.#kept.of(id, machine), ofAll);
         this.#kept.keep(id, machine, Math.min(reached, machines.get(machine) ?? 0));
       }
     }

@@ -1,6 +1,7 @@
 /**
  * The versions of state machines that other learners had before this start. Without them, one learner that is down would set the others
- * back to version 1 when they restart. Only a version that all learners had is kept, because from that one none may go back.
+ * back to version 1 when they restart. Except for the store, only a version that all learners had is kept,
+ * because from that one none may go back.
  */
 import { KeptList } from '../../shared/platform/kept-list.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
@@ -20,6 +21,10 @@ export class KeptVersions {
 
   of(learner: number, machine: string): number {
     return Math.max(1, this.#list.rows.find((row) => row[0] === learner && row[1] === machine)?.[2] ?? 1);
+  }
+
+  has(learner: number, machine: string): boolean {
+    return this.#list.rows.some((row) => row[0] === learner && row[1] === machine);
   }
 
   /** Whether the learner had no such machine when it was last heard. */

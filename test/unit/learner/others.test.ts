@@ -100,15 +100,18 @@ test.each([
   ]);
 });
 
-test('a learner that is known to be older holds the stores back, however long it is down', () => {
-  const { peers, kept, runFor } = learner([2, 3]);
-  kept.keep(2, STORE_MACHINE, 3);
-  runFor(60_000);
-  expect(peers.versionOf(STORE_MACHINE)).toBe(3);
-  peers.links[1]!.machines = new Map([['seats', 2]]);
-  expect(peers.versionOf(STORE_MACHINE)).toBe(1);
-  return kept.close();
-});
+test.each([1, 3, 6])(
+  'a learner that was heard with version %i of the store keeps it while it is down',
+  async (version) => {
+    const first = learner([2, 3], false);
+    first.peers.links[0]!.machines = new Map([[STORE_MACHINE, version]]);
+    first.peers.keepVersions();
+    await first.kept.close();
+    const { peers, runFor } = learner([2, 3]);
+    runFor(60_000);
+    expect(peers.versionOf(STORE_MACHINE)).toBe(version);
+  },
+);
 
 test('a learner that names version 0 counts as version 1, since no machine could apply a command of version 0', () => {
   const { peers } = learner([2]);
