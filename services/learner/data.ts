@@ -135,8 +135,8 @@ export class Data {
   }
 }
 
-/** The largest commands of a store fit into this. */
-const COMMAND_BYTES_MIN = 256 * 1024 * 1024;
+/** The heap of the smallest deployment. A store's commands should not be stopped below it. */
+const COMMAND_BYTES_MIN = 320 * 1024 * 1024;
 
 /** Session tables that do not fit into their quarter of the heap are read anew whenever their log is written. */
 function memoryLimits(): { readonly cacheBytesMax: number; readonly commandBytesMax: number } {

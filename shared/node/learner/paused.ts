@@ -1,16 +1,17 @@
 /**
  * The long commands that are under way, one for each log. Each holds its changes in memory until its end, and chosen commands come again
- * after a restart: so together they have a limit (R14). The largest is left out of it, and always goes on. So no command waits for ever, and
- * one log alone holds up no other.
+ * after a restart: so together they have a limit (R14). The largest is left out of it, and never waits for the others. So they cannot
+ * all wait for one another, and one log alone holds up no other.
  */
 
-/** A command with more pauses may never end. Others would wait for it in vain, so it does not count; a store's largest have some hundreds. */
+/** A command that pauses this often without growing may never end. Others would wait for it in vain, so it counts as empty until it grows. */
 const PAUSES_MAX = 2_000;
 
 interface Paused {
   readonly slot: number;
   /** When it first paused. */
   readonly since: number;
+  /** Since it last grew. */
   readonly pauses: number;
   readonly bytes: number;
 }
@@ -37,8 +38,8 @@ export class PausedCommands {
   /** The command in this slot pauses, with changes of so many bytes. */
   pause(log: string, slot: number, bytes: number, now: number): void {
     const before = this.#byLog.get(log);
-    const { since, pauses } = before?.slot === slot ? before : { since: now, pauses: 0 };
-    this.#byLog.set(log, { slot, since, pauses: pauses + 1, bytes: pauses < PAUSES_MAX ? bytes : 0 });
+    const same = before?.slot === slot ? before : { since: now, pauses: 0, bytes };
+    this.#byLog.set(log, { slot, since: same.since, pauses: bytes > same.bytes ? 0 : same.pauses + 1, bytes });
     this.#weigh();
   }
 
@@ -49,7 +50,8 @@ export class PausedCommands {
   #weigh(): void {
     let [total, most] = [0, 0];
     let largest: string | undefined;
-    for (const [log, { bytes }] of this.#byLog) {
+    for (const [log, { bytes, pauses }] of this.#byLog) {
+      if (pauses > PAUSES_MAX) continue;
       total += bytes;
       if (bytes > most) [most, largest] = [bytes, log];
     }

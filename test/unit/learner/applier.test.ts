@@ -163,7 +163,8 @@ describe('long commands of several logs (R14)', () => {
         for (let i = 0; i < count; i++) {
           rows.delete(Buffer.from(String(i)));
           rowsHeld.most = Math.max(rowsHeld.most, ++rowsHeld.now);
-          if (i % 10 === 0) yield;
+          // More pauses than a command that does not grow may have.
+          for (let pause = 0; pause < (isEndless ? 1 : 3); pause++) yield;
         }
         if (isEndless) for (;;) yield;
         rowsHeld.now -= count;
@@ -173,7 +174,7 @@ describe('long commands of several logs (R14)', () => {
     const rig = await rigOf(0, queueBytesMax, machine);
     const applyAll = async (logs: readonly string[]): Promise<unknown[]> => {
       for (let saves = 0; saves <= logs.length; saves++) {
-        rig.run(4_000);
+        rig.run(10_000);
         await rig.store.save();
         rig.applier.tick();
       }
