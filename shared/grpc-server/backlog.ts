@@ -30,7 +30,7 @@ export class Backlog {
     this.adjust(stream, MESSAGE_BYTES + length, now);
   }
 
-  /** So many more bytes wait behind its messages, or fewer: then its caller reads. */
+  /** So many more bytes wait behind its messages, or fewer. A decrease means that its caller is reading. */
   adjust(stream: WaitingStream, change: number, now: number): void {
     const before = this.#streams.get(stream) ?? { bytes: 0, since: now };
     const bytes = Math.max(0, before.bytes + change);

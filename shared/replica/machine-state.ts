@@ -17,7 +17,7 @@ import type { RowSnapshot } from './rows.ts';
 const READ_AT_ONCE = 1_000;
 /** Longer values are looked up again rather than kept until the end of the command. */
 const KEPT_BYTES_MAX = 1_024;
-/** After commands have changed so much, the next one begins with a pause, in which it can be made to wait for a save (R14). */
+/** After commands have changed this much, the next one begins with a pause, in which it can be made to wait for a save (R14). */
 const CHANGED_BYTES_AT_ONCE = 4 * 1024 * 1024;
 /** What a changed row needs until it is saved, beyond what `Changes` counts for it. */
 const SAVING_BYTES = 800;
@@ -84,7 +84,7 @@ export class MachineState {
   }
 
   read(question: Uint8Array): Uint8Array {
-    const draft = new Draft(this.#rows, this.#commandBytesMax);
+    const draft = new Draft(this.#rows);
     return draft.lend(() => bytesOfMachine(this.#machine.read(question, draft), 'the answer of the state machine'));
   }
 }
@@ -217,7 +217,7 @@ class Draft implements WritableRows {
   #isLent = false;
   #damage: Error | undefined;
 
-  constructor(rows: ReadableRows, bytesMax: number) {
+  constructor(rows: ReadableRows, bytesMax = Infinity) {
     this.#rows = rows;
     this.#bytesMax = bytesMax;
   }

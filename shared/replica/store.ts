@@ -29,11 +29,12 @@ import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head
 import type { LogEntry } from './head.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
 import { LoadedLogs, readDigest, saveSessions } from './loaded.ts';
-import type { ApplySink, LogState } from './log-state.ts';
+import type { LogState } from './log-state.ts';
 import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
 import { keys, lastNumberIn } from './rows.ts';
 import type { Rows } from './rows.ts';
+import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
 import { discard, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
@@ -250,7 +251,7 @@ export class LearnerStore {
     entry.isBusy = true;
     try {
       const state = this.#loaded.of(entry);
-      const halt = yield* state.apply(chosen, this.#sinkOf(entry));
+      const halt = yield* state.apply(chosen, sinkOf(entry, this.#buffer, this.#saver, this));
       if (halt !== undefined) this.#stop(entry, halt);
       else if (state.next - state.saved >= this.#saveSlots) this.#saveSessions(entry, state);
     } catch (error) {
@@ -272,25 +273,6 @@ export class LearnerStore {
     const entry = this.#logs.get(log);
     if (entry === undefined || entry.stopped?.isDamaged === true) return;
     yield* this.#loaded.prepare(entry, () => this.#logs.get(log) === entry && !this.#saver.hasFailed);
-  }
-
-  #sinkOf(entry: LogEntry): ApplySink {
-    const { name, number } = entry;
-    return {
-      checkpoint: (k, digest) => {
-        this.#buffer.put(keys.checkpoint(number, k), digest);
-      },
-      result: (slot, command, result) => {
-        this.onResult(name, slot, command, result);
-      },
-      applied: (first, next, record) => {
-        this.#buffer.put(keys.batch(number, first), record);
-        entry.bytes += record.length;
-        entry.next = next;
-        this.#buffer.put(keys.state(number), writeState(entry));
-        this.#saver.touch(entry);
-      },
-    };
   }
 
   /** Whether there is soon no space for more. */

@@ -123,8 +123,7 @@ export class HttpCall implements ServedCall {
     try {
       // A text would wait on the heap, which is not much larger than the room for answers.
       const json = Buffer.from(before + JSON.stringify(this.#method.write(message)) + after);
-      this.#hold(json.length);
-      return json;
+      return this.#hold(json.length) ? json : undefined;
     } catch (error) {
       this.fail({ code: codeNumber('RESOURCE_EXHAUSTED'), message: `the answer cannot be JSON: ${messageOf(error)}` });
       return undefined;

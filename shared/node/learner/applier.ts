@@ -7,7 +7,8 @@ import { messageOf } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { RETENTION_LOG } from '../../machine/machines.ts';
-import type { Learner, LearnerEffect, LearnerEvent } from '../../paxos/learner.ts';
+import type { Learner } from '../../paxos/learner.ts';
+import type { LearnerEffect, LearnerEvent } from '../../paxos/learner-events.ts';
 import type { Fetch, ToLearner } from '../../paxos/messages.ts';
 import type { Note } from '../../paxos/notes.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
@@ -274,7 +275,7 @@ export class Applier {
     });
   }
 
-  /** Stops handling events. Resolves when everything that was learned is applied or waits for a save, or after `msMax`: a command may never end. */
+  /** Stops handling events. Resolves when everything that was learned is applied or waits for memory, or after `msMax`: a command may never end. */
   async stop(msMax = Infinity): Promise<void> {
     const { clock } = this.#options;
     const end = clock.now() + msMax;
@@ -337,7 +338,7 @@ export class Applier {
 
   /**
    * A command of a few bytes may change many megabytes, so the limit of the queue does not bound what its commands leave in memory. So state
-   * machines wait, at the beginning of a batch and wherever they pause, until the changes before them are on disk and those of
+   * machines wait, at the beginning of their turn and wherever they pause, until the changes before them are on disk and those of
    * other logs' long commands leave room.
    */
   #waitsForMemory(log: string): boolean {

@@ -404,7 +404,7 @@ export class LearnerNode {
     this.#copying.stop();
   }
 
-  /** Stops learning. Resolves when everything that was learned is applied or waits for a save, or after `msMax`. Closing the store saves it. */
+  /** Stops learning. Resolves when everything that was learned is applied or waits for memory, or after `msMax`. Closing the store saves it. */
   async stop(msMax = Infinity): Promise<void> {
     this.silence();
     await this.applier.stop(msMax);

@@ -1,5 +1,5 @@
 /** The trace of a learner: votes received, slots learned and applied, and slots that are missing. */
-import type { LearnerEffect, LearnerEvent } from '../../paxos/learner.ts';
+import type { LearnerEffect, LearnerEvent } from '../../paxos/learner-events.ts';
 import { recordMessage } from './messages.ts';
 import { PROPOSERS, acceptorAt, recordNote } from './role-trace.ts';
 import type { MachineTrace } from './role-trace.ts';

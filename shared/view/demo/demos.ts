@@ -128,7 +128,7 @@ export async function checkCluster(name: string, { takes, acceptors }: Demo, rea
   const start = `${START_WITH} --faults${acceptors === undefined ? '' : ` --acceptors ${String(acceptors.started)}`}`;
   // The package has no such script.
   const alone = (how: string): string => (IS_INSTALLED ? '' : `, or ${how}`);
-  const another = `start such a cluster with ${start} --data FOLDER --port-base 17000${alone(`run npm run demo -- ${name} --alone`)}`;
+  const another = `start such a cluster with ${start} --data FOLDER --port-base N, and give the demo the same --port-base${alone(`run npm run demo -- ${name} --alone`)}`;
   for (const { address } of places)
     await faults.list(address, timeoutMs, tls).catch((error: unknown) => {
       if (!(error instanceof ClientError) || error.code !== 'FAILED_PRECONDITION') throw error;

@@ -6,7 +6,7 @@ import type { BarrierPorts } from '../../../shared/node/learner/barrier.ts';
 import { Tips } from '../../../shared/node/learner/tips.ts';
 import { Waiting } from '../../../shared/node/learner/waiting.ts';
 import { Learner } from '../../../shared/paxos/learner.ts';
-import type { LearnerEvent } from '../../../shared/paxos/learner.ts';
+import type { LearnerEvent } from '../../../shared/paxos/learner-events.ts';
 import { isNewer, rosterOf } from '../../../shared/paxos/membership/configuration.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { ManualClock } from '../../support/manual-clock.ts';

@@ -2,7 +2,8 @@
 // of three acceptors, votes by hand; beside each rule a count that makes the classic mistake, and learns what is not chosen.
 import { describe, expect, test } from '@jest/globals';
 import type { ToLearner, Votes } from '../../../shared/paxos/messages.ts';
-import { Learner, type LearnerEffect, type LearnerEvent } from '../../../shared/paxos/learner.ts';
+import { Learner } from '../../../shared/paxos/learner.ts';
+import type { LearnerEffect, LearnerEvent } from '../../../shared/paxos/learner-events.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { batch, classic, LOG, votes, words } from './support.ts';
 
@@ -295,7 +296,7 @@ describe('a gap', () => {
     expect(r.learner.floor(LOG)).toBe(8);
   });
 
-  test('below a floor that no learner helps with has the acceptors name their floors again', () => {
+  test('that no learner fills makes it ask the acceptors for their floors again', () => {
     const r = new Rig();
     const head = { kind: 'head', log: LOG, highest: 9, watermark: 8, floor: 6 } as const;
     r.step({ kind: 'acceptor', from: 0, message: head });
