@@ -104,14 +104,15 @@ export class Http1 {
   }
 
   take(accepted: Socket, identity: unknown): void {
+    const name = this.#callerOf?.(identity) ?? peerOf(accepted);
     // The server takes any duplex stream.
-    const socket = new PacedSocket(accepted, this.#room.turns) as unknown as Socket;
+    const socket = new PacedSocket(accepted, this.#room.turns, name) as unknown as Socket;
     // Not before: a server that cannot listen is never closed.
     this.#timer ??= setInterval(() => {
       this.look(performance.now());
     }, LOOK_MS).unref();
     const limits = { ...SERVER_LIMITS, stallMsMax: this.#limits.stallMsMax };
-    this.#callers.set(socket, { identity, name: this.#callerOf?.(identity) ?? peerOf(accepted) });
+    this.#callers.set(socket, { identity, name });
     this.#readers.set(socket, {
       pulse: new Pulse(accepted, limits, performance.now()),
       since: undefined,

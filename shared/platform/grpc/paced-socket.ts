@@ -12,18 +12,20 @@ export class PacedSocket extends Duplex {
   readonly remotePort: number | undefined;
   readonly #socket: Socket;
   readonly #turns: Turns;
+  readonly #caller: string;
   /** What came, and was not handed on. The socket is paused until it was. */
   #rest: Buffer = Buffer.alloc(0);
   #isWanted = false;
   #isInLine = false;
 
-  constructor(socket: Socket, turns: Turns) {
+  constructor(socket: Socket, turns: Turns, caller: string) {
     // What waited in a buffer here would be parsed outside the turns.
     super({ readableHighWaterMark: 1, decodeStrings: false });
     this.remoteAddress = socket.remoteAddress;
     this.remotePort = socket.remotePort;
     this.#socket = socket;
     this.#turns = turns;
+    this.#caller = caller;
     socket.on('data', (chunk: Buffer) => {
       this.#rest = chunk;
       socket.pause();
@@ -39,7 +41,7 @@ export class PacedSocket extends Duplex {
   readonly #plan = (): void => {
     if (this.#isInLine || !this.#isWanted || (this.#rest.length === 0 && !this.#socket.readableEnded)) return;
     this.#isInLine = true;
-    this.#turns.do(this.#work);
+    this.#turns.do(this.#caller, this.#work);
   };
 
   readonly #work: Work = (until) => {

@@ -28,7 +28,11 @@ beforeEach(() => {
   [now, served] = [0, []];
   jest.spyOn(performance, 'now').mockImplementation(() => now);
   const turns = new Turns();
-  hub = { ...makeHub(routes), inTurn: (_, work) => turns.do(work) };
+  hub = {
+    ...makeHub(routes),
+    callerOf: (identity) => identity as string | undefined,
+    inTurn: ({ name, peer }, work) => turns.do(name ?? peer, work),
+  };
 });
 afterEach(() => {
   jest.restoreAllMocks();
@@ -49,6 +53,18 @@ test('a flood of calls is read over several turns, and another caller is served 
   expect([served.length, served.indexOf('other')]).toEqual([40, 21]);
   await until(() => served.length === 201);
   expect([greedy.received(FRAME.data).length, greedy.socket.isPaused()]).toEqual([200, false]);
+});
+
+test.each([
+  ['one caller with 14 connections gets one turn before another caller', () => 'greedy', 1],
+  ['14 callers get one each', (i: number) => `caller ${i}`, 14],
+])('%s', async (_, nameOf, before) => {
+  const greedy = Array.from({ length: 14 }, (_each, i) => FakeCaller.greeted(hub, nameOf(i)));
+  const other = FakeCaller.greeted(hub, 'other');
+  for (const each of greedy) each.send(...calls(30, 'greedy'));
+  other.send(...calls(1, 'other'));
+  await until(() => served.length === 14 * 30 + 1);
+  expect(served.indexOf('other')).toBe(20 + before);
 });
 
 test('a caller that ends its side while its calls wait for their turns gets all answers', async () => {
