@@ -110,6 +110,18 @@ test.each([
   expect(store.node.head.full).toBe(alarms);
 });
 
+test.each([
+  ['stop soon after the quota', 2 ** 21, true],
+  ['go on below it', 2 ** 31, false],
+])('copies of a large value that come together %s', async (_, quotaBytes, areStopped) => {
+  store.served.settings = { ...store.served.settings, quotaBytes };
+  await put('k', 'v'.repeat(500_000));
+  const value = PutRequest.fromPartial({ key: utf8('k'), ignoreValue: true });
+  const copies = Array.from({ length: 60 }, () => store.served.change(contextOf({}), { $case: 'put', value }));
+  await Promise.allSettled(copies);
+  expect([store.node.head.full > 0, store.node.head.bytes < 20_000_000]).toEqual([areStopped, areStopped]);
+});
+
 describe('a lock', () => {
   test('does not keep a learner that is to stop, whoever waits for it', async () => {
     for (const id of [1n, 2n]) await grant(id);

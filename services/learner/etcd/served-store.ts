@@ -211,12 +211,17 @@ export class ServedStore {
     await this.ready(call);
     // First, so that only those who may write raise the alarm.
     if (this.node.view(readRights).isOn) await this.#admit(call, request);
-    await this.#requireSpace(this.node.view((rows) => growthBy(rows, request)));
+    const growth = this.node.view((rows) => growthBy(rows, request));
+    if (growth > 0 && this.#needsAlarm(growth)) await this.#raiseAlarm(growth);
     if (this.node.head.full > 0) await this.#admit(call, request);
     const { user, revision } = this.node.view((rows) => askerOf(rows, call));
     const hasLogin = user !== '' && !ADMITTED_LOCALLY.has(request.$case) && tokenOf(call) !== undefined;
     const login = hasLogin ? this.node.view((rows) => loginOf(rows, user)) : undefined;
-    return this.node.submit({ user, authRevision: BigInt(revision), login, request }, call.source);
+    const result = await this.node.submit({ user, authRevision: BigInt(revision), login, request }, call.source);
+    // Requests that came together all found room, and only the alarm stops those that still wait. If it fails, the next one tries again.
+    if (growth > 0 && (this.node.known?.bytes ?? 0) >= this.settings.quotaBytes)
+      this.#raiseAlarm(0).catch(() => undefined);
+    return result;
   }
 
   /** Throws the Refusal that the request would get in the log, where it would take space at all learners. */
@@ -242,19 +247,16 @@ export class ServedStore {
     }
   }
 
-  /**
-   * Raises the alarm that ends all growth, before a request with which the store would have as many bytes as it may, or when the disk has room for
-   * little more than deletions.
-   */
-  async #requireSpace(growth: number): Promise<void> {
-    const needsAlarm = (quota: number): boolean => {
-      const { bytes, full } = this.node.head;
-      return full === 0 && (bytes + growth >= quota || this.node.isNearlyFull);
-    };
-    const { quotaBytes, quotaNow } = this.settings;
-    if (growth === 0 || !needsAlarm(quotaBytes)) return;
+  /** Whether the store would reach its quota with so many more bytes, or the disk has room for little more than deletions. */
+  #needsAlarm(growth: number, quota = this.settings.quotaBytes): boolean {
+    const { bytes, full } = this.node.head;
+    return full === 0 && (bytes + growth >= quota || this.node.isNearlyFull);
+  }
+
+  /** Raises the alarm that ends all growth, if it is still needed. */
+  async #raiseAlarm(growth: number): Promise<void> {
     // The alarm counts at all learners, so it must not go by an earlier quota.
-    if (quotaNow !== undefined && !needsAlarm(await quotaNow())) return;
+    if (!this.#needsAlarm(growth, await this.settings.quotaNow?.())) return;
     // One command is enough for all who wait.
     this.#alarm ??= this.node.submit({ request: { $case: 'noSpace', value: this.identity.member } }).finally(() => {
       this.#alarm = undefined;
