@@ -16,6 +16,7 @@ import {
   decodeJson,
   encodeJson,
   encodeText,
+  notUpgraded,
   optionalText,
   pageOf,
   parseObject,
@@ -58,8 +59,10 @@ export const counters = (pause = 100): StateMachine => ({
   check(bytes, version) {
     const command = requireNames(readCommand(bytes));
     requireFields(bytes, ['add', 'by', 'atLeast'], ['set', 'to', 'from'], ['clear']);
+    if (!('clear' in command)) return encodeJson(command);
     // A learner of version 1 would overlook the limit, and remove more than the others.
-    return encodeJson('clear' in command && version >= 2 ? { ...command, most: CLEARED_MAX } : command);
+    if (version < 2) throw notUpgraded('counters cannot be cleared');
+    return encodeJson({ ...command, most: CLEARED_MAX });
   },
 
   apply(bytes, rows) {

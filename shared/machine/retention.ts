@@ -19,6 +19,7 @@ import {
   decodeJson,
   encodeJson,
   encodeText,
+  notUpgraded,
   optionalText,
   pageOf,
   parseObject,
@@ -79,11 +80,7 @@ export const retention: StateMachine = {
     const command = readCommand(bytes);
     requireFields(bytes, ['end', 'empty', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
     requireSound('end' in command ? command.end : 'trim' in command ? command.trim : command.keep);
-    if ('end' in command && version < versionToEnd(command.end))
-      throw new SynodError(
-        'UNAVAILABLE',
-        'logs cannot be ended yet: a learner runs an earlier version of Synod, or its version is not known here yet. Update and start all learners first',
-      );
+    if ('end' in command && version < versionToEnd(command.end)) throw notUpgraded('logs cannot be ended');
     return encodeJson(forLog(command, version >= 4));
   },
 

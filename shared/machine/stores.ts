@@ -12,7 +12,16 @@
  */
 import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
-import { decodeJson, encodeJson, encodeText, parseObject, refusal, requireFields, wholeNumber } from './json.ts';
+import {
+  decodeJson,
+  encodeJson,
+  encodeText,
+  notUpgraded,
+  parseObject,
+  refusal,
+  requireFields,
+  wholeNumber,
+} from './json.ts';
 import { countWith, forLog, lateness, seenIn } from './seen.ts';
 import type { Late, Seen } from './seen.ts';
 import type { ReadableRows, StateMachine, WritableRows } from './state-machine.ts';
@@ -95,11 +104,7 @@ export const stores: StateMachine = {
   check(bytes, version) {
     requireFields(bytes, ['create', ...LIMIT_FIELDS, 'seen'], ['set', ...LIMIT_FIELDS, 'seen'], ['delete', 'seen']);
     const command = readCommand(bytes);
-    if (version < 2)
-      throw new SynodError(
-        'UNAVAILABLE',
-        'stores cannot be changed yet: a learner runs an earlier version of Synod, or its version is not known here yet. Update and start all learners first',
-      );
+    if (version < 2) throw notUpgraded('stores cannot be changed');
     return encodeJson(forLog(command, version >= 3));
   },
 

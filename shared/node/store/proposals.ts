@@ -61,6 +61,7 @@ interface Waiting {
   /** The bytes that it counts as; never fewer than it has. */
   readonly weight: number;
   readonly isRenewal: boolean;
+  readonly isRevocation: boolean;
   /** Its command must name at least this version. */
   readonly needs: number;
   /** When it entered its queue. */
@@ -103,8 +104,8 @@ class Queue {
     this.pushPutOff([...requests, ...later]);
   }
 
-  /** As many requests as fit into one value by their weights; the first always does. */
-  take(): Waiting[] {
+  /** As many requests as fit into one value by their weights; the first always does. `version`: that of their command. */
+  take(version: number): Waiting[] {
     const batch: Waiting[] = [];
     let size = 0;
     for (const [caller, own] of this.#waiting) {
@@ -116,6 +117,8 @@ class Queue {
       // The caller goes to the end of the line, which this loop reaches as well.
       this.#waiting.delete(caller);
       if (own.length > 0) this.#waiting.set(caller, own);
+      // Version 1 does not count the keys of revoked leases, and those of many might not fit into memory.
+      if (next.isRevocation && version < 2) break;
     }
     return batch;
   }
@@ -157,8 +160,9 @@ export class Proposals {
     }
     return new Promise((resolve, reject) => {
       const isRenewal = request.request?.$case === 'leaseKeepAlive';
+      const isRevocation = request.request?.$case === 'leaseRevoke';
       const [needs, queuedAt] = [versionFor(whole, this.#ports.version()), this.#ports.clock.now()];
-      this.#ordinary.push({ caller, bytes, weight, isRenewal, needs, queuedAt, resolve, reject });
+      this.#ordinary.push({ caller, bytes, weight, isRenewal, isRevocation, needs, queuedAt, resolve, reject });
       this.#schedule();
     });
   }
@@ -174,7 +178,7 @@ export class Proposals {
     this.#ports.soon(() => {
       this.#isScheduled = false;
       while (!this.#ordinary.isEmpty && this.#ordinary.inFlight < IN_FLIGHT_MAX)
-        void this.#send(this.#ordinary, this.#ordinary.take());
+        void this.#send(this.#ordinary, this.#ordinary.take(this.#ports.version()));
       while (!this.#costly.isEmpty && this.#costly.inFlight === 0) this.#sendCostly();
     });
   }
@@ -182,7 +186,7 @@ export class Proposals {
   #sendCostly(): void {
     const since = this.#ports.clock.now() - WAIT_MS;
     const batch: Waiting[] = [];
-    for (const each of this.#costly.take()) {
+    for (const each of this.#costly.take(this.#ports.version())) {
       if (each.queuedAt >= since) batch.push(each);
       else {
         this.#release(each);

@@ -5,13 +5,18 @@ import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 import { MemoryRows, utf8 } from '../../support/store.ts';
 
+const CLEAR = encodeJson({ clear: 'c' });
+
 test.each([
-  ['very many counters are cleared in parts', 2, { done: true, value: 20_000, more: true }, 1],
-  ['they go at once while a learner knows only version 1', 1, { done: true, value: 20_001 }, 0],
-])('%s', (_, version, result, left) => {
+  ['very many counters are cleared in parts', counters().check(CLEAR, 2), { done: true, value: 20_000, more: true }, 1],
+  ['a command of version 1 that is in the log still clears all', CLEAR, { done: true, value: 20_001 }, 0],
+])('%s', (_, command, result, left) => {
   const [machine, rows] = [counters(15_000), new MemoryRows()];
   for (let i = 0; i <= 20_000; i++) rows.set(utf8(`c${i}`), encodeJson([1]));
-  const command = machine.check(encodeJson({ clear: 'c' }), version);
   expect(decodeJson(atOnce(machine.apply(command, rows) as Generator<void, Uint8Array>))).toEqual(result);
   expect(rows.count()).toBe(left);
+});
+
+test('no counters are cleared while a learner might overlook the limit', () => {
+  expect(() => counters().check(CLEAR, 1)).toThrow('Update and start all learners first');
 });

@@ -17,7 +17,7 @@ function txnOf(ops: number, key = Uint8Array.of(1)): Partial<Request> {
   return { request: { $case: 'txn', value } };
 }
 
-function setUp(): {
+function setUp(version = 2): {
   /** Returns how many of the requests were taken. */
   offer: (count: number, request: Partial<Request>, caller: string) => number;
   /** Lets all commands fail. Returns how many requests each had. */
@@ -35,7 +35,7 @@ function setUp(): {
       return Promise.resolve(undefined);
     },
     time: new Timekeeper(),
-    version: () => 2,
+    version: () => version,
     round: () => 0,
   });
   return {
@@ -67,6 +67,15 @@ describe('the requests that wait for a command', () => {
     const { offer, drain } = setUp();
     offer(20, txnOf(128), 'a');
     expect(await drain()).toEqual([8, 8, 4]);
+  });
+
+  test.each([
+    [1, [1, 1, 1]],
+    [2, [3]],
+  ])('share a command with other revocations only if its version counts their keys: %i', async (version, sent) => {
+    const { offer, drain } = setUp(version);
+    offer(3, { request: { $case: 'leaseRevoke', value: { ID: 1n } } }, 'a');
+    expect(await drain()).toEqual(sent);
   });
 
   test('include all that one caller may have of transactions like those of Kubernetes', () => {
