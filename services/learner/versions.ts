@@ -20,16 +20,20 @@ export class KeptVersions {
   }
 
   of(learner: number, machine: string): number {
-    return Math.max(1, this.#list.rows.find((row) => row[0] === learner && row[1] === machine)?.[2] ?? 1);
+    return Math.max(1, this.#row(learner, machine)?.[2] ?? 1);
   }
 
   has(learner: number, machine: string): boolean {
-    return this.#list.rows.some((row) => row[0] === learner && row[1] === machine);
+    return this.#row(learner, machine) !== undefined;
   }
 
   /** Whether the learner had no such machine when it was last heard. */
   lacked(learner: number, machine: string): boolean {
-    return this.#list.rows.some((row) => row[0] === learner && row[1] === machine && row[2] === 0);
+    return this.#row(learner, machine)?.[2] === 0;
+  }
+
+  #row(learner: number, machine: string): Row | undefined {
+    return this.#list.rows.find((row) => row[0] === learner && row[1] === machine);
   }
 
   /** Those that were heard, and not forgotten since. */

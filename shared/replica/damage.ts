@@ -21,6 +21,11 @@ export class Damage extends Error {
   }
 }
 
+/** A command needs more memory than this learner has for one. Its log stops, although nothing is wrong with it. */
+export class TooLarge extends Error {
+  override readonly name = 'TooLarge';
+}
+
 /** The rows of all logs may be damaged, not only single values. The store has failed, and its owner must end the process. */
 export class StoreDamage extends SynodError {
   /** `what`: for example `data.mdb was cut off`. */

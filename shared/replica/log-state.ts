@@ -6,7 +6,7 @@ import { varintSize } from '../machine/bytes.ts';
 import { decodeEntry } from '../machine/entry.ts';
 import type { Command, Entry } from '../machine/entry.ts';
 import type { Applied, Sessions } from '../machine/sessions.ts';
-import { Damage, StoreDamage } from './damage.ts';
+import { Damage, StoreDamage, TooLarge } from './damage.ts';
 import { DigestChain } from './digest.ts';
 import type { Hash } from './digest.ts';
 import type { MachineState } from './machine-state.ts';
@@ -100,9 +100,7 @@ export class LogState {
         // What was applied before it is applied, also where the store cannot be read on.
         report(slot);
         if (error instanceof Damage || error instanceof StoreDamage) throw error;
-        // The error of a module may quote the whole command.
-        const what = shortened(`slot ${String(slot)} of log "${log}" cannot be applied: ${messageOf(error)}`, 800);
-        return `${what}. This is a bug in Synod, or in the state machine if the log has one of yours: keep the learner's log file for the bug report`;
+        return whyStopped(log, slot, error);
       }
       if (isUnusual(slot, applied)) exceptions.set(slot - reported, applied);
       at = this.#hash(batch, at, bytes, applied, sink);
@@ -192,4 +190,11 @@ function canonical(batch: Batch): Batch {
 
 function framedSize(value: Uint8Array): number {
   return 1 + varintSize(value.length) + value.length;
+}
+
+function whyStopped(log: string, slot: number, error: unknown): string {
+  // The error of a module may quote the whole command.
+  const what = shortened(`slot ${String(slot)} of log "${log}" cannot be applied: ${messageOf(error)}`, 800);
+  if (error instanceof TooLarge) return what;
+  return `${what}. This is a bug in Synod, or in the state machine if the log has one of yours: keep the learner's log file for the bug report`;
 }

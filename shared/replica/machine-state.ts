@@ -8,7 +8,7 @@ import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/s
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Changes } from './changes.ts';
-import { Damage, StoreDamage } from './damage.ts';
+import { Damage, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
 import type { RowSnapshot } from './rows.ts';
@@ -321,7 +321,9 @@ class Draft implements WritableRows {
       );
     if (value.length > ROW_VALUE_BYTES_MAX)
       this.#stop(
-        `a row has a value of ${String(value.length)} bytes; the limit is ${String(ROW_VALUE_BYTES_MAX)}: split it into several rows`,
+        new Error(
+          `a row has a value of ${String(value.length)} bytes; the limit is ${String(ROW_VALUE_BYTES_MAX)}: split it into several rows`,
+        ),
       );
     this.#put(key, value);
   }
@@ -334,13 +336,15 @@ class Draft implements WritableRows {
     this.#changes.put(key, value);
     if (this.memoryBytes > this.#bytesMax)
       this.#stop(
-        `its changes of ${String(this.#changes.size)} rows need more than ${String(this.#bytesMax)} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,
+        new TooLarge(
+          `its changes of ${String(this.#changes.size)} rows need more than ${String(this.#bytesMax)} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,
+        ),
       );
   }
 
   /** R11: other learners may have other limits, so a module that caught the error would come to another state than there. */
-  #stop(why: string): never {
-    throw (this.#damage ??= new Error(why));
+  #stop(error: Error): never {
+    throw (this.#damage ??= error);
   }
 }
 

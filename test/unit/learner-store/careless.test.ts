@@ -130,7 +130,7 @@ test.each(['set', 'delete'] as const)(
     };
     const store = await storeWith({ apply }, 1_000_000);
     await applyAll(store, [commandAt(2), commandAt(3)]);
-    expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringContaining('--max-old-space-size') }]);
+    expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringMatching(/--max-old-space-size$/) }]);
   },
 );
 
