@@ -3,6 +3,7 @@
  * A `MemoryDisk` outlives its stores; `crash()` takes back every transaction that was not flushed.
  */
 import { createHash } from 'node:crypto';
+import { textOfBytes } from '../../shared/base/bytes.ts';
 import type { Passed, Row } from '../../shared/machine/state-machine.ts';
 import type { Change, Rows, RowSnapshot } from '../../shared/replica/rows.ts';
 import { LearnerStore } from '../../shared/replica/store.ts';
@@ -51,16 +52,16 @@ export class MemoryDisk {
     return {
       get: (key) => {
         this.#mayRead();
-        return this.#rows.get(text(key))?.slice();
+        return this.#rows.get(textOfBytes(key))?.slice();
       },
       range: (from, below) => {
         this.#mayRead();
-        return rangeOf(this.#sorted, this.#rows, text(from), text(below));
+        return rangeOf(this.#sorted, this.#rows, textOfBytes(from), textOfBytes(below));
       },
-      pass: (from, below, most) => passOver(this.#sorted, text(from), text(below), most),
+      pass: (from, below, most) => passOver(this.#sorted, textOfBytes(from), textOfBytes(below), most),
       descending: (from, to) => {
         this.#mayRead();
-        return this.#descending(text(from), text(to));
+        return this.#descending(textOfBytes(from), textOfBytes(to));
       },
       snapshot: () => this.#snapshot(),
       commit: async (changes) => {
@@ -111,7 +112,7 @@ export class MemoryDisk {
   }
 
   #write({ key, value }: Change): Undo {
-    const name = text(key);
+    const name = textOfBytes(key);
     const before = this.#rows.get(name);
     this.#set(name, value?.slice());
     return { key: name, before };
@@ -142,8 +143,8 @@ export class MemoryDisk {
     // Values are replaced, never changed, so those of now are enough.
     const [sorted, rows] = [this.#sorted.slice(), new Map(this.#rows)];
     return {
-      range: (from, below) => rangeOf(sorted, rows, text(from), text(below)),
-      pass: (from, below, most) => passOver(sorted, text(from), text(below), most),
+      range: (from, below) => rangeOf(sorted, rows, textOfBytes(from), textOfBytes(below)),
+      pass: (from, below, most) => passOver(sorted, textOfBytes(from), textOfBytes(below), most),
       close: () => undefined,
     };
   }
@@ -171,11 +172,6 @@ function passOver(sorted: readonly string[], from: string, below: string, most: 
 
 function rowOf(rows: ReadonlyMap<string, Uint8Array>, key: string): Row {
   return { key: Buffer.from(key, 'latin1'), value: (rows.get(key) ?? new Uint8Array(0)).slice() };
-}
-
-/** Bytes as a string with one character a byte, whose order is that of the bytes. */
-function text(key: Uint8Array): string {
-  return Buffer.from(key.buffer, key.byteOffset, key.byteLength).toString('latin1');
 }
 
 function lowerBound(sorted: readonly string[], key: string): number {

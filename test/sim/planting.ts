@@ -7,6 +7,7 @@ import { cpSync, existsSync, mkdirSync, mkdtempSync, readdirSync, readFileSync, 
 import { dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import ts from 'typescript';
+import { FIRST_SEEDS } from './first-seeds.ts';
 import type { PlantedFault } from './planted.ts';
 import type { runPlan } from './world.ts';
 
@@ -190,7 +191,7 @@ export async function plantAll(
   const left = [...faults];
   const work = async (): Promise<void> => {
     for (let fault = left.shift(); fault !== undefined; fault = left.shift()) {
-      const each = await planter.plant(fault, seedsMax);
+      const each = await planter.plant(fault, seedsMax, FIRST_SEEDS[fault.name]);
       found.set(fault.name, each);
       onFound(rowOf(each));
     }

@@ -4,6 +4,9 @@ import { simulate, type SimResult } from './world.ts';
 export type ToWorker = readonly number[];
 export type FromWorker = SimResult;
 
+// Only the texts of errors are reported, and refusals are many.
+Error.stackTraceLimit = 0;
+
 process.on('message', (seeds: ToWorker) => {
   void run(seeds);
 });

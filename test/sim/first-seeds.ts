@@ -1,0 +1,22 @@
+/** Seeds that last found the faults which take longest. The search begins there, and goes on as usual once the code has changed. */
+export const FIRST_SEEDS: Readonly<Record<string, number>> = {
+  'a torn tail is cut one record early': 212,
+  'what was chosen while a copy broke off is not learned again': 295,
+  'change 3: a phase-1 quorum of closed acceptors is enough to inherit': 2098,
+  'change 15: empty acceptors form a cluster that learners remember': 1432,
+  'want of a file for the next segment of the journal ends the acceptor': 17,
+  'a phase-2 quorum of a grid that is a row, and nobody looks whether they meet': 12,
+  'weighted acceptors are counted as one each, and nobody looks whether they meet': 22,
+  'an ended log is forgotten with the segments that spoke of it': 16,
+  'a copy that breaks off keeps its log for itself': 42,
+  'a copy lacks the rows of the state machine': 18,
+  'entries are dropped that the learner needs to load the log': 12,
+  'the gap below a false watermark is not filled by a leader': 41,
+  'the gap below a false watermark may have any size': 43,
+  'plurality choice: the value with the most votes, whatever their ballots': 30,
+  'a lease ends though it was renewed': 10,
+  'change 2: an acceptor hands over, and goes on answering': 15,
+  'change 11: a vote for the successor of another configuration': 56,
+  'change 12: a successor is proposed although its members do not answer': 13,
+  'change: phase 1 on the successor ignores the votes that it finds': 10,
+};
