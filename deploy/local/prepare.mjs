@@ -98,7 +98,8 @@ async function build() {
   // Without the stamp a build that is cut off is seen as one that is missing.
   rmSync(BUILD_STAMP, { force: true });
   const tsc = at('node_modules', 'typescript', 'bin', 'tsc');
-  if ((await run(process.execPath, [tsc, '-p', 'tsconfig.build.json'])) !== 0)
+  // Checking types would take longer than the rest of the build; `npm run typecheck` does it.
+  if ((await run(process.execPath, [tsc, '-p', 'tsconfig.build.json', '--noCheck'])) !== 0)
     fail('The build failed; the compiler says above where. Nothing was started.');
   if ((await run(process.execPath, ['services/console/build.mjs'])) !== 0)
     fail('The page of the console could not be built; esbuild says above where. Nothing was started.');
