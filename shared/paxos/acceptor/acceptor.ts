@@ -20,22 +20,23 @@ import {
   acceptedAt,
   ALONE_BYTES,
   dropBelowFloor,
-  hasUsedItsPart,
   headOf,
   higherOf,
-  isBegun,
   isCrowded,
   isLedByOther,
+  isOverdrawn,
   identityAt,
   isFarAbove,
   keepersAmong,
   keptBy,
+  mayGrow,
   newLog,
   notFast,
   open,
   pageOf,
   raise,
   RECORD_BYTES,
+  reliefBytes,
   restoreHead,
   skipsTooFar,
   watermarkAfter,
@@ -190,7 +191,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (log === undefined || !sameBallot(any.ballot, log.promised))
       return this.#reject(event.from, any, undefined, 'ballot', log);
     if (log.openFrom === undefined) {
-      if (!this.#takes(0)) return this.#reject(event.from, any, undefined, 'space', log);
+      if (!this.#takesFor(log, 0)) return this.#reject(event.from, any, undefined, 'space', log);
       this.#persist({ kind: 'any', log: log.name, ballot: any.ballot, from: any.from });
       open(log, any.from);
       this.#note({ kind: 'opened', log: log.name, ballot: any.ballot, from: any.from });
@@ -216,7 +217,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       if (leaderHeard && !(prepare.override && this.#now - log.overrideAt >= this.#options.overrideMs))
         return refuse('led', log);
       if (isFarAbove(log, ballot)) return refuse('round', log);
-      if (!this.#takes(0)) return refuse('space', log);
+      if (!this.#takesFor(log, 0)) return refuse('space', log);
       if (prepare.ask) {
         this.#out.push({
           kind: 'reply',
@@ -291,7 +292,8 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     const closed = isFast(ballot) ? notFast(log, accept) : undefined;
     if (closed !== undefined) return refuse(closed, log);
     // Without room there are no new slots, but slots in flight may be completed, and space may be freed.
-    if (end - 1 > log.highest && !this.#mayGrow(log, accept)) return refuse('space', log);
+    if (end - 1 > log.highest && !mayGrow(log, accept, this.#hasRoom, this.#kept, this.#options))
+      return refuse('space', log);
     // Above every vote of the log, none can stand in the way: old ones need not be read from the journal.
     const votes =
       compareBallots(ballot, log.voted) > 0
@@ -312,7 +314,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       }
       again += to - from;
     }
-    if (again < batch.count && !this.#takes(batch.bytes.length)) return refuse('space', log);
+    if (again < batch.count && !this.#takesFor(log, batch.bytes.length, first)) return refuse('space', log);
     this.#logs.set(log.name, log);
     if (again < batch.count) this.#vote(log, accept, event.from);
     // A duplicate gets the same reply, once everything that the first reply depends on is durable (R3, in the shell).
@@ -322,13 +324,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       message: acceptedAt(log, ballot, first, batch),
     });
     this.#raiseWatermark(log, accept.watermark);
-  }
-
-  #mayGrow(log: LogRecord, { first, batch }: Accept): boolean {
-    if (log.name === this.#options.relief) return true;
-    return (
-      this.#hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, this.#kept, this.#options, batch.bytes.length))
-    );
   }
 
   #vote(log: LogRecord, accept: Accept, from: string): void {
@@ -769,6 +764,12 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   /** Whether the journal has room for a record with this many bytes of values, and some floors after it. */
   #takes(bytes: number): boolean {
     return bytes + RECORD_BYTES + FLOORS_BYTES <= this.#left;
+  }
+
+  /** The same for a proposer's request. `slot`: that of a vote. */
+  #takesFor(log: LogRecord, bytes: number, slot = log.floor): boolean {
+    if (log.name === this.#options.relief) return this.#takes(bytes);
+    return this.#takes(bytes + reliefBytes(this.#options)) && !isOverdrawn(log, slot, this.#kept, this.#options);
   }
 
   #persist(record: AcceptorRecord): number {

@@ -24,6 +24,10 @@ export const RECORD_BYTES = 1024;
 /** A log that is held back takes new slots up to `PART_BYTES`. If there are many, they share `PARTS_BYTES`. */
 const PART_BYTES = 4 * 1024 * 1024;
 const PARTS_BYTES = 16 * 1024 * 1024;
+/** A log that keeps no more than this may always finish the slots that it has begun. */
+const OVERDRAWN_BYTES = 2 * PART_BYTES;
+/** What is left free for the log that ends other logs. */
+export const RELIEF_BYTES = 256 * 1024;
 /** What a record with a sector of its own takes beside its values. */
 export const ALONE_BYTES = 512;
 /** The fraction of the journal that all logs may keep together. With much more, moving votes frees too little in time (`isWorthMoving`). */
@@ -187,12 +191,7 @@ export function isCrowded(all: Kept, { journalBytes }: AcceptorOptions): boolean
  * the next 9 %, and so on. So logs that are never trimmed stop first, and leave room for the others and for moving their own votes.
  * A log that is known to be held back gets little from the start. `more`: bytes of the values that ask for a vote.
  */
-export function hasUsedItsPart(
-  log: LogRecord,
-  all: Kept,
-  { holders, journalBytes }: AcceptorOptions,
-  more = 0,
-): boolean {
+function hasUsedItsPart(log: LogRecord, all: Kept, { holders, journalBytes }: AcceptorOptions, more = 0): boolean {
   if (isHeldBack(log, holders) && bytesToMove(log) >= Math.min(PART_BYTES, PARTS_BYTES / all.heldBack)) return true;
   if (all.bytes > journalBytes * KEPT_EARNED) {
     // Nobody knows whether learners will hold the next values. The best guess is that they go on as they did.
@@ -206,11 +205,41 @@ export function hasUsedItsPart(
 }
 
 /**
- * Whether the slot may have a vote already, so that it must be finished whatever the log keeps: it is not above the votes here, or a learner
+ * Whether the slot may have a vote already, so that it must be finished beyond the log's part: it is not above the votes here, or a learner
  * asks for it because another acceptor has voted there. Reads wait until such slots are chosen (R13).
  */
-export function isBegun(log: LogRecord, slot: number): boolean {
+function isBegun(log: LogRecord, slot: number): boolean {
   return slot <= log.highest || slot < log.asked;
+}
+
+/** Whether the log gets a vote above its last one. `hasRoom`: the journal is not down to its reserve. */
+export function mayGrow(
+  log: LogRecord,
+  { first, batch }: Accept,
+  hasRoom: boolean,
+  all: Kept,
+  options: AcceptorOptions,
+): boolean {
+  if (log.name === options.relief) return true;
+  return hasRoom && (isBegun(log, first) || !hasUsedItsPart(log, all, options, batch.bytes.length));
+}
+
+/**
+ * Whether the log keeps too much even for a vote in a slot that is begun. One vote far ahead begins all slots below it, so a faulty proposer
+ * could fill the journal with them. The slot that learners wait for is never refused: it lets the floor rise.
+ */
+export function isOverdrawn(log: LogRecord, slot: number, all: Kept, options: AcceptorOptions): boolean {
+  if (!isBegun(log, slot) || slot <= log.floor) return false;
+  const bytes = bytesKept(log);
+  if (bytes <= OVERDRAWN_BYTES) return false;
+  for (const { held, isStopped } of log.holders.values()) if (isStopped !== true && slot <= held) return false;
+  const { holders, journalBytes } = options;
+  return isHeldBack(log, holders) || bytes > journalBytes * KEPT_MAX || all.bytes > journalBytes * KEPT_LAST;
+}
+
+/** The last bytes of a journal, which only the log that ends other logs may use. */
+export function reliefBytes({ relief, journalBytes }: AcceptorOptions): number {
+  return relief === undefined ? 0 : Math.min(RELIEF_BYTES, journalBytes * PART_MIN);
 }
 
 /** Takes over what the head of a segment says. The floor and the watermark are for the acceptor to raise. */

@@ -3,7 +3,7 @@
  * end. This file decides which.
  */
 import { LIMITS } from '../../base/limits.ts';
-import { ALONE_BYTES, bytesToMove, RECORD_BYTES, type LogRecord } from './log.ts';
+import { ALONE_BYTES, bytesToMove, RECORD_BYTES, RELIEF_BYTES, type LogRecord } from './log.ts';
 import type { Weight } from './vote-index.ts';
 
 /** A log with no more than this is moved as a whole, whatever that frees. */
@@ -11,8 +11,6 @@ const SMALL_BYTES = 8 * 1024 * 1024;
 /** Limits for what is moved at once: number of logs, and bytes in total. */
 const MOVED_LOGS = 256;
 const MOVED_BYTES = 32 * 1024 * 1024;
-/** What large logs leave of the last room of a journal, for the command that ends one of them. */
-const RELIEF_BYTES = 256 * 1024;
 /** What a record takes beside its values, among many that are written together. */
 const PACKED_BYTES = 128;
 

@@ -439,6 +439,14 @@ describe('a record against a disk with a key', () => {
     expect(findings).toEqual(['behind', undefined]);
   });
 
+  test('casts doubt on the learner that shows it only if it has no seal', () => {
+    const blames = [sealed(LATER), LATER].map((remembered) => {
+      const bench = keyed(stored(COMPLETE)).feed({ kind: 'learner-remembers', learner: 'l1', remembered });
+      return bench.of('refuse').map((refusal) => JSON.stringify(refusal).includes('may be left over'));
+    });
+    expect(blames).toEqual([[false], [true]]);
+  });
+
   test('needs no seal until enough learners have followed: it may be about a lost disk', () => {
     expect(standings(LATER, stored(COMPLETE))).toEqual(['refused', 'refused', 'refused']);
   });

@@ -272,6 +272,49 @@ describe('a log that no learner holds', () => {
   });
 });
 
+describe('the slots below a vote far ahead', () => {
+  const batch = Batch.of([Buffer.alloc(MIB)]);
+  const takes = (a: AcceptorRig, log: string, first: number): boolean =>
+    a.answer({ kind: 'accept', log, ballot: classic(1), first, batch, watermark: 0 }).kind === 'accepted';
+
+  function begun(journalBytes: number, logs: readonly string[]): AcceptorRig {
+    const a = new AcceptorRig({ journalBytes });
+    for (const log of logs) vote(a, log, 1_000, 'x');
+    return a;
+  }
+
+  /** How many of the slots 10 to 79 get a vote. */
+  const filled = (a: AcceptorRig, log: string): number =>
+    Array.from({ length: 70 }, (_, i) => takes(a, log, 10 + i)).filter(Boolean).length;
+
+  function report(a: AcceptorRig, disk: string, held: number, isStopped: boolean): void {
+    a.step({ kind: 'learner', from: disk, disk, message: { kind: 'held', log: LOG, held, agreed: 0, isStopped } });
+  }
+
+  test('cannot fill the journal', () => {
+    const a = begun(96 * MIB, ['a', 'b', 'c']);
+    expect(['a', 'b', 'c'].map((log) => filled(a, log))).toEqual([54, 12, 8]);
+    expect(vote(a, 'other', 0, 'x')).toBe('accepted');
+    expect(filled(begun(1024 * MIB, [LOG]), LOG)).toBe(70);
+  });
+
+  test('get little if their log is stopped, except for repeated votes and the slot that a learner waits for', () => {
+    const a = begun(1024 * MIB, [LOG]);
+    report(a, 'd1', 5, true);
+    expect(filled(a, LOG)).toBe(8);
+    expect([10, 0, 5].map((slot) => takes(a, LOG, slot))).toEqual([true, true, false]);
+    report(a, 'd2', 5, false);
+    expect([5, 6].map((slot) => takes(a, LOG, slot))).toEqual([true, false]);
+  });
+
+  test('leave the last of the journal to the log that ends logs', () => {
+    const a = new AcceptorRig({ relief: 'retention' });
+    vote(a, LOG, 1_000, 'x');
+    a.step({ kind: 'room', hasRoom: false, bytes: 200 * KIB });
+    expect([LOG, 'retention'].map((log) => vote(a, log, 0, 'x'))).toEqual(['space', 'accepted']);
+  });
+});
+
 describe('logs that learners held at first, and hold no more', () => {
   const JOURNAL = 1024 * MIB;
   const [LARGE, SMALL] = [MIB, 100].map((bytes) => Batch.of([Buffer.alloc(bytes)])) as [Batch, Batch];
