@@ -1,6 +1,7 @@
 /** What ends a supervisor, and what does not. All its roles end with it, so it must outlive whatever they outlive. */
 import { isatty } from 'node:tty';
 import { inspect } from 'node:util';
+import { closeStrayDebugger } from '../../shared/platform/debugger.ts';
 import { standardError } from '../../shared/platform/telemetry/output.ts';
 
 /** How often the parent process is looked at, and how long after a SIGHUP its end is taken for the result of that. Milliseconds. */
@@ -30,6 +31,7 @@ export function stopRequest(
     for (const signal of ['SIGINT', 'SIGTERM']) signals.on(signal, stop);
     // Without listeners, Node opens its debugger on the first and ends on the others, also under nohup.
     for (const signal of ['SIGUSR1', 'SIGUSR2']) signals.on(signal, ignore);
+    closeStrayDebugger();
     let hungUpAt = -Infinity;
     signals.on('SIGHUP', hasTerminal ? stop : () => (hungUpAt = performance.now()));
     // npm signals the shell between it and this process; the shell dies without passing the signal on. The only trace of that is a

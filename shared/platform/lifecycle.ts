@@ -10,6 +10,7 @@ import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../ports/disk.ts';
 import type { Log } from '../ports/telemetry.ts';
 import { realClock, within } from './clock.ts';
+import { closeStrayDebugger } from './debugger.ts';
 import { leaveReason } from './last-words.ts';
 import { hangingFile } from './read-aside.ts';
 
@@ -84,6 +85,7 @@ export class Lifecycle {
       this.#signals.on(signal, () => {
         this.#log.info({}, `${signal} does nothing here`);
       });
+    closeStrayDebugger();
     this.#signals.on('uncaughtException', (error: unknown) => {
       if (isRefusedConnection(error)) this.#refusedConnection(error);
       else if (!this.#isOfModule(error, 'a module threw an error outside of its methods'))

@@ -1,6 +1,7 @@
 /** Goal: a process ends in order when asked, and at once when something is wrong. */
 import { describe, expect, test } from '@jest/globals';
 import { EventEmitter } from 'node:events';
+import inspector from 'node:inspector';
 import { Lifecycle, MODULES } from '../../../shared/platform/lifecycle.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
@@ -149,4 +150,11 @@ test('SIGUSR1 has a listener, without which Node opens its debugger', () => {
   expect(signals.listenerCount('SIGUSR1')).toBe(1);
   signals.emit('SIGUSR1');
   expect(codes).toEqual([]);
+});
+
+test('a debugger that was opened before there was a listener is closed', () => {
+  inspector.open(0, '127.0.0.1');
+  expect(inspector.url()).toBeDefined();
+  lifecycle();
+  expect(inspector.url()).toBeUndefined();
 });
