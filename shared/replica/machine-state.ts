@@ -21,6 +21,10 @@ const KEPT_BYTES_MAX = 1_024;
 const CHANGED_BYTES_AT_ONCE = 4 * 1024 * 1024;
 /** What a changed row needs until it is saved, beyond what `Changes` counts for it. */
 const SAVING_BYTES = 800;
+/** What a row that a command has read and kept needs beyond its key and value. */
+const READ_ROW_BYTES = 500;
+/** A command that has read more than this evidently does not keep it all. */
+const READ_BYTES_MAX = 512 * 1024 * 1024;
 
 export class MachineState {
   /** The fingerprint of all rows. */
@@ -214,6 +218,7 @@ class Draft implements WritableRows {
   /** The ranges of the store that the module has begun and not finished. Each holds one of the few readers of LMDB. */
   readonly #open = new Set<Iterator<Row>>();
   readonly #bytesMax: number;
+  #readBytes = 0;
   #isLent = false;
   #damage: Error | undefined;
 
@@ -226,7 +231,12 @@ class Draft implements WritableRows {
     return this.#changes.bytes;
   }
 
+  /** An estimate that errs on the high side: the command may keep every row that it has read, for its result. */
   get memoryBytes(): number {
+    return this.#bytesToSave + Math.min(this.#readBytes, READ_BYTES_MAX);
+  }
+
+  get #bytesToSave(): number {
     return this.#changes.bytes + this.#changes.size * SAVING_BYTES;
   }
 
@@ -301,13 +311,16 @@ class Draft implements WritableRows {
     const text = textOfKey(key);
     const change = this.#changes.get(text);
     const value = change === undefined ? this.#reading(() => this.#lookUp(key, text)) : change.value;
+    this.#readBytes += key.length + (value?.length ?? 0) + READ_ROW_BYTES;
     return value === undefined ? undefined : copyOf(value);
   }
 
   *range(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
     // The module may change rows while it goes through them, and sees them as they were.
-    for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below))
+    for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below)) {
+      this.#readBytes += key.length + value.length + READ_ROW_BYTES;
       yield { key: copyOf(key), value: copyOf(value) };
+    }
   }
 
   set(givenKey: Uint8Array, givenValue: Uint8Array): void {
@@ -334,7 +347,7 @@ class Draft implements WritableRows {
 
   #put(key: Uint8Array, value: Uint8Array | undefined): void {
     this.#changes.put(key, value);
-    if (this.memoryBytes > this.#bytesMax)
+    if (this.#bytesToSave > this.#bytesMax)
       this.#stop(
         new TooLarge(
           `its changes of ${String(this.#changes.size)} rows need more than ${String(this.#bytesMax)} bytes of memory. The log goes on if this learner is started with a higher --max-old-space-size`,

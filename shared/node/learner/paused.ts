@@ -1,11 +1,15 @@
 /**
- * The long commands that are under way, one for each log. Each holds its changes in memory until its end, and chosen commands come again
+ * The long commands that are under way, one for each log. Each holds its changes and its result in memory until its end, and chosen commands come again
  * after a restart: so together they have a limit (R14). The largest is left out of it, and never waits for the others. So they cannot
  * all wait for one another, and one log alone holds up no other.
  */
 
 /** A command that pauses this often without growing may never end. Others would wait for it in vain, so it counts as empty until it grows. */
 const PAUSES_MAX = 2_000;
+
+/** Commands below this fraction of the limit go on while larger ones wait, until all together exceed it by `SMALL_ROOM`. */
+const SMALL_PART = 1 / 32;
+const SMALL_ROOM = 1 / 4;
 
 interface Paused {
   readonly slot: number;
@@ -21,6 +25,7 @@ export class PausedCommands {
   readonly #byLog = new Map<string, Paused>();
   /** While the others fill the limit, the log of the largest. */
   #only: string | undefined;
+  #hasRoomForSmall = true;
 
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
@@ -32,10 +37,11 @@ export class PausedCommands {
 
   /** Whether the commands of this log must wait for that of another one. */
   mustWait(log: string): boolean {
-    return this.#only !== undefined && this.#only !== log;
+    if (this.#only === undefined || this.#only === log) return false;
+    return !this.#hasRoomForSmall || (this.#byLog.get(log)?.bytes ?? 0) >= this.#bytesMax * SMALL_PART;
   }
 
-  /** The command in this slot pauses, with changes of so many bytes. */
+  /** The command in this slot pauses, and holds so many bytes. */
   pause(log: string, slot: number, bytes: number, now: number): void {
     const before = this.#byLog.get(log);
     const same = before?.slot === slot ? before : { since: now, pauses: 0, bytes };
@@ -56,5 +62,6 @@ export class PausedCommands {
       if (bytes > most) [most, largest] = [bytes, log];
     }
     this.#only = total - most >= this.#bytesMax ? largest : undefined;
+    this.#hasRoomForSmall = total - most < this.#bytesMax * (1 + SMALL_ROOM);
   }
 }

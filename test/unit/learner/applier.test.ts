@@ -130,7 +130,36 @@ test('long commands wait while earlier changes fill the memory, until these are 
   expect([store.progress('a')?.next, applier.waitsFor('a')]).toEqual([3, expect.stringContaining('on disk')]);
 });
 
-test('so do short commands that change much, within a batch and in other logs (R14)', async () => {
+test.each([
+  ['wait for one another if they may not fit into memory, and a short one passes them', 1_000_000, true],
+  ['run side by side if they fit', 1e9, false],
+])('long commands that only read %s (R14)', async (_, limit, isBounded) => {
+  let [held, most] = [0, 0];
+  const machine: StateMachine = {
+    ...counters(1),
+    *apply(command, rows) {
+      const [count] = JSON.parse(Buffer.from(command).toString()) as [number];
+      rows.set(command, new Uint8Array(10_000));
+      for (let i = 0; i < count; i++) {
+        most = Math.max(most, (held += rows.get(command)!.length));
+        yield;
+      }
+      held -= count * 10_000;
+      return command;
+    },
+  };
+  const { applier, store, run } = await rigOf(0.001, limit, machine);
+  const logs = ['a', 'b', 'c', 'd', 'e'];
+  for (const log of logs) applier.post(chosen(log, [[300]]));
+  run(100);
+  applier.post(chosen('short', [[1]]));
+  run(10);
+  expect([...logs, 'short'].filter((log) => store.progress(log)?.next === 2)).toEqual(['short']);
+  run();
+  expect([held, most < 4_200_000]).toEqual([0, isBounded]);
+});
+
+test('short commands that change much wait for a save, within a batch and in other logs (R14)', async () => {
   const machine: StateMachine = {
     ...counters(1),
     apply(command, rows) {
