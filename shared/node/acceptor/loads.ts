@@ -64,7 +64,7 @@ export async function readLoads(
 ): Promise<Map<number, VoteRange[]>> {
   const all = loads.map((load) => new Reading(load, ports));
   const byLog = new Map<string | undefined, Reading[]>();
-  for (const each of all) byLog.set(each.load.log, [...(byLog.get(each.load.log) ?? []), each]);
+  for (const each of all) if (byLog.get(each.load.log)?.push(each) === undefined) byLog.set(each.load.log, [each]);
   const logOf = byLog.size > 1 ? ports.logOfVote : undefined;
   for (const { first, last } of joined(loads.flatMap(({ pieces }) => pieces)))
     await journal.read(first, last, (position, entry) => {

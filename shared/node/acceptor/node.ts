@@ -16,6 +16,7 @@ import { LoadQueue } from './load-queue.ts';
 import { ClosedLoads, readLoads } from './loads.ts';
 import type { LoadPorts } from './loads.ts';
 import type { Outgoing } from './outgoing.ts';
+import { TurnTime } from './turn-time.ts';
 import type { AcceptorTrace } from '../trace/acceptor-trace.ts';
 
 export type { Outgoing } from './outgoing.ts';
@@ -49,6 +50,7 @@ export class AcceptorNode {
   readonly #machine: Acceptor;
   readonly #trace: AcceptorTrace | undefined;
   readonly #loads: LoadQueue;
+  readonly #time = new TurnTime();
   /** From when the configuration closes. */
   #closed: ClosedLoads | undefined;
   #synced: number;
@@ -78,6 +80,7 @@ export class AcceptorNode {
         this.#perform(effect);
       },
       () => {
+        this.#time.endTurn();
         this.#loads.goOn();
         this.#ports.flush();
       },
@@ -120,6 +123,7 @@ export class AcceptorNode {
 
   /** The machine always knows what the journal takes, so that it refuses what `append` would. */
   #step(event: AcceptorEvent, moment: Moment): AcceptorEffect[] {
+    if (!this.#time.admits(event.kind === 'proposer' ? event.owner.proposer : undefined, moment.now)) return [];
     const { hasRoom, room } = this.#journal;
     if (hasRoom !== this.#told.hasRoom || room !== this.#told.room) {
       this.#told = { hasRoom, room };

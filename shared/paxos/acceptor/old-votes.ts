@@ -14,6 +14,9 @@ export interface Loaded {
 /** Stands for a load that was given up. The event is handled without old votes, and its answer ends before the first of them. */
 const UNREAD: Loaded = { from: 0, to: 0, votes: newVotes() };
 
+/** What a vote that was read takes of the memory beside its values. */
+const VOTE_BYTES = 256;
+
 /** Work that waits for old votes. */
 interface PendingLoad {
   readonly log: string;
@@ -72,7 +75,7 @@ export class OldVotes {
     const id = this.#loadId++;
     this.#loads.set(id, { log: log.name, from, to: end, version: log.oldVotesVersion, event, before });
     const pieces = log.index.find(from, end);
-    const bytes = pieces.reduce((sum, piece) => sum + piece.bytes, 0);
+    const bytes = pieces.reduce((sum, piece) => sum + piece.bytes + piece.records * VOTE_BYTES, 0);
     const sender = event.kind === 'proposer' || event.kind === 'learner' ? event.from : event.kind;
     out.push({ kind: 'load', id, log: log.name, from, to: end, pieces, bytes, sender });
   }

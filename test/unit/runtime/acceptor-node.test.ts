@@ -359,3 +359,18 @@ describe('R14: old votes are read a few at a time', () => {
     expect(count('promised')).toBe(answered);
   });
 });
+
+test.each([
+  ['loses the rest of those that came with them if they take long', 10, 50],
+  ['gets all answers if they take no time', 0, 1_000],
+])('a proposer that sends very many requests %s, and others are served (R14)', async (_, ms, answered) => {
+  const rig = await NodeRig.start();
+  rig.msPerLook = ms;
+  const ask = (proposer: number): AcceptorEvent => from(proposer, { ...prepare(classic(1)), ask: true });
+  const answers = (to: string): number => rig.sent.filter(({ message }) => 'to' in message && message.to === to).length;
+  for (let i = 0; i < 1_000; i++) rig.node.post(ask(1));
+  await rig.handle(ask(2));
+  expect([answers('p1'), answers('p2')]).toEqual([answered, 1]);
+  await rig.handle(ask(1));
+  expect(answers('p1')).toBe(answered + 1);
+});

@@ -75,6 +75,8 @@ export function crashed(rig: NodeRig, durable = rig.journal.durable): Promise<No
 
 export class NodeRig<J extends Journal = HeldJournal> {
   now = 1_000;
+  /** How far the clock moves each time that the node looks at it. */
+  msPerLook = 0;
   readonly journal: J;
   readonly node: AcceptorNode;
   readonly sent: Sent[] = [];
@@ -85,7 +87,7 @@ export class NodeRig<J extends Journal = HeldJournal> {
   private constructor(journal: J, machine: Acceptor) {
     this.journal = journal;
     this.node = new AcceptorNode(machine, journal, {
-      now: () => this.now,
+      now: () => (this.now += this.msPerLook),
       random: () => 0.5,
       soon: (callback) => void this.#soon.push(callback),
       onFatal: (error) => void this.fatal.push(error),
