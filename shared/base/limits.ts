@@ -55,3 +55,8 @@ export const RESERVED_LOG_PREFIX = 'synod.';
  * that draws 16 random bytes never gets one.
  */
 export const RESERVED_CLIENT_PREFIX = 'ffffffffffff';
+
+/** Whether Synod uses this name only to see that acceptors answer. A sound member has nothing but no-ops chosen there. */
+export function isProbeLog(log: string): boolean {
+  return /^synod\.(?:|probe(?:\.[1-9]\d*)?)$/.test(log);
+}

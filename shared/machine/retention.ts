@@ -10,7 +10,7 @@
  *
  * What it says takes effect in the background (`shared/node/learner/node.ts`, `ended.ts`). Of an ended log, a row with its tombstone stays.
  */
-import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { isProbeLog, LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import { SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { tombstoneOf } from '../base/tombstone.ts';
@@ -67,8 +67,7 @@ export interface RetentionList {
 
 /** The logs of state machines from modules. Those of Synod's own machines are never ended. */
 const MODULE_LOG = /^synod\.machine\.(?!(?:counters|retention|stores)$)./s;
-/** The names that Synod uses itself, for logs or in questions to acceptors. Only a faulty member makes a log of another reserved name. */
-const IN_USE = /^synod\.(?:|probe(?:\.[1-9]\d*)?|machine\.(?:counters|retention|stores))$/;
+const BUILT_IN_LOG = /^synod\.machine\.(?:counters|retention|stores)$/;
 const LIST_MAX = 1_000;
 const ENDED: Retention = { below: 0, ended: true };
 
@@ -196,9 +195,9 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
   const given = parseObject(bytes);
   const { trim, below, keep, slots, bytes: size, end } = given;
   const seen = seenIn(given);
-  // Learners end the log of a store that was deleted; they refuse that to clients.
+  // Learners end the log of a store that was deleted; `checkRetention` refuses that of a listed one.
   if (typeof end === 'string')
-    return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, !IN_USE.test(end)), ...seen };
+    return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, !isInUse(end)), ...seen };
   if (typeof trim === 'string') {
     const slot = wholeNumber(below, 0);
     if (slot === undefined) throw refusal(bytes, '"trim" needs a slot in "below"');
@@ -215,6 +214,11 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
 
 function limitsOf({ slots, bytes }: { readonly slots?: number | undefined; readonly bytes?: number | undefined }) {
   return { ...(slots === undefined ? {} : { slots }), ...(bytes === undefined ? {} : { bytes }) };
+}
+
+/** Whether Synod uses this name itself. Only a faulty member makes a log of another reserved name. */
+function isInUse(log: string): boolean {
+  return isProbeLog(log) || BUILT_IN_LOG.test(log);
 }
 
 function checkLog(log: string, mayBeOwn = false): string {

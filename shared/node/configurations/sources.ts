@@ -3,7 +3,7 @@
  * and a phase-2 quorum of it; or one complete member of its own.
  */
 import { messageOf, SynodError } from '../../base/errors.ts';
-import { LIMITS } from '../../base/limits.ts';
+import { isProbeLog, LIMITS } from '../../base/limits.ts';
 import { fromClosed, fromComplete } from '../../paxos/acceptor/inheritance.ts';
 import type { Window } from '../../paxos/acceptor/inheritance.ts';
 import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
@@ -76,11 +76,11 @@ export class Sources {
     for (const { log, from } of wanted) {
       const pages = new Map([...(byLog.get(log) ?? [])].filter(([, page]) => continuesAt(page, from)));
       const complete = pages.get(COMPLETE);
-      // One acceptor that says so is enough: the end of the log was chosen.
+      // One acceptor that says so must be enough: it has dropped its votes, and the others may be too few without them.
       if (ended.has(log)) windows.set(log, { records: [{ kind: 'ended', log }], next: undefined });
       else if (complete !== undefined) windows.set(log, fromComplete(complete, from, bytesMax));
       else if (this.#quorum !== undefined && this.#isEnough([...pages.keys()]))
-        windows.set(log, orBroken(pages, this.#quorum, from, bytesMax));
+        windows.set(log, orBroken(log, pages, this.#quorum, from, bytesMax));
     }
     return windows;
   }
@@ -150,11 +150,19 @@ async function namesAt(peer: Peer, number: number, isWanted: () => boolean): Pro
   return { source: source as Source, logs, tombstones };
 }
 
-function orBroken(...of: Parameters<typeof fromClosed>): Window | Broken {
+function orBroken(
+  log: string,
+  pages: Answers<Promised>,
+  quorum: QuorumSystem,
+  from: number,
+  bytesMax: number,
+): Window | Broken {
   try {
-    return fromClosed(...of);
+    return fromClosed(pages, quorum, from, bytesMax);
   } catch (error) {
-    return { why: messageOf(error) };
+    // Nobody can end the log of a probe, and nobody needs its values. So those of any source will do.
+    const [page] = pages.values();
+    return isProbeLog(log) && page !== undefined ? fromComplete(page, from, bytesMax) : { why: messageOf(error) };
   }
 }
 

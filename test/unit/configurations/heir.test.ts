@@ -250,6 +250,14 @@ describe('while a member copies', () => {
     expect(await cluster.find([4, 2])).toBe(new Array(24).fill(value).join(' '));
   });
 
+  test('two values at one ballot in the log of a probe, which nobody can end, keep no member incomplete', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.vote([1], 'x', 'synod.probe.9');
+    await cluster.vote([2], 'y', 'synod.probe.9');
+    await cluster.complete(await cluster.replace(3));
+    expect(await cluster.tip(cluster.own(3).core!, 'synod.probe.9')).toBe(0);
+  });
+
   test('a log with two values at one ballot holds up no other log, and is named until it is ended', async () => {
     const cluster = await Cluster.formed();
     await cluster.vote([1], 'x', 'broken');
