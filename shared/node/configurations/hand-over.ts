@@ -64,7 +64,8 @@ export class HandOver {
     let [group, bytes] = [new Array<Wanted>(), 0];
     for (const wanted of logs) {
       group.push(wanted);
-      bytes += this.#core.machine.keptBytes(wanted.log);
+      const kept = this.#core.machine.kept(wanted.log);
+      bytes += kept.bytes + kept.records * RANGE_BYTES;
       if (bytes < ANSWER_BYTES) continue;
       yield group;
       [group, bytes] = [[], 0];

@@ -61,6 +61,7 @@ import {
 import { ENDED_TIP } from '../messages.ts';
 import type { Accept, AcceptorRecord, Any, Fetch, Prepare, RejectReason, TipQuestion, VoteRange } from '../messages.ts';
 import { dropDisk, dropHolder, keyOf, whyNeeded } from './holders.ts';
+import type { Weight } from './vote-index.ts';
 import type { Machine, Moment, NoteEffect } from '../step.ts';
 
 export { ACCEPTOR_DEFAULTS } from './types.ts';
@@ -370,6 +371,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     log.voted = maxBallot(log.voted, ballot);
     // R17: it votes in a partial log only if nothing was chosen there before. What comes late must not take the place of the vote.
     if (isPartial(log) && !isInherited(ballot)) log.state = 'open';
+    this.#logs.onVote();
   }
 
   #onResign(name: string, ballot: Ballot): void {
@@ -579,9 +581,9 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     return this.#logs.has(name);
   }
 
-  /** Bytes of the votes that the journal keeps for a log. */
-  keptBytes(name: string): number {
-    return this.#logs.get(name)?.index.bytes ?? 0;
+  /** The votes that the journal keeps for a log. */
+  kept(name: string): Weight {
+    return this.#logs.get(name)?.index ?? { bytes: 0, records: 0 };
   }
 
   get tombstones(): Iterable<string> {

@@ -158,6 +158,7 @@ export function readListed({ source, names, more, total }: wire.ListResponse, as
 
 export function readWanted(logs: readonly wire.WantedLog[]): Wanted[] {
   if (logs.length > WANTED_MAX) refuse(`logs has ${String(logs.length)} entries: the limit is ${String(WANTED_MAX)}`);
+  if (new Set(logs.map(({ log }) => log)).size < logs.length) refuse('logs names a log twice');
   return logs.map(({ log, from }) => ({ log: logName(log), from: whole(from, 'logs.from') }));
 }
 

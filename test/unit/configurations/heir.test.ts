@@ -31,7 +31,7 @@ test('an inherited value takes no room in the journal once there is a vote in it
   const heir = heirOf(fromComplete(page, 0, 310_000).records);
   for (const slot of [0, 1]) heir.answer(accept(classic(2), slot, value(slot)));
   for (const rig of [heir, heir.restarted()]) {
-    expect(Math.round(rig.machine.keptBytes(LOG) / 300_000)).toBe(3);
+    expect(Math.round(rig.machine.kept(LOG).bytes / 300_000)).toBe(3);
     const { votes } = rig.promise(prepare(classic(3)));
     expect(votes.map(({ ballot }) => ballot)).toEqual([classic(2), classic(2), INHERITED]);
   }

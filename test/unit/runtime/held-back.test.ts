@@ -272,6 +272,21 @@ describe('a log that no learner holds', () => {
   });
 });
 
+test('very many votes that are never chosen leave the memory, and still count (R2, R10, R14)', () => {
+  const a = new AcceptorRig();
+  const inMemory = (rig: AcceptorRig): number => [...rig.machine.status()].reduce((sum, log) => sum + log.inMemory, 0);
+  const { batch } = accept(classic(1), 0, 'x');
+  const logs = [LOG, ...Array.from({ length: 15 }, (_, i) => `log ${i}`)];
+  const counts = logs.map((log) => {
+    for (let first = 0; first < 10_000; first++)
+      a.ask({ kind: 'accept', log, ballot: classic(1), first, batch, watermark: 0 });
+    return inMemory(a);
+  });
+  expect([...counts.slice(-2), inMemory(a.restarted())]).toEqual([150_000, 0, 0]);
+  expect(a.answer(accept(classic(1), 7, 'y'))).toMatchObject({ reason: 'conflict' });
+  expect(a.promise({ ...prepare(classic(2)), to: 100 }).votes).toHaveLength(100);
+});
+
 describe('the slots below a vote far ahead', () => {
   const batch = Batch.of([Buffer.alloc(MIB)]);
   const takes = (a: AcceptorRig, log: string, first: number): boolean =>
