@@ -7,8 +7,6 @@
  * - A transaction begins only while the disk has space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
  *   is waited out before the transaction begins. Meanwhile the rows of logs that were ended are removed.
  */
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { open } from 'lmdb';
 import type { RangeOptions, RootDatabase } from 'lmdb';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -16,6 +14,7 @@ import { diskErrorCode } from '../../ports/disk.ts';
 import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
 import { coveredBy, sealed, unsealed } from './checksums.ts';
 import type { Covered } from './checksums.ts';
+import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
@@ -71,6 +70,7 @@ export class LmdbRows implements Rows {
     if (!isReadOnly) requireSpaceToOpen(folder);
     try {
       checkLmdbFiles(folder, isReadOnly);
+      if (!isReadOnly) fillLockFile(folder);
       this.#db = open<Uint8Array, Uint8Array>({
         path: folder,
         readOnly: isReadOnly,
@@ -310,7 +310,8 @@ export class LmdbRows implements Rows {
 
 /** Throws RESOURCE_EXHAUSTED. LMDB maps files into memory; a page of them for which there is no space would end the process without a word. */
 export function requireSpaceToOpen(folder: string): void {
-  const isNew = !existsSync(join(folder, 'lock.mdb'));
+  // A start that found no space, or a copy of the folder, may have left the file without its blocks.
+  const isNew = lockFileBytes(folder) === 0;
   if (isNew && (!hasSpace(folder, 0) || (spaceIn(folder)?.files ?? Infinity) < STORE_FILES))
     throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be made: ${fullText(folder)}`);
 }

@@ -3,7 +3,7 @@
  * its own, which takes root.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, statfsSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
@@ -178,11 +178,16 @@ function fill(left = 256 * 1024): void {
     await expect(openLearnerStore({ folder: join(folder, 'c'), identity: IDENTITY })).rejects.toThrow(
       /cannot be made: the disk is full/,
     );
+    // A page without a block would end the process when many readers come.
+    const lock = statSync(join(folder, 'b', 'lock.mdb'));
+    expect(lock.blocks * 512).toBeGreaterThanOrEqual(lock.size);
     // Nor is a sound store taken for damaged by the trial after two silent ends.
     rmSync(join(folder, 'b', 'lock.mdb'));
     writeFileSync(join(folder, 'b', 'unread'), '..');
     rmSync(ballast);
     fill(0);
+    await expect(tryStore(join(folder, 'b'), silentLog)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+    writeFileSync(join(folder, 'b', 'lock.mdb'), '');
     await expect(tryStore(join(folder, 'b'), silentLog)).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
   });
 });
