@@ -185,11 +185,22 @@ async function settle(node: LearnerNode, command: Uint8Array, timeoutMs: number)
   if (store === undefined) return command;
   const log = storeLog(store.number);
   // A restore may have moved it to the revision of its time.
-  if (node.stopped.of(log) !== undefined)
+  if (!(await canRead(node, log, timeoutMs / 4)))
     return encodeJson({ ...wanted, revision: Math.max(store.from + UNREAD_REVISIONS, revisionOfTime(Date.now())) });
-  await node.barrier.linearizable(log, Infinity, timeoutMs / 4);
   const { revision } = node.store.view(log, readHead);
   return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });
+}
+
+/** False if the log is stopped here, or not applied to its end in time. To delete such a store may be the only way out. */
+async function canRead(node: LearnerNode, log: string, timeoutMs: number): Promise<boolean> {
+  if (node.stopped.of(log) !== undefined) return false;
+  try {
+    await node.barrier.linearizable(log, Infinity, timeoutMs);
+    return true;
+  } catch (error) {
+    if (error instanceof SynodError) return false;
+    throw error;
+  }
 }
 
 /**

@@ -41,8 +41,8 @@ export class Changes {
     return this.#byText.size;
   }
 
-  /** All changes, in no particular order. */
-  get all(): readonly TextChange[] {
+  /** A new list of all changes, in no particular order. */
+  get all(): TextChange[] {
     return [...this.#byText.values()];
   }
 

@@ -15,8 +15,9 @@ import type { RowSnapshot } from './rows.ts';
 
 /** Rows that a command changed and that are read before others get their turn. */
 const READ_AT_ONCE = 1_000;
-/** Longer values are looked up again rather than kept until the end of the command. */
+/** Longer values, and further rows, are looked up again rather than kept until the end of the command (R14). */
 const KEPT_BYTES_MAX = 1_024;
+const KEPT_ROWS_MAX = 10_000;
 /** After commands have changed this much, the next one begins with a pause, in which it can be made to wait for a save (R14). */
 const CHANGED_BYTES_AT_ONCE = 4 * 1024 * 1024;
 /** What a changed row needs until it is saved, beyond what `Changes` counts for it. */
@@ -83,7 +84,11 @@ export class MachineState {
     this.sum.join(difference);
     this.#changedBytes += draft.bytes;
     this.#entry.draft = undefined;
-    for (const { key, value } of changes) this.#buffer.put(keys.machine(this.#log, key), value);
+    // Each is let go as the buffer takes it: to hold all of them twice would nearly double the heap that a command needs.
+    draft.clear();
+    changes.reverse();
+    for (let change = changes.pop(); change !== undefined; change = changes.pop())
+      this.#buffer.put(keys.machine(this.#log, change.key), change.value);
     return result;
   }
 
@@ -212,7 +217,7 @@ function boundOf(key: Uint8Array): Uint8Array {
  */
 class Draft implements WritableRows {
   readonly #rows: ReadableRows;
-  readonly #changes = new Changes();
+  #changes = new Changes();
   /** Rows that were looked up, as they were before the command, by the texts of their keys. */
   readonly #read = new Map<string, Uint8Array | undefined>();
   /** The ranges of the store that the module has begun and not finished. Each holds one of the few readers of LMDB. */
@@ -296,6 +301,10 @@ class Draft implements WritableRows {
     return this.#changes.all;
   }
 
+  clear(): void {
+    this.#changes = new Changes();
+  }
+
   /** The row as it was before the command. */
   before(key: Uint8Array, text: string): Uint8Array | undefined {
     return this.#read.has(text) ? this.#read.get(text) : this.#rows.get(key);
@@ -303,7 +312,7 @@ class Draft implements WritableRows {
 
   #lookUp(key: Uint8Array, text: string): Uint8Array | undefined {
     const value = this.before(key, text);
-    if ((value?.length ?? 0) <= KEPT_BYTES_MAX) this.#read.set(text, value);
+    if ((value?.length ?? 0) <= KEPT_BYTES_MAX && this.#read.size < KEPT_ROWS_MAX) this.#read.set(text, value);
     return value;
   }
 

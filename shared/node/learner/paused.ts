@@ -6,6 +6,8 @@
 
 /** A command that pauses this often without growing may never end. Others would wait for it in vain, so it counts as empty until it grows. */
 const PAUSES_MAX = 2_000;
+/** Less than this fraction of the limit is no growth. */
+const GROWTH_PART = 1 / 1024;
 
 /** Commands below this fraction of the limit go on while larger ones wait, until all together exceed it by `SMALL_ROOM`. */
 const SMALL_PART = 1 / 32;
@@ -17,6 +19,7 @@ interface Paused {
   readonly since: number;
   /** Since it last grew. */
   readonly pauses: number;
+  /** What it held then. */
   readonly bytes: number;
 }
 
@@ -44,8 +47,9 @@ export class PausedCommands {
   /** The command in this slot pauses, and holds so many bytes. */
   pause(log: string, slot: number, bytes: number, now: number): void {
     const before = this.#byLog.get(log);
-    const same = before?.slot === slot ? before : { since: now, pauses: 0, bytes };
-    this.#byLog.set(log, { slot, since: same.since, pauses: bytes > same.bytes ? 0 : same.pauses + 1, bytes });
+    const same = before?.slot === slot ? before : { slot, since: now, pauses: 0, bytes };
+    const hasGrown = bytes > same.bytes + this.#bytesMax * GROWTH_PART;
+    this.#byLog.set(log, hasGrown ? { ...same, pauses: 0, bytes } : { ...same, pauses: same.pauses + 1 });
     this.#weigh();
   }
 

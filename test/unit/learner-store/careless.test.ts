@@ -5,11 +5,12 @@
 import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { VALUE_MAX } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
@@ -133,6 +134,24 @@ test.each(['set', 'delete'] as const)(
     expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringMatching(/--max-old-space-size$/) }]);
   },
 );
+
+test.each([
+  [100, 1],
+  [10_001, 2],
+])('the rows that a command looks up are not kept without limit: row %i is read %i times', async (count, reads) => {
+  let seen = 0;
+  const apply: StateMachine['apply'] = (_, rows) => {
+    for (let i = 1; i < count; i++) rows.get(Buffer.from(String(i)));
+    const get = jest.spyOn(RowBuffer.prototype, 'get');
+    rows.get(A);
+    rows.get(A);
+    seen = get.mock.calls.length;
+    get.mockRestore();
+    return A;
+  };
+  await applyAll(await storeWith({ apply }), [commandAt(2)]);
+  expect(seen).toBe(reads);
+});
 
 test('rows that a machine has kept open no reader after its call', async () => {
   const kept: ReadableRows[] = [];

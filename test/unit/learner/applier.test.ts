@@ -2,6 +2,7 @@
 import { describe, expect, jest, test } from '@jest/globals';
 import { Machines } from '../../../services/learner/machines.ts';
 import { Batch } from '../../../shared/base/batch.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import type { SynodClient } from '../../../shared/client/client.ts';
 import { counters } from '../../../shared/machine/counters.ts';
@@ -402,6 +403,21 @@ test.each([
   const request = { header: undefined, machine: 'retention', command: Buffer.from(JSON.stringify(command)) };
   const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
   await expect(new Machines(MACHINES, node, client, others, silentLog).execute(request, call)).rejects.toThrow(outcome);
+});
+
+test('a store whose log does not go on can be deleted, and its revisions are not used again', async () => {
+  const late = new SynodError('DEADLINE_EXCEEDED', 'it is not applied');
+  const node = {
+    barrier: { linearizable: (log: string) => (log.endsWith('.2') ? Promise.reject(late) : Promise.resolve()) },
+    store: { ask: () => Buffer.from('{"stores":[{"name":"a","number":2,"from":0}]}') },
+    stopped: { of: () => undefined },
+  } as unknown as LearnerNode;
+  const propose = (_: string, command: Uint8Array) => Promise.reject(new Error(Buffer.from(command).toString()));
+  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+  const machines = new Machines(MACHINES, node, { propose } as unknown as SynodClient, others, silentLog);
+  const request = { header: undefined, machine: 'stores', command: Buffer.from('{"delete":"a"}') };
+  const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+  await expect(machines.execute(request, call)).rejects.toThrow(/"revision":\d{13}/);
 });
 
 test('a result or an answer that fits into no message is an error that names its size and the limit', async () => {
