@@ -121,6 +121,8 @@ class LearnerProcess implements RunningLearner {
   readonly #status: StatusPages;
   readonly #stores: Stores;
   readonly #stuck = new StuckLogs();
+  /** As of the last look. */
+  #stalled: readonly string[] = [];
 
   constructor(
     config: LearnerConfig,
@@ -185,6 +187,7 @@ class LearnerProcess implements RunningLearner {
       queueBytesMax: config['apply.queue.max'],
       compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
+      stalled: () => this.#stalled,
       stores: () => this.#stores,
     });
     this.#stores = new Stores(config, {
@@ -282,7 +285,8 @@ class LearnerProcess implements RunningLearner {
   /** Finds out whether anybody has what is missing here. Readiness only reads the answers. */
   #askOthers(): void {
     const { links } = this.#peers;
-    this.#node.comparison.askAbout(this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled);
+    this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
+    this.#node.comparison.askAbout(this.#stalled);
     const sound = (log: string): number =>
       this.#node.stopped.of(log)?.isDamaged === true ? 0 : (this.store.progress(log)?.next ?? 0);
     void this.#absent?.look(

@@ -2,6 +2,7 @@
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { Host } from '../../shared/platform/host.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import { SortedNames } from '../../shared/platform/shared-work.ts';
 import { bytesOf, ID_BYTES } from '../../shared/wire/codec/fields.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
@@ -28,6 +29,8 @@ export interface StatusOptions {
   readonly queueBytesMax: number;
   /** `compare.interval`, milliseconds. */
   readonly compareMs: number;
+  /** Logs that do not go on. */
+  readonly stalled: () => readonly string[];
   readonly storeBytes: () => number;
   /** The stores, and the addresses at which clients of etcd reach them here. */
   readonly stores: () => Pick<Stores, 'url' | 'places'>;
@@ -68,6 +71,11 @@ export class StatusPages {
         .sort()
         .slice(0, STOPPED_MAX),
       lacking: node.lacking().sort().slice(0, STOPPED_MAX),
+      stalled: this.#options
+        .stalled()
+        .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && stopped.of(log) === undefined)
+        .sort()
+        .slice(0, STOPPED_MAX),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
       keyHashes: this.#options.acceptors.links.map(({ keyHash }) => keyHash),

@@ -329,18 +329,28 @@ function notesOf(said: Said, all: boolean): string[] {
       return [`leads ${String(led)}, ${String(inFlight)} in flight`, ...unheard];
     }
     case 'learner': {
-      const { stopped, stoppedLogs, subscribers } = said.status;
-      const names = stopped.slice(0, STOPPED_MAX).map(({ log }) => showName(log));
-      const more = stoppedLogs > names.length ? ` and ${String(stoppedLogs - names.length)} more` : '';
+      const { stopped, stoppedLogs, stalled, subscribers } = said.status;
       return [
-        names.length === 0
-          ? ''
-          : `STOPPED here: ${names.join(', ')}${more} (synodctl status --log ${showLine(shellText(stopped[0]?.log ?? ''))} says why)`,
+        logsNote(
+          'STOPPED',
+          stopped.map(({ log }) => log),
+          stoppedLogs,
+        ),
+        logsNote('STALLED', stalled, stalled.length),
         subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
         ...unheard,
       ];
     }
   }
+}
+
+/** Names the first of `count` logs that are in this state at a learner; empty if there are none. */
+function logsNote(state: string, logs: readonly string[], count: number): string {
+  const [first] = logs;
+  if (first === undefined) return '';
+  const names = logs.slice(0, STOPPED_MAX).map((log) => showName(log));
+  const more = count > names.length ? ` and ${String(count - names.length)} more` : '';
+  return `${state} here: ${names.join(', ')}${more} (synodctl status --log ${showLine(shellText(first))} says why)`;
 }
 
 /** A journal without room that may still grow has found no place to do so. */

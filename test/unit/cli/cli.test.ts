@@ -30,7 +30,12 @@ import { service } from '../../../shared/platform/grpc/methods.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
 import { VERSION } from '../../../shared/platform/version.ts';
 import { Process } from '../../../shared/wire/gen/synod/v1/common.ts';
+import {
+  LearnerServiceService,
+  LearnerServiceStatusResponse,
+} from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../client/fakes.ts';
 import type { FakeLearner, FakeProposer } from '../client/fakes.ts';
@@ -660,6 +665,17 @@ describe('operating', () => {
     cleanups.push(acceptor.stop);
     const { out } = await synodctl(['status', '--json', '--endpoints', `acceptor=${acceptor.address}`]);
     expect(JSON.parse(out.join())).toMatchObject({ members: [{ notes: ['event-loop: 900 ms late', 'a sync hangs'] }] });
+  });
+
+  test('status names a store that does not go on, although it hides the logs of stores', async () => {
+    const { status, logs } = LearnerServiceService;
+    const said = { ...LearnerServiceStatusResponse.decode(new Uint8Array(0)), stalled: ['synod.machine.store.1'] };
+    const handlers = { status: () => said, logs: () => ({ logs: [], more: false }) };
+    const services = [service({ status, logs }, handlers)];
+    const server = await serve({ services, address: '127.0.0.1:0', facing: 'clients', log: silentLog });
+    cleanups.push(() => server.close(0));
+    const { out } = await synodctl(['status', '--json', '--endpoints', `learner=${server.address}`]);
+    expect(out.join()).toContain('STALLED here: synod.machine.store.1');
   });
 
   test('status says who is down, and works as long as anybody answers', async () => {

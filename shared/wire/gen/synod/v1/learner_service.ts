@@ -187,6 +187,11 @@ export interface LearnerServiceStatusResponse {
    * 1,000 by name.
    */
   lacking: string[];
+  /**
+   * Logs of stores and state machines that are not stopped, but have slots to apply and have applied none for ten seconds: the first
+   * 1,000 by name.
+   */
+  stalled: string[];
 }
 
 /** A store at one learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
@@ -1230,6 +1235,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     stores: [],
     keyHashes: [],
     lacking: [],
+    stalled: [],
   };
 }
 
@@ -1288,6 +1294,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     for (const v of message.lacking) {
       writer.uint32(146).string(v!);
+    }
+    for (const v of message.stalled) {
+      writer.uint32(154).string(v!);
     }
     return writer;
   },
@@ -1447,6 +1456,14 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.lacking.push(reader.string());
+            continue;
+          }
+          case 19: {
+            if (tag !== 154) {
+              break;
+            }
+
+            message.stalled.push(reader.string());
             continue;
           }
         }
