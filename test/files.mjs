@@ -135,6 +135,8 @@ export const USUAL = {
   'test/unit/client/places.test.ts': 1,
   'test/unit/client/silence.test.ts': 1,
   'test/unit/acceptor/gap.test.ts': 1,
+  'test/unit/acceptor/hand-over.test.ts': 1,
+  'test/unit/learner/paused.test.ts': 1,
   'test/unit/configurations/accidents.test.ts': 2,
   'test/unit/configurations/changes.test.ts': 2,
   'test/unit/configurations/codecs.test.ts': 1,

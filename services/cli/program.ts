@@ -235,7 +235,7 @@ function retentionCommands(log: Command, add: Add, cluster: Cluster): void {
       'synodctl log end orders-2024',
     ]),
   )
-    .option('--empty', 'also if it has no values, as after a first proposal that failed')
+    .option('--empty', 'also if it has no values, or acceptors cannot inherit it')
     .action(cluster(([name = ''], options, context) => endLog(name, options, context)));
   clusterOptions(add(log, 'kept', 'Show which logs are trimmed, and how far.', ['synodctl log kept'])).action(
     cluster((_args, _options, context) => showRetention(context)),

@@ -178,7 +178,10 @@ async function settle(node: LearnerNode, command: Uint8Array, timeoutMs: number)
   if ('set' in wanted) return command;
   const { stores: known, last } = await listStores(node, timeoutMs / 4);
   if ('create' in wanted) {
-    const used = await lastUsed(last, (log) => node.barrier.end(log, timeoutMs / 4));
+    // Acceptors hear of the end of a log later than learners.
+    const used = await lastUsed(last, async (log) =>
+      node.ended.has(log) ? Infinity : node.barrier.end(log, timeoutMs / 4),
+    );
     return used === last ? command : encodeJson({ ...wanted, used });
   }
   const store = known.find(({ name }) => name === wanted.delete);
@@ -191,14 +194,14 @@ async function settle(node: LearnerNode, command: Uint8Array, timeoutMs: number)
   return encodeJson({ ...wanted, revision: Math.max(revision, store.from) + LATE_REVISIONS });
 }
 
-/** False if the log is stopped here, or not applied to its end in time. To delete such a store may be the only way out. */
+/** False if the log is stopped here, or not applied to its end in time. Deleting such a store may be the only way out. */
 async function canRead(node: LearnerNode, log: string, timeoutMs: number): Promise<boolean> {
   if (node.stopped.of(log) !== undefined) return false;
   try {
     await node.barrier.linearizable(log, Infinity, timeoutMs);
     return true;
   } catch (error) {
-    if (error instanceof SynodError) return false;
+    if (error instanceof SynodError && error.code !== 'RESOURCE_EXHAUSTED') return false;
     throw error;
   }
 }
@@ -239,7 +242,7 @@ async function checkRetention(
   const log = 'end' in wanted ? wanted.end : wanted.trim;
   if (isStoreLog(log)) await requireUnlisted(node, log, timeoutMs / 4);
   if ('end' in wanted && ended.has(log)) return log;
-  // This learner may be behind, so a quorum says where the log ends. None answers for a log that cannot be inherited (R17).
+  // This learner may be behind, so a quorum says where the log ends. No quorum answers for a log that cannot be inherited (R17).
   const end = mayBeEmpty ? 0 : await barrier.end(log, timeoutMs / 2);
   // A mistyped name would be used up for ever. But a proposal that failed may have left promises, which only an end removes.
   if (end === 0 && !mayBeEmpty) {

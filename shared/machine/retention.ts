@@ -79,6 +79,7 @@ export const retention: StateMachine = {
     const command = readCommand(bytes);
     requireFields(bytes, ['end', 'empty', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
     requireSound('end' in command ? command.end : 'trim' in command ? command.trim : command.keep);
+    if ('end' in command) checkLog(command.end, true);
     if ('end' in command && version < versionToEnd(command.end)) throw notUpgraded('logs cannot be ended');
     return encodeJson(forLog(command, version >= 4));
   },

@@ -24,8 +24,8 @@ const CHANGED_BYTES_AT_ONCE = 4 * 1024 * 1024;
 const SAVING_BYTES = 800;
 /** What a row that a command has read and kept needs beyond its key and value. */
 const READ_ROW_BYTES = 500;
-/** A command that has read more than this evidently does not keep it all. */
-const READ_BYTES_MAX = 512 * 1024 * 1024;
+/** What a command reads after this many steps is not counted. Otherwise an endless one would seem to grow, and others would wait for it. */
+const COUNTED_STEPS = 5_000;
 
 export class MachineState {
   /** The fingerprint of all rows. */
@@ -224,6 +224,7 @@ class Draft implements WritableRows {
   readonly #open = new Set<Iterator<Row>>();
   readonly #bytesMax: number;
   #readBytes = 0;
+  #steps = 0;
   #isLent = false;
   #damage: Error | undefined;
 
@@ -238,7 +239,7 @@ class Draft implements WritableRows {
 
   /** An estimate that errs on the high side: the command may keep every row that it has read, for its result. */
   get memoryBytes(): number {
-    return this.#bytesToSave + Math.min(this.#readBytes, READ_BYTES_MAX);
+    return this.#bytesToSave + this.#readBytes;
   }
 
   get #bytesToSave(): number {
@@ -248,6 +249,7 @@ class Draft implements WritableRows {
   /** Runs code of the module up to its end or its next pause, and closes what it left open. Throws damage even if the module caught it. */
   lend<T>(run: () => T): T {
     this.#isLent = true;
+    this.#steps++;
     try {
       const result = run();
       if (this.#damage === undefined) return result;
@@ -320,16 +322,20 @@ class Draft implements WritableRows {
     const text = textOfKey(key);
     const change = this.#changes.get(text);
     const value = change === undefined ? this.#reading(() => this.#lookUp(key, text)) : change.value;
-    this.#readBytes += key.length + (value?.length ?? 0) + READ_ROW_BYTES;
+    if (value !== undefined) this.#count(key, value);
     return value === undefined ? undefined : copyOf(value);
   }
 
   *range(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
     // The module may change rows while it goes through them, and sees them as they were.
     for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below)) {
-      this.#readBytes += key.length + value.length + READ_ROW_BYTES;
+      this.#count(key, value);
       yield { key: copyOf(key), value: copyOf(value) };
     }
+  }
+
+  #count(key: Uint8Array, value: Uint8Array): void {
+    if (this.#steps <= COUNTED_STEPS) this.#readBytes += key.length + value.length + READ_ROW_BYTES;
   }
 
   set(givenKey: Uint8Array, givenValue: Uint8Array): void {

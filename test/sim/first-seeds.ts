@@ -1,5 +1,9 @@
 /** Seeds that last found the faults which take longest. The search begins there, and goes on as usual once the code has changed. */
 export const FIRST_SEEDS: Readonly<Record<string, number>> = {
+  'a ballot without its incarnation: every start of a proposer draws the same': 122,
+  'the value choice takes the lowest ballot': 24,
+  'an acceptor that was away keeps an ended log': 32,
+  'the gap below a false watermark gets a second value from a leader that no longer has its first': 361,
   'a torn tail is cut one record early': 212,
   'what was chosen while a copy broke off is not learned again': 295,
   'change 3: a phase-1 quorum of closed acceptors is enough to inherit': 2098,
@@ -8,7 +12,7 @@ export const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'a phase-2 quorum of a grid that is a row, and nobody looks whether they meet': 12,
   'weighted acceptors are counted as one each, and nobody looks whether they meet': 22,
   'an ended log is forgotten with the segments that spoke of it': 16,
-  'a copy that breaks off keeps its log for itself': 42,
+  'a copy that breaks off keeps its log for itself': 63,
   'a copy lacks the rows of the state machine': 18,
   'entries are dropped that the learner needs to load the log': 12,
   'the gap below a false watermark is not filled by a leader': 41,

@@ -233,6 +233,9 @@ export class Core {
       encode: encodeRecord,
       voteReader,
       logOfVote,
+      onBusy: () => {
+        this.noteBusy();
+      },
       send: (message, position) => {
         this.#send(message, position);
       },

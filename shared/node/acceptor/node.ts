@@ -28,6 +28,8 @@ export interface AcceptorPorts extends InboxPorts, LoadPorts {
   /** All that was held for one sync has been sent: frames can be closed. */
   readonly flush: () => void;
   readonly note: (note: Note) => void;
+  /** A request was dropped, because its proposer has used up its time in this turn. */
+  readonly onBusy?: () => void;
   /** Told of all that comes in, happens and leaves, while somebody follows it. */
   readonly trace?: AcceptorTrace;
 }
@@ -123,7 +125,10 @@ export class AcceptorNode {
 
   /** The machine always knows what the journal takes, so that it refuses what `append` would. */
   #step(event: AcceptorEvent, moment: Moment): AcceptorEffect[] {
-    if (!this.#time.admits(event.kind === 'proposer' ? event.owner.proposer : undefined, moment.now)) return [];
+    if (!this.#time.admits(askerOf(event), moment.now)) {
+      this.#ports.onBusy?.();
+      return [];
+    }
     const { hasRoom, room } = this.#journal;
     if (hasRoom !== this.#told.hasRoom || room !== this.#told.room) {
       this.#told = { hasRoom, room };
@@ -170,6 +175,12 @@ export class AcceptorNode {
       this.#ports.onFatal(error);
     });
   }
+}
+
+/** The proposer of a Prepare or an Accept. Its other messages cost little, and some are sent only once. */
+function askerOf(event: AcceptorEvent): number | undefined {
+  if (event.kind !== 'proposer') return undefined;
+  return event.message.kind === 'prepare' || event.message.kind === 'accept' ? event.owner.proposer : undefined;
 }
 
 /** Rebuilds an acceptor from its journal. `heads` are the entries at the head of the oldest segment. */

@@ -1,9 +1,9 @@
 /**
  * A request of a few bytes can make an acceptor go through thousands of votes, and one frame can hold thousands of requests. So each
- * proposer gets a limited time in a turn (R14). Its further messages in that turn are lost, and a sound proposer sends them again.
+ * proposer gets a limited time in a turn (R14). Its further requests in that turn are lost, and a sound proposer sends them again.
  */
 
-/** Nothing is counted until a turn has lasted this long. From then on, each proposer gets as much. Milliseconds. */
+/** Nothing is counted until a turn has lasted this long. From then on, each proposer gets the same amount of time. Milliseconds. */
 const SHARE_MS = 250;
 
 export class TurnTime {

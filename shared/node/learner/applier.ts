@@ -6,7 +6,7 @@
 import { messageOf } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
-import { RETENTION_LOG } from '../../machine/machines.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../machine/machines.ts';
 import type { Learner } from '../../paxos/learner.ts';
 import type { LearnerEffect, LearnerEvent } from '../../paxos/learner-events.ts';
 import type { Fetch, ToLearner } from '../../paxos/messages.ts';
@@ -343,7 +343,8 @@ export class Applier {
    */
   #waitsForMemory(log: string): boolean {
     if (this.#store.unsavedBytes < this.#options.queueBytesMax && !this.#paused.mustWait(log)) return false;
-    return this.#store.hasMachine(log) && log !== RETENTION_LOG && !this.#store.isGone(log);
+    // The commands of these two are small, and may end the log that the others wait for.
+    return this.#store.hasMachine(log) && log !== RETENTION_LOG && log !== STORES_LOG && !this.#store.isGone(log);
   }
 
   /** Applies batches of one log. Returns true when none are left. */

@@ -1,7 +1,7 @@
 /**
  * The acceptor: promises and votes, for every log. It does not know which protocol a proposer uses.
  *
- * Votes at or above the watermark of a log are kept in memory; there are never more of them than a leader has in flight. Older votes are
+ * Votes at or above the watermark of a log are kept in memory, unless there are too many (`Logs.onVote`). Older votes are
  * in the journal. Events that need them request a `load`, and are handled again when the votes are `loaded`.
  */
 import { assert, assertNever } from '../../base/assert.ts';
@@ -769,9 +769,12 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   }
 
   /** The same for a proposer's request. `slot`: that of a vote. */
-  #takesFor(log: LogRecord, bytes: number, slot = log.floor): boolean {
+  #takesFor(log: LogRecord, bytes: number, slot?: number): boolean {
     if (log.name === this.#options.relief) return this.#takes(bytes);
-    return this.#takes(bytes + reliefBytes(this.#options)) && !isOverdrawn(log, slot, this.#kept, this.#options);
+    return (
+      this.#takes(bytes + reliefBytes(this.#options)) &&
+      (slot === undefined || !isOverdrawn(log, slot, this.#kept, this.#options))
+    );
   }
 
   #persist(record: AcceptorRecord): number {

@@ -38,6 +38,8 @@ const PART_MIN = 1 / 1024;
 /** These least parts add up. Once all logs keep `KEPT_EARNED` of the journal, each must earn its part, which shrinks to nothing at `KEPT_LAST`. */
 const KEPT_EARNED = 19 / 32;
 const KEPT_LAST = 11 / 16;
+/** Up to here, a large log still gets the votes that learners wait for. */
+const KEPT_AWAITED = 13 / 16;
 /** What a log may keep without having earned it. Thousands of these fit into a journal of the default size. */
 const UNEARNED_BYTES = 16 * 1024;
 
@@ -226,15 +228,17 @@ export function mayGrow(
 
 /**
  * Whether the log keeps too much even for a vote in a slot that is begun. One vote far ahead begins all slots below it, so a faulty proposer
- * could fill the journal with them. The slot that learners wait for is never refused: it lets the floor rise.
+ * could fill the journal with them. A batch that begins where learners wait is refused last, because it lets the floor rise.
  */
-export function isOverdrawn(log: LogRecord, slot: number, all: Kept, options: AcceptorOptions): boolean {
-  if (!isBegun(log, slot) || slot <= log.floor) return false;
+export function isOverdrawn(log: LogRecord, slot: number, all: Kept, { journalBytes }: AcceptorOptions): boolean {
+  if (!isBegun(log, slot)) return false;
   const bytes = bytesKept(log);
   if (bytes <= OVERDRAWN_BYTES) return false;
-  for (const { held, isStopped } of log.holders.values()) if (isStopped !== true && slot <= held) return false;
-  const { holders, journalBytes } = options;
-  return isHeldBack(log, holders) || bytes > journalBytes * KEPT_MAX || all.bytes > journalBytes * KEPT_LAST;
+  const going = [...log.holders.values()].filter(({ isStopped }) => isStopped !== true);
+  if (going.length === 0 && log.holders.size > 0) return true;
+  const isAwaited = slot <= Math.max(log.floor, ...going.map(({ held }) => held));
+  if (isAwaited) return all.bytes > journalBytes * KEPT_AWAITED;
+  return bytes > journalBytes * KEPT_MAX || all.bytes > journalBytes * KEPT_LAST;
 }
 
 /** The last bytes of a journal, which only the log that ends other logs may use. */

@@ -6,7 +6,7 @@ import type { AcceptorOptions } from './types.ts';
 
 /** Votes in memory, of about 450 bytes each. More than there can be logs, because each idle log may keep its last one. */
 const IN_MEMORY_MAX = 150_000;
-/** They are counted after so many new ones. */
+/** They are counted after this many new votes. */
 const LOOK_VOTES = 20_000;
 
 export class Logs extends Map<string, LogRecord> {

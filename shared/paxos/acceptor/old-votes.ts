@@ -1,4 +1,4 @@
-/** Votes below a log's `kept`, mostly its watermark, are only in the journal. An event that needs them waits here until they are read. */
+/** Votes below a log's `kept`, usually its watermark, are only in the journal. An event that needs them waits here until they are read. */
 import type { RangeMap } from '../../base/range-map.ts';
 import type { VoteRange } from '../messages.ts';
 import { newVotes, type LogRecord, type Vote } from './log.ts';

@@ -313,7 +313,7 @@ export function requireSpaceToOpen(folder: string): void {
   // A start that found no space, or a copy of the folder, may have left the file without its blocks.
   const isNew = lockFileBytes(folder) === 0;
   if (isNew && (!hasSpace(folder, 0) || (spaceIn(folder)?.files ?? Infinity) < STORE_FILES))
-    throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be made: ${fullText(folder)}`);
+    throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be opened: ${fullText(folder)}`);
 }
 
 /** LMDB knows the last synced transaction of a store with an early head only in the mode that wrote it. */

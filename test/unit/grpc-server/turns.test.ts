@@ -56,7 +56,7 @@ test('a flood of calls is read over several turns, and another caller is served 
 });
 
 test.each([
-  ['one caller with 14 connections gets one turn before another caller', () => 'greedy', 1],
+  ['14 connections under one name get one turn before another caller', () => 'greedy', 1],
   ['14 callers get one each', (i: number) => `caller ${i}`, 14],
 ])('%s', async (_, nameOf, before) => {
   const greedy = Array.from({ length: 14 }, (_each, i) => FakeCaller.greeted(hub, nameOf(i)));

@@ -153,6 +153,21 @@ test.each([
   expect(seen).toBe(reads);
 });
 
+test('the rows of ranges count as memory of their command, but an endless one stops growing', async () => {
+  const store = await storeWith({
+    *apply(_, rows) {
+      while (firstOf(rows) !== undefined) yield;
+      return A;
+    },
+  });
+  const run = store.apply(commandAt(2));
+  const [early, late, later] = [10, 5_000, 10].map((steps) => {
+    for (let i = 0; i < steps; i++) run.next();
+    return store.commandBytes('own');
+  });
+  expect([early, later]).toEqual([5_020, late]);
+});
+
 test('rows that a machine has kept open no reader after its call', async () => {
   const kept: ReadableRows[] = [];
   const store = await storeWith({

@@ -3,7 +3,7 @@
  * its own, which takes root.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
@@ -157,7 +157,7 @@ function fill(left = 256 * 1024): void {
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64m,nr_inodes=3', 'none', small]);
     try {
       await expect(openLearnerStore({ folder: join(small, 'a'), identity: IDENTITY })).rejects.toThrow(
-        /cannot be made: the file system has no room for more files \(inodes\), although it has space: \d are left/,
+        /cannot be opened: the file system has no room for more files \(inodes\), although it has space: \d are left/,
       );
     } finally {
       execFileSync('umount', ['-l', small]);
@@ -166,6 +166,7 @@ function fill(left = 256 * 1024): void {
   });
 
   test('fails with that reason where nobody waits, and is not begun without space', async () => {
+    mkdirSync(join(folder, 'b'));
     const store = await openLearnerStore({ folder: join(folder, 'b'), identity: IDENTITY });
     fill();
     await expect(
@@ -176,7 +177,7 @@ function fill(left = 256 * 1024): void {
     ).rejects.toThrow(/could not be written: the disk is full/);
     await store.close();
     await expect(openLearnerStore({ folder: join(folder, 'c'), identity: IDENTITY })).rejects.toThrow(
-      /cannot be made: the disk is full/,
+      /cannot be opened: the disk is full/,
     );
     // A page without a block would end the process when many readers come.
     const lock = statSync(join(folder, 'b', 'lock.mdb'));

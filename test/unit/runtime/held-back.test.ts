@@ -303,7 +303,12 @@ describe('the slots below a vote far ahead', () => {
     Array.from({ length: 70 }, (_, i) => takes(a, log, 10 + i)).filter(Boolean).length;
 
   function report(a: AcceptorRig, disk: string, held: number, isStopped: boolean): void {
-    a.step({ kind: 'learner', from: disk, disk, message: { kind: 'held', log: LOG, held, agreed: 0, isStopped } });
+    a.step({
+      kind: 'learner',
+      from: disk,
+      disk,
+      message: { kind: 'held', log: LOG, held, agreed: 0, ...(isStopped && { isStopped }) },
+    });
   }
 
   test('cannot fill the journal', () => {
@@ -313,13 +318,22 @@ describe('the slots below a vote far ahead', () => {
     expect(filled(begun(1024 * MIB, [LOG]), LOG)).toBe(70);
   });
 
-  test('get little if their log is stopped, except for repeated votes and the slot that a learner waits for', () => {
+  test('get little while their log is stopped at all learners; repeated votes are still answered', () => {
     const a = begun(1024 * MIB, [LOG]);
     report(a, 'd1', 5, true);
     expect(filled(a, LOG)).toBe(8);
-    expect([10, 0, 5].map((slot) => takes(a, LOG, slot))).toEqual([true, true, false]);
+    expect([10, 0, 5].map((slot) => takes(a, LOG, slot))).toEqual([true, false, false]);
     report(a, 'd2', 5, false);
-    expect([5, 6].map((slot) => takes(a, LOG, slot))).toEqual([true, false]);
+    expect(filled(a, LOG)).toBe(70);
+  });
+
+  test('get more where learners wait, but batches that begin there cannot fill the journal either', () => {
+    const a = begun(96 * MIB, [LOG]);
+    const answers = Array.from({ length: 90 }, (_, i) => {
+      const values = [...Array.from({ length: 90 - i }, () => Buffer.from('x')), Buffer.alloc(MIB)];
+      return a.answer({ ...accept(classic(2 + i), 0, 'x'), batch: Batch.of(values) }).kind;
+    });
+    expect(answers.indexOf('rejected')).toBe(78);
   });
 
   test('leave the last of the journal to the log that ends logs', () => {
