@@ -12,7 +12,7 @@ import { endsEmpty, retention } from '../../shared/machine/retention.ts';
 import type { RetentionCommand, RetentionList } from '../../shared/machine/retention.ts';
 import { bytesOfMachine } from '../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
-import { DEFAULT_STORE, isStoreLog, stores } from '../../shared/machine/stores.ts';
+import { isStoreLog, stores } from '../../shared/machine/stores.ts';
 import type { StoresCommand, StoresList } from '../../shared/machine/stores.ts';
 import { readHead, revisionOfTime } from '../../shared/store/head.ts';
 import { storeLog } from '../../shared/store/log.ts';
@@ -176,12 +176,10 @@ const UNREAD_REVISIONS = 1_000_000_000_000;
 async function settle(node: LearnerNode, command: Uint8Array, timeoutMs: number): Promise<Uint8Array> {
   const wanted = decodeJson(command) as StoresCommand;
   if ('set' in wanted) return command;
-  const { stores: known, last } = await listStores(node, timeoutMs / 4);
+  await node.barrier.linearizable(STORES_LOG, Infinity, timeoutMs / 4);
+  const { stores: known, last } = decodeJson(node.store.ask(STORES_LOG, encodeJson({}))) as StoresList;
   if ('create' in wanted) {
-    // Acceptors hear of the end of a log later than learners.
-    const used = await lastUsed(last, async (log) =>
-      node.ended.has(log) ? Infinity : node.barrier.end(log, timeoutMs / 4),
-    );
+    const used = await lastUsed(last, (log) => node.barrier.end(log, timeoutMs / 4));
     return used === last ? command : encodeJson({ ...wanted, used });
   }
   const store = known.find(({ name }) => name === wanted.delete);
@@ -240,7 +238,9 @@ async function checkRetention(
     throw new SynodError('RESOURCE_EXHAUSTED', message);
   }
   const log = 'end' in wanted ? wanted.end : wanted.trim;
-  if (isStoreLog(log)) await requireUnlisted(node, log, timeoutMs / 4);
+  // Also if no store has this log now: one may have it by the time that the command is chosen.
+  if (isStoreLog(log))
+    throw new SynodError('INVALID_ARGUMENT', `log "${log}" is that of a store: see synodctl store delete`);
   if ('end' in wanted && ended.has(log)) return log;
   // This learner may be behind, so a quorum says where the log ends. No quorum answers for a log that cannot be inherited (R17).
   const end = mayBeEmpty ? 0 : await barrier.end(log, timeoutMs / 2);
@@ -260,18 +260,6 @@ async function checkRetention(
   if (all >= LIMITS.endedLogsMax)
     throw new SynodError('RESOURCE_EXHAUSTED', `${String(all)} logs were ended (the limit): trim this one instead`);
   return log;
-}
-
-/** A log that is only named like that of a store may be ended: a faulty member can make one. New stores skip its number (`lastUsed`). */
-async function requireUnlisted(node: LearnerNode, log: string, timeoutMs: number): Promise<void> {
-  const { stores: known } = await listStores(node, timeoutMs);
-  if ([DEFAULT_STORE, ...known].some(({ number }) => storeLog(number) === log))
-    throw new SynodError('INVALID_ARGUMENT', `log "${log}" is that of a store: see synodctl store delete`);
-}
-
-async function listStores(node: LearnerNode, timeoutMs: number): Promise<StoresList> {
-  await node.barrier.linearizable(STORES_LOG, Infinity, timeoutMs);
-  return decodeJson(node.store.ask(STORES_LOG, encodeJson({}))) as StoresList;
 }
 
 /**

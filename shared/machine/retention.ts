@@ -79,7 +79,6 @@ export const retention: StateMachine = {
     const command = readCommand(bytes);
     requireFields(bytes, ['end', 'empty', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
     requireSound('end' in command ? command.end : 'trim' in command ? command.trim : command.keep);
-    if ('end' in command) checkLog(command.end, true);
     if ('end' in command && version < versionToEnd(command.end)) throw notUpgraded('logs cannot be ended');
     return encodeJson(forLog(command, version >= 4));
   },
@@ -196,7 +195,7 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
   const given = parseObject(bytes);
   const { trim, below, keep, slots, bytes: size, end } = given;
   const seen = seenIn(given);
-  // Learners end the log of a store that was deleted; `checkRetention` refuses that of a listed one.
+  // Learners end the log of a store that was deleted; they refuse that to clients.
   if (typeof end === 'string')
     return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, !isInUse(end)), ...seen };
   if (typeof trim === 'string') {

@@ -180,7 +180,7 @@ export class Heir {
     for (const [log, why] of this.#broken)
       throw new SynodError(
         'DATA_LOSS',
-        `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. The default store and the built-in state machines cannot be given up`,
+        `log "${log}" cannot be inherited: ${why}. A member has broken the rules in it; the other logs go on. To give it up: synodctl log end --empty, or, for a store's log, synodctl store delete. That does not work for the default store, stores that do not exist, and the built-in state machines`,
       );
   }
 

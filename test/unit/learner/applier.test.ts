@@ -388,22 +388,26 @@ test('on a disk that is nearly full, only commands that make room are proposed',
 test.each([
   [{ end: 'a' }, 'no quorum answers'],
   [{ end: 'a', empty: true }, 'it is proposed'],
-  [{ end: 'synod.machine.store.9', empty: true }, 'it is proposed'],
-  [{ end: 'synod.machine.store.2', empty: true }, 'is that of a store'],
+  [{ end: 'synod.machine.store.9', empty: true }, 'is that of a store'],
   [{ end: 'synod.machine.store.1', empty: true }, 'is that of a store'],
-])('a log that cannot be inherited can be ended, unless a store has it: %j, %s', async (command, outcome) => {
-  const node = {
-    barrier: { linearizable: () => Promise.resolve(), end: () => Promise.reject(new Error('no quorum answers')) },
-    store: { ask: () => Buffer.from('{"stores":[{"number":2}],"ended":0}') },
-    stopped: { of: () => undefined },
-    ended: new Set(),
-  } as unknown as LearnerNode;
-  const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
-  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const request = { header: undefined, machine: 'retention', command: Buffer.from(JSON.stringify(command)) };
-  const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
-  await expect(new Machines(MACHINES, node, client, others, silentLog).execute(request, call)).rejects.toThrow(outcome);
-});
+])(
+  'a log that cannot be inherited can be ended, unless a store has it or may get it: %j, %s',
+  async (command, outcome) => {
+    const node = {
+      barrier: { end: () => Promise.reject(new Error('no quorum answers')) },
+      store: { ask: () => Buffer.from('{"ended":0}') },
+      stopped: { of: () => undefined },
+      ended: new Set(),
+    } as unknown as LearnerNode;
+    const client = { propose: () => Promise.reject(new Error('it is proposed')) } as unknown as SynodClient;
+    const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+    const request = { header: undefined, machine: 'retention', command: Buffer.from(JSON.stringify(command)) };
+    const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
+    await expect(new Machines(MACHINES, node, client, others, silentLog).execute(request, call)).rejects.toThrow(
+      outcome,
+    );
+  },
+);
 
 test('a store whose log does not go on can be deleted, and its revisions are not used again', async () => {
   const late = new SynodError('DEADLINE_EXCEEDED', 'it is not applied');
