@@ -235,8 +235,9 @@ export function isOverdrawn(log: LogRecord, slot: number, all: Kept, { journalBy
   const bytes = bytesKept(log);
   if (bytes <= OVERDRAWN_BYTES) return false;
   const going = [...log.holders.values()].filter(({ isStopped }) => isStopped !== true);
-  if (going.length === 0 && log.holders.size > 0) return true;
   const isAwaited = slot <= Math.max(log.floor, ...going.map(({ held }) => held));
+  // A learner that has nothing of the log makes no report until it has learned the slot at the floor.
+  if (going.length === 0 && log.holders.size > 0) return !isAwaited || all.bytes > journalBytes * KEPT_MAX;
   if (isAwaited) return all.bytes > journalBytes * KEPT_AWAITED;
   return bytes > journalBytes * KEPT_MAX || all.bytes > journalBytes * KEPT_LAST;
 }

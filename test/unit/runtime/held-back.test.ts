@@ -318,11 +318,11 @@ describe('the slots below a vote far ahead', () => {
     expect(filled(begun(1024 * MIB, [LOG]), LOG)).toBe(70);
   });
 
-  test('get little while their log is stopped at all learners; repeated votes are still answered', () => {
+  test('get little while their log is stopped at all learners, except for repeated votes and the slot at the floor', () => {
     const a = begun(1024 * MIB, [LOG]);
     report(a, 'd1', 5, true);
     expect(filled(a, LOG)).toBe(8);
-    expect([10, 0, 5].map((slot) => takes(a, LOG, slot))).toEqual([true, false, false]);
+    expect([10, 0, 5].map((slot) => takes(a, LOG, slot))).toEqual([true, true, false]);
     report(a, 'd2', 5, false);
     expect(filled(a, LOG)).toBe(70);
   });
