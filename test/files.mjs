@@ -164,6 +164,7 @@ export const USUAL = {
   'test/unit/platform/connection.test.ts': 1,
   'test/unit/learner-store/repairs.test.ts': 4,
   'test/unit/platform/output.test.ts': 3,
+  'test/unit/store/spans.test.ts': 1,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
   'test/unit/store/store.test.ts': 13,

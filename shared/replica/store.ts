@@ -70,6 +70,8 @@ export class LearnerStore {
   readonly identity: StoreIdentity;
   /** Slots between two digests of a log. */
   readonly checkpointSlots: number;
+  /** See `StoreOptions`. */
+  readonly commandBytesMax: number;
   /** Called when the `held` slot of a log has increased. One listener. */
   onHeld: (log: string, held: number) => void = () => undefined;
   /** Called once, with the first failure. The owner must end the process. */
@@ -105,6 +107,7 @@ export class LearnerStore {
     const { newHash, machineOf = () => undefined, checkpointSlots = CHECKPOINT_SLOTS, sessions } = options;
     this.identity = identity;
     this.checkpointSlots = checkpointSlots;
+    this.commandBytesMax = options.commandBytesMax ?? Infinity;
     this.#rows = rows;
     this.#buffer = new RowBuffer(rows);
     this.#machineOf = machineOf;
@@ -263,7 +266,7 @@ export class LearnerStore {
     this.#loaded.fit(entry);
   }
 
-  /** Memory of the changes of the command in which `apply` has paused. */
+  /** Memory of the command in which `apply` has paused. */
   commandBytes(log: string): number {
     return this.#logs.get(log)?.draft?.memoryBytes ?? 0;
   }

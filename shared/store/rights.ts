@@ -1,6 +1,5 @@
 /** The users, roles and permissions of a store, as in etcd. While they are switched off, everybody may do everything. */
 import { compareBytes } from '../base/batch.ts';
-import { partitionPoint } from '../base/search.ts';
 import { sha256 } from '../base/sha256.ts';
 import { ByteReader, ByteWriter } from '../machine/bytes.ts';
 import type { ReadableRows, WritableRows } from '../machine/state-machine.ts';
@@ -11,6 +10,7 @@ import { keyFrom, leaseOf } from './leases.ts';
 import { boundsOf } from './reading.ts';
 import type { Bounds } from './reading.ts';
 import { rowKeys } from './rows.ts';
+import { Spans } from './spans.ts';
 import { PAGE } from './steps.ts';
 import type { Steps } from './steps.ts';
 
@@ -74,8 +74,8 @@ export class Permits {
   readonly #rows: ReadableRows;
   readonly #rights: Rights;
   readonly #asker: Asker;
-  /** What the caller may read, and what it may write, sorted; found out when it is first asked for. */
-  readonly #spans = new Map<Permission_Type, readonly Bounds[]>();
+  /** What the caller may read, and what it may write; found out when it is first asked for. */
+  readonly #spans = new Map<Permission_Type, Spans>();
   /** Leases that the caller may use: it may hang thousands of keys on one. */
   readonly #usable = new Set<bigint>();
 
@@ -175,7 +175,7 @@ export class Permits {
   }
 
   #require(key: Uint8Array, rangeEnd: Uint8Array, type: Permission_Type): void {
-    if (this.#rights.isOn && !covers(this.#allowed(type), boundsOf(key, rangeEnd)))
+    if (this.#rights.isOn && !this.#allowed(type).covers(boundsOf(key, rangeEnd)))
       throw new Refusal('permission denied');
   }
 
@@ -185,17 +185,17 @@ export class Permits {
    */
   #requireKeysOf(id: bigint, type: Permission_Type): void {
     for (let key = keyFrom(this.#rows, id, NOTHING); key !== undefined;) {
-      const end = endOf(this.#allowed(type), key);
+      const end = this.#allowed(type).endOf(key);
       if (end === undefined) return;
       if (compareBytes(end, key) === 0) throw new Refusal('permission denied');
       key = keyFrom(this.#rows, id, end);
     }
   }
 
-  #allowed(type: Permission_Type): readonly Bounds[] {
+  #allowed(type: Permission_Type): Spans {
     const known = this.#spans.get(type);
     if (known !== undefined) return known;
-    const spans = joined(this.#granted(type).sort((a, b) => compareBytes(a.from, b.from)));
+    const spans = new Spans(this.#granted(type));
     this.#spans.set(type, spans);
     return spans;
   }
@@ -212,31 +212,4 @@ export class Permits {
       .filter(({ permType }) => permType === type || permType === Permission_Type.READWRITE)
       .map((permission) => boundsOf(permission.key, permission.rangeEnd));
   }
-}
-
-/** The same spans, in order and with gaps between them. `sorted`: by where they begin. */
-function joined(sorted: readonly Bounds[]): readonly Bounds[] {
-  const spans: Bounds[] = [];
-  for (const span of sorted) {
-    const last = spans.at(-1);
-    if (last === undefined || (last.below !== undefined && compareBytes(span.from, last.below) > 0)) spans.push(span);
-    else if (last.below !== undefined && (span.below === undefined || compareBytes(span.below, last.below) > 0))
-      spans[spans.length - 1] = { from: last.from, below: span.below };
-  }
-  return spans;
-}
-
-/** Whether one of the spans holds all of the wanted one. */
-function covers(spans: readonly Bounds[], { from, below }: Bounds): boolean {
-  const [first] = spans;
-  if (first === undefined || compareBytes(first.from, from) > 0) return false;
-  const end = endOf(spans, from);
-  return end === undefined || (below !== undefined && compareBytes(end, below) >= 0);
-}
-
-/** How far the spans reach from a key on without a gap: the key itself if none holds it; undefined for all that follow. */
-function endOf(spans: readonly Bounds[], key: Uint8Array): Uint8Array | undefined {
-  const last = spans[partitionPoint(spans, ({ from }) => compareBytes(from, key) <= 0) - 1];
-  if (last === undefined) return key;
-  return last.below === undefined || compareBytes(last.below, key) > 0 ? last.below : key;
 }

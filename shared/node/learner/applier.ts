@@ -99,7 +99,7 @@ export class Applier {
     this.#machine = machine;
     this.#store = store;
     this.#options = options;
-    this.#paused = new PausedCommands(options.queueBytesMax);
+    this.#paused = new PausedCommands(options.queueBytesMax, store.commandBytesMax);
     this.#inbox = new Inbox(
       options.trace === undefined ? machine : traced(machine, options.trace),
       {

@@ -6,6 +6,8 @@
 
 /** A command that pauses this often without growing may never end. Others would wait for it in vain, so it counts as empty until it grows. */
 const PAUSES_MAX = 2_000;
+/** It still holds its memory, so such commands are left out only up to this fraction of what one command may have. */
+const LEFT_OUT_PART = 1 / 3;
 /** Less than this fraction of the limit is no growth. */
 const GROWTH_PART = 1 / 1024;
 
@@ -25,12 +27,14 @@ interface Paused {
 
 export class PausedCommands {
   readonly #bytesMax: number;
+  readonly #leftOutMax: number;
   readonly #byLog = new Map<string, Paused>();
   /** While the others fill the limit, the log of the largest. */
   #only: string | undefined;
   #hasRoomForSmall = true;
 
-  constructor(bytesMax: number) {
+  constructor(bytesMax: number, commandBytesMax: number) {
+    this.#leftOutMax = commandBytesMax * LEFT_OUT_PART;
     this.#bytesMax = bytesMax;
   }
 
@@ -58,10 +62,13 @@ export class PausedCommands {
   }
 
   #weigh(): void {
-    let [total, most] = [0, 0];
+    let [total, most, leftOut] = [0, 0, 0];
     let largest: string | undefined;
     for (const [log, { bytes, pauses }] of this.#byLog) {
-      if (pauses > PAUSES_MAX) continue;
+      if (pauses > PAUSES_MAX && leftOut + bytes <= this.#leftOutMax) {
+        leftOut += bytes;
+        continue;
+      }
       total += bytes;
       if (bytes > most) [most, largest] = [bytes, log];
     }

@@ -673,7 +673,7 @@ describe('operating', () => {
     const handlers = { status: () => said, logs: () => ({ logs: [], more: false }) };
     const services = [service({ status, logs }, handlers)];
     const server = await serve({ services, address: '127.0.0.1:0', facing: 'clients', log: silentLog });
-    cleanups.push(() => server.close(0));
+    cleanups.push(() => void server.close(0));
     const { out } = await synodctl(['status', '--json', '--endpoints', `learner=${server.address}`]);
     expect(out.join()).toContain('STALLED here: synod.machine.store.1');
   });

@@ -1,0 +1,67 @@
+/**
+ * The keys that a user may read or write. One user can have 100,000 permissions, and a command keeps them while it pauses. As objects they
+ * would take many times the memory that is counted for their rows (R14), so they are packed.
+ */
+import { compareBytes } from '../base/batch.ts';
+import { joined, partOf } from '../base/bytes.ts';
+import { partitionPoint } from '../base/search.ts';
+import type { Bounds } from './reading.ts';
+
+export class Spans {
+  /** `from` and `below` of each span, one after the other. */
+  readonly #bytes: Uint8Array;
+  /** Where each of those begins. Only the last span can lack its `below`. */
+  readonly #from: Uint32Array;
+  readonly #below: Uint32Array;
+
+  /** `granted`: in any order; they may overlap. */
+  constructor(granted: readonly Bounds[]) {
+    const spans = merged(granted.toSorted((a, b) => compareBytes(a.from, b.from)));
+    this.#bytes = joined(spans.flatMap(({ from, below }) => (below === undefined ? [from] : [from, below])));
+    this.#from = new Uint32Array(spans.length);
+    this.#below = new Uint32Array(spans.filter(({ below }) => below !== undefined).length);
+    let offset = 0;
+    for (const [at, { from, below }] of spans.entries()) {
+      this.#from[at] = offset;
+      if (below === undefined) break;
+      this.#below[at] = offset + from.length;
+      offset += from.length + below.length;
+    }
+  }
+
+  /** Whether one of the spans holds all of the wanted one. */
+  covers({ from, below }: Bounds): boolean {
+    if (this.#lastUpTo(from) < 0) return false;
+    const end = this.endOf(from);
+    return end === undefined || (below !== undefined && compareBytes(end, below) >= 0);
+  }
+
+  /** How far the spans reach from a key on without a gap: the key itself if none holds it; undefined for all that follow. */
+  endOf(key: Uint8Array): Uint8Array | undefined {
+    const at = this.#lastUpTo(key);
+    if (at < 0) return key;
+    const offset = this.#below[at];
+    if (offset === undefined) return undefined;
+    const below = partOf(this.#bytes, offset, this.#from[at + 1]);
+    return compareBytes(below, key) > 0 ? below : key;
+  }
+
+  /** The position of the last span that begins at or before the key; −1 if none does. */
+  #lastUpTo(key: Uint8Array): number {
+    const isUpTo = (offset: number, at: number): boolean =>
+      compareBytes(partOf(this.#bytes, offset, this.#below[at]), key) <= 0;
+    return partitionPoint(this.#from, isUpTo) - 1;
+  }
+}
+
+/** The same spans, in order and with gaps between them. `sorted`: by where they begin. */
+function merged(sorted: readonly Bounds[]): readonly Bounds[] {
+  const spans: Bounds[] = [];
+  for (const span of sorted) {
+    const last = spans.at(-1);
+    if (last === undefined || (last.below !== undefined && compareBytes(span.from, last.below) > 0)) spans.push(span);
+    else if (last.below !== undefined && (span.below === undefined || compareBytes(span.below, last.below) > 0))
+      spans[spans.length - 1] = { from: last.from, below: span.below };
+  }
+  return spans;
+}
