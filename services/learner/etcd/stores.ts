@@ -24,6 +24,13 @@ const LOOK_MS = 1_000;
 const END_MS = 5_000;
 const PORT_MAX = 65_535;
 
+/** Where another learner serves a store. */
+interface Claim {
+  readonly entry: StoreEntry;
+  readonly learner: string;
+  readonly urls: readonly string[];
+}
+
 export class Stores {
   readonly #config: LearnerConfig;
   readonly #ports: StorePorts;
@@ -36,6 +43,8 @@ export class Stores {
   readonly #failed = new Map<string, string>();
   /** What the servers are as of: slots of the log that says which stores there are. −1: something is left to do. */
   #seen = -1;
+  /** Kept for a moment during an update: a start would otherwise read the members of all stores once for each store. */
+  #claims: { readonly at: number; readonly all: readonly Claim[] } | undefined;
   #isUpdating = false;
   #isStopped = false;
   #unlisten = (): void => undefined;
@@ -137,6 +146,7 @@ export class Stores {
       // The log that says which stores there are has just stopped.
       if (!(error instanceof SynodError)) throw error;
     } finally {
+      this.#claims = undefined;
       this.#isUpdating = false;
     }
   }
@@ -175,17 +185,26 @@ export class Stores {
 
   /** The port of a learner on the same host is free while that one restarts. Its clients would write to the wrong store here. */
   #requireUnclaimed(url: string, { number }: StoreEntry, all: ReadonlyMap<string, StoreEntry>): void {
+    const now = this.#ports.host.clock.now();
+    if (this.#claims === undefined || now - this.#claims.at >= LOOK_MS)
+      this.#claims = { at: now, all: this.#readClaims(all) };
+    const other = this.#claims.all.find(({ entry, urls }) => entry.number !== number && urls.includes(url));
+    if (other !== undefined)
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `${url} is the address of store "${other.entry.name}" at ${other.learner}: give learners on one host etcd.listen ports that are not a multiple of 10 apart. If that learner is gone for good, remove it from that store (etcdctl member remove)`,
+      );
+  }
+
+  #readClaims(all: ReadonlyMap<string, StoreEntry>): Claim[] {
     const { store, stopped } = this.#ports.node;
     const own = nameOf(this.#config.id);
-    for (const [log, entry] of all) {
-      if (entry.number === number || stopped.of(log) !== undefined) continue;
-      const other = store.view(log, membersOf).find(({ name, clientURLs }) => name !== own && clientURLs.includes(url));
-      if (other !== undefined)
-        throw new SynodError(
-          'FAILED_PRECONDITION',
-          `${url} is the address of store "${entry.name}" at ${other.name}: give learners on one host etcd.listen ports that are not a multiple of 10 apart. If that learner is gone for good, remove it from that store (etcdctl member remove)`,
-        );
-    }
+    return [...all].flatMap(([log, entry]) => {
+      const members = stopped.of(log) === undefined ? store.view(log, membersOf) : [];
+      return members
+        .filter(({ name }) => name !== own)
+        .map(({ name, clientURLs }) => ({ entry, learner: name, urls: clientURLs }));
+    });
   }
 
   /** The logs of deleted stores are ended: their values go, and nobody can write to them any more. Any learner may be the first. */
