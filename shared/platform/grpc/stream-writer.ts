@@ -29,6 +29,12 @@ export interface StreamWriterOptions<Message, Frame> {
   readonly onDrained?: () => void;
 }
 
+/**
+ * Microtasks run after each timer, so a thousand timers would make a thousand frames, and a busy transport sends few of them in a turn.
+ * With this many on their way, messages gather until the transport has taken one.
+ */
+const WINDOW_FRAMES = 4;
+
 export class StreamWriter<Message, Frame> {
   readonly #stream: WritableFrames<Frame>;
   readonly #options: StreamWriterOptions<Message, Frame>;
@@ -39,6 +45,7 @@ export class StreamWriter<Message, Frame> {
   #head = 0;
   #waitingBytes = 0;
   #sentBytes = 0;
+  #sentFrames = 0;
   #countedBytes = 0;
   #scheduled = false;
   #overflowing = false;
@@ -92,15 +99,19 @@ export class StreamWriter<Message, Frame> {
     this.#count();
   }
 
+  get #isBusy(): boolean {
+    return this.#sentBytes >= this.#windowBytes || this.#sentFrames >= WINDOW_FRAMES;
+  }
+
   #count(): void {
-    const more = (this.#sentBytes >= this.#windowBytes ? this.#waitingBytes : 0) - this.#countedBytes;
+    const more = (this.#isBusy ? this.#waitingBytes : 0) - this.#countedBytes;
     this.#countedBytes += more;
     if (more !== 0) this.#stream.countQueued?.(more);
   }
 
   #schedule(): void {
     // While the transport is full, its callback flushes; there is nothing to do before.
-    if (this.#scheduled || this.#sentBytes >= this.#windowBytes) return;
+    if (this.#scheduled || this.#isBusy) return;
     this.#scheduled = true;
     queueMicrotask(() => {
       this.#scheduled = false;
@@ -109,10 +120,11 @@ export class StreamWriter<Message, Frame> {
   }
 
   #flush(): void {
-    while (this.#state !== 'closed' && this.#head < this.#waiting.length && this.#sentBytes < this.#windowBytes) {
+    while (this.#state !== 'closed' && this.#head < this.#waiting.length && !this.#isBusy) {
       const { messages, bytes } = this.#take();
       this.#waitingBytes -= bytes;
       this.#sentBytes += bytes;
+      this.#sentFrames++;
       this.#stream.write(this.#options.frame(messages), () => {
         this.#onWritten(bytes);
       });
@@ -149,6 +161,7 @@ export class StreamWriter<Message, Frame> {
   #onWritten(bytes: number): void {
     if (this.#state === 'closed') return;
     this.#sentBytes -= bytes;
+    this.#sentFrames--;
     this.#flush();
     if (this.queuedBytes === 0) {
       this.#overflowing = false;

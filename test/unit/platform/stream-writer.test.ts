@@ -49,6 +49,20 @@ describe('a stream writer', () => {
     expect(stream.frames).toEqual(['abc', 'd']);
   });
 
+  test.each([
+    ['gathers the messages of many callbacks while frames wait for the transport', false, 5],
+    ['sends each at once while the transport keeps up', true, 100],
+  ])('%s', async (_, keepsUp, frames) => {
+    const { stream, writer: w } = writer({ queueBytesMax: 1_000, windowBytes: 1_000 });
+    for (let i = 0; i < 100; i++) {
+      w.write('a');
+      await turn();
+      if (keepsUp) stream.take();
+    }
+    stream.take();
+    expect([stream.frames.length, stream.frames.join('').length]).toEqual([frames, 100]);
+  });
+
   test('gathers while the transport is busy, and goes on when it is not', async () => {
     const { stream, writer: w } = writer();
     w.write('aaaa');
