@@ -102,6 +102,7 @@ test('one that is deleted is gone, and a later one of its name ends the watches 
     const { out } = await synodctl(harness.cluster.portBase, ['logs', '--all', '--json']);
     return !out.includes('synod.machine.store.3"') && out.includes('synod.machine.store.4"');
   });
+  await ctl('delete', 'short');
 });
 
 test('a learner starts although another program has the port of its store, and serves the store once it is free', async () => {
