@@ -237,7 +237,7 @@ class Draft implements WritableRows {
     return this.#changes.bytes;
   }
 
-  /** An estimate that errs on the high side: the command may keep every row that it has read, for its result. */
+  /** An estimate: it assumes that the command keeps the rows that it has read, and misses whatever else it allocates. */
   get memoryBytes(): number {
     return this.#bytesToSave + this.#readBytes;
   }

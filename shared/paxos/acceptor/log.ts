@@ -24,7 +24,7 @@ export const RECORD_BYTES = 1024;
 /** A log that is held back takes new slots up to `PART_BYTES`. If there are many, they share `PARTS_BYTES`. */
 const PART_BYTES = 4 * 1024 * 1024;
 const PARTS_BYTES = 16 * 1024 * 1024;
-/** A log that keeps no more than this may always finish the slots that it has begun. */
+/** A log that keeps no more than this may finish the slots that it has begun, as long as the journal has space. */
 const OVERDRAWN_BYTES = 2 * PART_BYTES;
 /** What is left free for the log that ends other logs. */
 export const RELIEF_BYTES = 256 * 1024;
@@ -242,7 +242,7 @@ export function isOverdrawn(log: LogRecord, slot: number, all: Kept, { journalBy
   return bytes > journalBytes * KEPT_MAX || all.bytes > journalBytes * KEPT_LAST;
 }
 
-/** The last bytes of a journal, which only the log that ends other logs may use. */
+/** The last bytes of a journal, which proposers may use only for the log that ends other logs. */
 export function reliefBytes({ relief, journalBytes }: AcceptorOptions): number {
   return relief === undefined ? 0 : Math.min(RELIEF_BYTES, journalBytes * PART_MIN);
 }
