@@ -17,7 +17,7 @@ x-role: &role
   read_only: true
   cap_drop: [ALL]
   security_opt: ['no-new-privileges:true']
-  mem_limit: 512m
+  mem_limit: 1g
   pids_limit: 200
   logging: &logging
     driver: json-file

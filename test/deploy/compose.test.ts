@@ -111,8 +111,8 @@ describe('compose.yaml', () => {
       for (const each of service.ports) expect(each).toMatch(/^127\.0\.0\.1:/);
     }
     for (const { service } of members) {
-      expect(service).toMatchObject({ restart: 'on-failure:5', stop_grace_period: '15s', mem_limit: '512m' });
-      expect(heapBytes(service.environment!['NODE_OPTIONS'])).toBeLessThan(0.7 * 512 * 1024 ** 2);
+      expect(service).toMatchObject({ restart: 'on-failure:5', stop_grace_period: '15s', mem_limit: '1g' });
+      expect(heapBytes(service.environment!['NODE_OPTIONS'])).toBeLessThan(0.35 * 1024 ** 3);
     }
   });
 

@@ -151,7 +151,7 @@ describe.each(names)('the objects of %s', (name) => {
     for (const role of ROLES) {
       const { memory } = container(sets[role]).resources!.limits!;
       // Buffers and caches live outside of the heap.
-      expect(heapBytes(data['NODE_OPTIONS'])).toBeLessThanOrEqual(0.7 * quantityBytes(memory!));
+      expect(heapBytes(data['NODE_OPTIONS'])).toBeLessThanOrEqual(0.35 * quantityBytes(memory!));
     }
   });
 

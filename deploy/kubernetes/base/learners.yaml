@@ -179,7 +179,7 @@ spec:
               memory: 512Mi
             limits:
               cpu: '4'
-              memory: 1Gi
+              memory: 2Gi
           securityContext:
             allowPrivilegeEscalation: false
             readOnlyRootFilesystem: true

@@ -230,7 +230,7 @@ spec:
           resources:
             limits:
               cpu: "4"
-              memory: 1Gi
+              memory: 2Gi
             requests:
               cpu: 500m
               memory: 512Mi
@@ -368,7 +368,7 @@ spec:
           resources:
             limits:
               cpu: "4"
-              memory: 1Gi
+              memory: 2Gi
             requests:
               cpu: 500m
               memory: 512Mi
@@ -501,7 +501,7 @@ spec:
           resources:
             limits:
               cpu: "4"
-              memory: 1Gi
+              memory: 2Gi
             requests:
               cpu: 500m
               memory: 512Mi

@@ -874,7 +874,7 @@ spec:
           resources:
             limits:
               cpu: "2"
-              memory: 512Mi
+              memory: 1Gi
             requests:
               cpu: 100m
               memory: 256Mi
@@ -1022,7 +1022,7 @@ spec:
           resources:
             limits:
               cpu: "2"
-              memory: 512Mi
+              memory: 1Gi
             requests:
               cpu: 100m
               memory: 256Mi
@@ -1170,7 +1170,7 @@ spec:
           resources:
             limits:
               cpu: "2"
-              memory: 512Mi
+              memory: 1Gi
             requests:
               cpu: 100m
               memory: 256Mi

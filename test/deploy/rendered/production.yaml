@@ -482,7 +482,7 @@ spec:
           resources:
             limits:
               cpu: "4"
-              memory: 2Gi
+              memory: 4Gi
             requests:
               cpu: "1"
               memory: 2Gi
@@ -631,7 +631,7 @@ spec:
           resources:
             limits:
               cpu: "4"
-              memory: 2Gi
+              memory: 4Gi
             requests:
               cpu: "1"
               memory: 2Gi
@@ -780,7 +780,7 @@ spec:
           resources:
             limits:
               cpu: "4"
-              memory: 2Gi
+              memory: 4Gi
             requests:
               cpu: "1"
               memory: 2Gi

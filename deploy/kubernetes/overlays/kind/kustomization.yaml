@@ -33,7 +33,7 @@ patches:
         path: /spec/template/spec/containers/0/resources
         value:
           requests: { cpu: 100m, memory: 256Mi }
-          limits: { cpu: '2', memory: 512Mi }
+          limits: { cpu: '2', memory: 1Gi }
   - target:
       kind: StatefulSet
       name: synod-acceptor|synod-learner

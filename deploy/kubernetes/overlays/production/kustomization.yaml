@@ -80,7 +80,7 @@ patches:
         path: /spec/template/spec/containers/0/resources
         value:
           requests: { cpu: '1', memory: 2Gi }
-          limits: { cpu: '4', memory: 2Gi }
+          limits: { cpu: '4', memory: 4Gi }
   - target:
       kind: StatefulSet
       name: synod-acceptor|synod-learner
