@@ -5,7 +5,7 @@
 import { readdirSync } from 'node:fs';
 import { join } from 'node:path';
 
-/** Left to `npm run test:long`: each shows at length, or on real processes, what shorter tests of the same rules show as well. */
+/** Left to `npm run test:long`, so that `npm test` takes less than five minutes on a slow machine. */
 export const LONG = {
   'test/sim/open.test.ts': 20,
   'test/sim/pinned.test.ts': 60,
@@ -88,21 +88,33 @@ export const LONG = {
   'test/unit/learner-store/store.test.ts': 25,
   'test/unit/runtime/held-back.test.ts': 16,
   'test/unit/store/work.test.ts': 16,
+  'test/deploy/startup.test.ts': 5,
+  'test/e2e/heap.test.ts': 30,
+  'test/etcd/behind.test.ts': 4,
+  'test/etcd/copy.test.ts': 4,
+  'test/etcd/kv.test.ts': 8,
+  'test/integration/moved.test.ts': 4,
+  'test/integration/posing.test.ts': 8,
+  'test/integration/quorums.test.ts': 5,
+  'test/unit/journal/crash.test.ts': 16,
+  'test/unit/learner-store/faults.test.ts': 6,
+  'test/unit/store/lists.test.ts': 4,
+  'test/unit/store/long-keys.test.ts': 5,
+  'test/unit/store/store.test.ts': 15,
+  'test/unit/store/watches.test.ts': 8,
+  'test/unit/tls/certificates.test.ts': 6,
 };
 
 /** Files of `npm test` that take more than a few seconds. */
 export const USUAL = {
-  'test/deploy/startup.test.ts': 5,
   'test/e2e/start.test.ts': 38,
   'test/unit/console/server.test.ts': 2,
-  'test/etcd/kv.test.ts': 5,
   'test/etcd/served.test.ts': 8,
   'test/hostile/messages.test.ts': 6,
   'test/unit/console/overview.test.ts': 1,
   'test/unit/console/members.test.ts': 1,
   'test/unit/acceptor/pulses.test.ts': 1,
   'test/integration/acceptor-follow.test.ts': 6,
-  'test/integration/posing.test.ts': 8,
   'test/integration/faults.test.ts': 4,
   'test/integration/learner-machines.test.ts': 4,
   'test/integration/learner-peers.test.ts': 4,
@@ -111,7 +123,6 @@ export const USUAL = {
   'test/unit/console/play.test.ts': 1,
   'test/integration/client-cluster.test.ts': 4,
   'test/integration/two-clusters.test.ts': 4,
-  'test/integration/quorums.test.ts': 5,
   'test/linear/check.test.ts': 4,
   'test/sim/sim.test.ts': 6,
   'test/unit/cli/change.test.ts': 1,
@@ -143,15 +154,12 @@ export const USUAL = {
   'test/unit/configurations/configured.test.ts': 1,
   'test/unit/configurations/heir.test.ts': 3,
   'test/unit/learner/copy-streams.test.ts': 1,
-  'test/unit/store/watches.test.ts': 8,
   'test/unit/configurations/histories.test.ts': 3,
   'test/unit/grpc-server/abuse.test.ts': 4,
   'test/unit/grpc-server/fuzz.test.ts': 4,
   'test/unit/grpc-server/handshakes.test.ts': 2,
-  'test/unit/journal/crash.test.ts': 16,
   'test/unit/journal/restored.test.ts': 7,
   'test/unit/journal/scan.test.ts': 4,
-  'test/unit/learner-store/faults.test.ts': 6,
   'test/unit/learner-store/machine.test.ts': 4,
   'test/unit/machine/counters.test.ts': 2,
   'test/unit/machine/sessions.test.ts': 5,
@@ -167,8 +175,6 @@ export const USUAL = {
   'test/unit/store/spans.test.ts': 1,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
-  'test/unit/store/store.test.ts': 13,
-  'test/unit/tls/certificates.test.ts': 3,
   'test/unit/tls/strangers.test.ts': 2,
   'test/unit/views.test.ts': 3,
 };

@@ -20,6 +20,7 @@ import { isFixed } from '../../shared/platform/config/values.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
 import { directoryOf } from '../../shared/platform/discovery/directory-of.ts';
 import { Hearsay } from '../../shared/platform/discovery/hearsay.ts';
+import { heapGuard } from '../../shared/platform/heap.ts';
 import { Host } from '../../shared/platform/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/host.ts';
 import type { Member } from '../../shared/platform/member.ts';
@@ -485,12 +486,25 @@ class LearnerProcess implements RunningLearner {
         onCopied: (outcome) => {
           this.#counts.copied(outcome);
         },
+        // The heap of an embedded learner is the application's.
+        onUnfinished: this.#ports.isEmbedded === true ? undefined : this.#makeHeapCheck(),
         trace: this.#trace,
         onFatal: (error) => {
           this.#fatal(error);
         },
       },
     );
+  }
+
+  #makeHeapCheck(): () => void {
+    const guard = heapGuard();
+    const putBack = (why: string): void => {
+      for (const command of this.#node.applier.putBack(why))
+        this.#host.log.warn({ ...command, why }, 'a long command is put back to free memory; it will be tried again');
+    };
+    return () => {
+      guard(putBack);
+    };
   }
 
   #makeCounts(): LearnerMetrics {

@@ -1,9 +1,10 @@
 /**
  * The last defence of the heap (R14). Each limit for callers bounds one thing, and together they allow more than a small heap holds. So a
- * role whose heap is nearly full drops calls before Node ends it.
+ * role whose heap is nearly full drops calls, and a learner puts long commands back, before Node ends it.
  */
 import { constants, PerformanceObserver } from 'node:perf_hooks';
-import { getHeapSpaceStatistics, getHeapStatistics } from 'node:v8';
+import { getHeapSpaceStatistics, getHeapStatistics, setFlagsFromString } from 'node:v8';
+import { runInNewContext } from 'node:vm';
 
 const MIB = 1024 * 1024;
 /** Node begins to give up on collections at 80%. */
@@ -29,16 +30,66 @@ export function watchHeap(onFull: (why: string) => void): () => void {
   const isAlarming = heapAlarm(limit);
   const observer = new PerformanceObserver((list) => {
     if (!list.getEntries().some(isFullCollection)) return;
-    const used = getHeapSpaceStatistics()
-      .filter(({ space_name: name }) => !name.startsWith('new_'))
-      .reduce((sum, { space_used_size: bytes }) => sum + bytes, 0);
-    if (!isAlarming(used)) return;
-    onFull(`the heap holds ${(used / MIB).toFixed(0)} of ${(limit / MIB).toFixed(0)} MiB (--max-old-space-size)`);
+    const used = oldBytes('space_used_size');
+    if (isAlarming(used)) onFull(describe(used, limit));
   });
   observer.observe({ entryTypes: ['gc'] });
   return () => {
     observer.disconnect();
   };
+}
+
+export interface Heap {
+  readonly limit: number;
+  /** Bytes of the pages for old objects. Node's limit applies to these, however much of them is unused. */
+  size(): number;
+  /** A full collection, at once. */
+  collect(): void;
+}
+
+/**
+ * For work that can fill the heap between two collections, where `watchHeap` would come too late. Call the returned function between its
+ * steps. It calls `free`, with words for people, if the heap is nearly full even after a collection.
+ */
+export function heapGuard(heap: Heap = realHeap()): (free: (why: string) => void) => void {
+  const full = heap.limit * FULL_PART;
+  let threshold = full;
+  return (free) => {
+    const size = heap.size();
+    threshold = Math.min(threshold, Math.max(full, size + heap.limit * GROWTH_PART));
+    if (size < threshold) return;
+    heap.collect();
+    if (heap.size() >= full) {
+      free(describe(heap.size(), heap.limit));
+      // Otherwise `watchHeap` would blame callers for what is garbage by now.
+      heap.collect();
+    }
+    threshold = Math.max(full, heap.size() + heap.limit * GROWTH_PART);
+  };
+}
+
+function realHeap(): Heap {
+  let collect: (() => void) | undefined;
+  return {
+    limit: heapLimit(),
+    size: () => oldBytes('space_size'),
+    collect: () => {
+      // The flag gives `gc` only to contexts that are made afterwards.
+      if (collect === undefined) setFlagsFromString('--expose-gc');
+      (collect ??= runInNewContext('gc') as () => void)();
+    },
+  };
+}
+
+function oldBytes(of: 'space_size' | 'space_used_size'): number {
+  return getHeapSpaceStatistics().reduce(
+    (sum, space) => sum + (space.space_name.startsWith('new_') ? 0 : space[of]),
+    0,
+  );
+}
+
+function describe(bytes: number, limit: number): string {
+  return `the heap holds ${(bytes / MIB).toFixed(0)} of ${(limit / MIB).toFixed(0)} MiB (--max-old-space-size)`;
 }
 
 /**

@@ -90,11 +90,10 @@ export class LogState {
       try {
         applied = this.sessions.apply(slot, entry);
         if (this.machine !== undefined && entry.kind === 'command' && applied.kind === 'applied') {
-          const run = this.machine.apply(entry.payload);
-          let step = run.next();
-          if (step.done !== true) report(slot);
-          for (; step.done !== true; step = run.next()) yield;
-          sink.result(slot, entry, step.value);
+          let result = this.machine.step(entry.payload);
+          if (result === undefined) report(slot);
+          for (; result === undefined; result = this.machine.step(entry.payload)) yield;
+          sink.result(slot, entry, result);
         }
       } catch (error) {
         // What was applied before it is applied, also where the store cannot be read on.

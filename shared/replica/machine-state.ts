@@ -38,6 +38,8 @@ export class MachineState {
   readonly #entry: LogEntry;
   readonly #commandBytesMax: number;
   #changedBytes = 0;
+  /** The command that has paused. Nothing else refers to it, so that `rewind` frees all that it holds. */
+  #run: Generator<void, Uint8Array> | undefined;
 
   /** `commandBytesMax`: see `StoreOptions`. */
   constructor(machine: StateMachine, buffer: RowBuffer, entry: LogEntry, commandBytesMax = Infinity) {
@@ -51,8 +53,28 @@ export class MachineState {
     this.sum = sum;
   }
 
-  /** Applies a command. Its changes become visible together, after the last `yield`; if it throws, there are none. */
-  *apply(command: Uint8Array): Generator<void, Uint8Array> {
+  /**
+   * Applies a command up to its next pause. Call it again, with the same command, until it returns the result. The changes become visible
+   * together, in the last step; if it throws, there are none.
+   */
+  step(command: Uint8Array): Uint8Array | undefined {
+    const run = this.#run ?? this.#apply(command);
+    this.#run = undefined;
+    const step = run.next();
+    if (step.done === true) return step.value;
+    this.#run = run;
+    return undefined;
+  }
+
+  /** Forgets the command that has paused, so that the next step begins it again. False if there is none. */
+  rewind(): boolean {
+    if (this.#run === undefined) return false;
+    this.#run = undefined;
+    this.#entry.draft = undefined;
+    return true;
+  }
+
+  *#apply(command: Uint8Array): Generator<void, Uint8Array> {
     if (this.#changedBytes >= CHANGED_BYTES_AT_ONCE) {
       this.#changedBytes = 0;
       yield;

@@ -271,6 +271,12 @@ export class LearnerStore {
     return this.#logs.get(log)?.draft?.memoryBytes ?? 0;
   }
 
+  /** Frees that memory: when `apply` goes on, the command begins again. False if none is under way. */
+  rewind(log: string): boolean {
+    const entry = this.#logs.get(log);
+    return entry !== undefined && this.#loaded.peek(entry)?.machine?.rewind() === true;
+  }
+
   /** Brings the session table of a log into memory, with pauses if it is large. Whoever needs it without this loads it at once. */
   *load(log: string): Generator<void, void> {
     const entry = this.#logs.get(log);

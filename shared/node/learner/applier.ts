@@ -18,6 +18,7 @@ import { Inbox } from '../inbox.ts';
 import { traced } from '../trace/role-trace.ts';
 import type { LearnerTrace } from '../trace/learner-trace.ts';
 import { PausedCommands } from './paused.ts';
+import { PutBackCommands } from './put-back.ts';
 
 export interface ApplierOptions {
   readonly clock: Clock;
@@ -38,6 +39,8 @@ export interface ApplierOptions {
   readonly onApplied: (log: string, next: number) => void;
   /** A copy took the place of the log. */
   readonly onReplaced: (log: string) => void;
+  /** Called after each turn that leaves work unfinished: the time for `putBack`. */
+  readonly onUnfinished?: (() => void) | undefined;
   readonly onFatal: (error: unknown) => void;
 }
 
@@ -82,6 +85,7 @@ export class Applier {
   /** Logs with something to apply, the one whose turn is next first. */
   readonly #work = new Map<string, Work>();
   readonly #paused: PausedCommands;
+  readonly #putBack = new PutBackCommands();
   #queuedBytes = 0;
   #dropped = 0;
   #isScheduled = false;
@@ -148,11 +152,25 @@ export class Applier {
   /** Logs that wait for a long command, for their session table to be loaded, or for space. */
   heldUp(): string[] {
     const inLongCommand = [...this.#work.keys()].filter((log) => (this.running(log)?.ms ?? 0) >= LONG_COMMAND_MS);
-    return [...inLongCommand, ...this.#withoutSpace];
+    return [...new Set([...inLongCommand, ...this.#putBack.logs, ...this.#withoutSpace])];
+  }
+
+  /** Frees the memory of all long commands under way. They begin again later, one at a time. Returns where they stand. */
+  putBack(why: string): { log: string; slot: number }[] {
+    const now = this.#options.clock.now();
+    return [...this.#work.keys()].flatMap((log) => {
+      if (!this.#mayWait(log) || !this.#store.rewind(log)) return [];
+      const slot = this.#applied(log);
+      this.#paused.end(log);
+      this.#putBack.add(log, slot, why, now);
+      return { log, slot };
+    });
   }
 
   /** What a log waits for, for people; empty if it waits for nothing. */
   waitsFor(log: string): string {
+    const putBack = this.#putBack.describe(log);
+    if (putBack !== undefined) return putBack;
     if (this.#work.has(log) && this.#waitsForMemory(log))
       return 'commands wait until earlier changes are on disk, or a long command of another log has ended (apply.queue.max)';
     const running = this.running(log);
@@ -315,6 +333,7 @@ export class Applier {
     this.#isScheduled = false;
     if (this.#isStopped) return;
     const until = this.#options.clock.now() + TURN_MS;
+    this.#putBack.passTurn(until - TURN_MS);
     try {
       for (const [log, work] of [...this.#work]) {
         if (this.#waitsForMemory(log)) continue;
@@ -323,6 +342,7 @@ export class Applier {
         this.#tellApplied(log);
         if (this.#options.clock.now() >= until) break;
       }
+      if (this.#work.size > 0) this.#options.onUnfinished?.();
     } catch (error) {
       this.#isStopped = true;
       this.#options.onFatal(error);
@@ -342,7 +362,11 @@ export class Applier {
    * other logs' long commands leave room.
    */
   #waitsForMemory(log: string): boolean {
-    if (this.#store.unsavedBytes < this.#options.queueBytesMax && !this.#paused.mustWait(log)) return false;
+    const isShort = this.#store.unsavedBytes >= this.#options.queueBytesMax;
+    return (isShort || this.#paused.mustWait(log) || this.#putBack.mustWait(log)) && this.#mayWait(log);
+  }
+
+  #mayWait(log: string): boolean {
     // The commands of these two are small, and may end the log that the others wait for.
     return this.#store.hasMachine(log) && log !== RETENTION_LOG && log !== STORES_LOG && !this.#store.isGone(log);
   }
@@ -358,10 +382,13 @@ export class Applier {
       }
       // The command of a log that was ended is dropped: it might never end, and the rows that it would change are gone.
       if (!this.#store.isGone(log) && work.running.run.next().done !== true) {
-        this.#paused.pause(log, this.#applied(log), this.#store.commandBytes(log), until - TURN_MS);
+        const slot = this.#applied(log);
+        this.#putBack.applied(log, slot);
+        this.#paused.pause(log, slot, this.#store.commandBytes(log), until - TURN_MS);
         return false;
       }
       this.#paused.end(log);
+      this.#putBack.remove(log);
       work.bytes -= work.running.bytes;
       this.#queuedBytes -= work.running.bytes;
       work.running = undefined;

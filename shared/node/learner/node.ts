@@ -84,6 +84,8 @@ export interface LearnerNodePorts {
   readonly onChecked?: () => void;
   /** Default: no trace. */
   readonly trace?: LearnerTrace;
+  /** See `ApplierOptions`. */
+  readonly onUnfinished?: (() => void) | undefined;
   /** The process must end. */
   readonly onFatal: (error: unknown) => void;
 }
@@ -523,6 +525,7 @@ export class LearnerNode {
         this.waiting.applied(log, next);
         this.comparison.changed(log);
       },
+      onUnfinished: this.#ports.onUnfinished,
       onReplaced: (log) => {
         if (log === RETENTION_LOG) this.ended.dropAll();
       },

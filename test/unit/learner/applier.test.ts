@@ -7,7 +7,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import type { SynodClient } from '../../../shared/client/client.ts';
 import { counters } from '../../../shared/machine/counters.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { machineLog, MACHINES, RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { machineLog, MACHINES, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import { Applier } from '../../../shared/node/learner/applier.ts';
 import { Barrier } from '../../../shared/node/learner/barrier.ts';
@@ -35,6 +35,7 @@ interface Rig {
   readonly run: (steps?: number) => void;
   /** The logs whose slots were requested from acceptors. */
   readonly fetched: Set<string>;
+  readonly pass: (ms: number) => void;
 }
 
 async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(1)): Promise<Rig> {
@@ -61,7 +62,7 @@ async function rigOf(msPerLook: number, queueBytesMax = 1e9, machine = counters(
   const run = (steps = Infinity): void => {
     for (let step = 0; step < steps && later.length > 0; step++) later.shift()?.();
   };
-  return { applier, store, run, fetched };
+  return { applier, store, run, fetched, pass: (ms) => (now += ms) };
 }
 
 function chosen(log: string, commands: readonly object[]) {
@@ -230,6 +231,78 @@ describe('long commands of several logs (R14)', () => {
     await applyAll([]);
     applier.post(chosen('a', [[1_000]]));
     expect(await applyAll(['a', 'x', 'y'])).toEqual([2, 1, 1]);
+  });
+});
+
+describe('commands that are put back to free the heap (R14)', () => {
+  /** A command adds one to a row, and then pauses until its name is in `done`. */
+  async function start(...logs: string[]) {
+    const [begun, done] = [[] as string[], new Set<string>()];
+    const machine: StateMachine = {
+      ...counters(1),
+      *apply(command, rows) {
+        const [name] = JSON.parse(Buffer.from(command).toString()) as [string];
+        begun.push(name);
+        rows.set(command, Uint8Array.of((rows.get(command)?.[0] ?? 0) + 1));
+        while (!done.has(name)) yield;
+        return command;
+      },
+    };
+    const rig = await rigOf(0, 1e9, machine);
+    /** The commands that have begun since the last call. */
+    const after = (ms: number): string[] => {
+      rig.pass(ms);
+      for (let ticks = 0; ticks < 3; ticks++) {
+        rig.applier.tick();
+        rig.run(10);
+      }
+      return begun.splice(0);
+    };
+    for (const log of logs) rig.applier.post(chosen(log, [[log]]));
+    expect(after(0)).toEqual(logs);
+    return { ...rig, done, after };
+  }
+
+  test('begin again one at a time, hold up no other log, and end in the same state as without that (R11)', async () => {
+    const [{ applier, store, done, after }, control] = [await start('a', 'b'), await start('b')];
+    applier.putBack('the heap is full');
+    expect([store.commandBytes('a'), applier.heldUp(), after(0)]).toEqual([0, ['a', 'b'], ['a']]);
+    expect(applier.waitsFor('b')).toMatch(/slot 1 was put back.*the heap is full/);
+    applier.post(chosen('other', [['other']]));
+    expect(after(0)).toEqual(['other']);
+    for (const log of ['a', 'b']) done.add(log);
+    expect([after(0), applier.heldUp()]).toEqual([['b'], []]);
+    control.done.add('b');
+    expect([control.after(0), store.progress('b')?.next]).toEqual([[], 2]);
+    expect(store.digestAt('b', 2)).toEqual(control.store.digestAt('b', 2));
+  });
+
+  test('do not wait for ever behind one that never ends', async () => {
+    const { applier, after } = await start('endless', 'b');
+    applier.putBack('');
+    expect([after(0), after(9_999), after(1)]).toEqual([['endless'], [], ['b']]);
+  });
+
+  test('wait twice as long each time, and the next command of the log does not inherit that', async () => {
+    const { applier, done, after } = await start();
+    applier.post(chosen('a', [['first'], ['second']]));
+    after(0);
+    expect([applier.putBack(''), after(0)]).toEqual([[{ log: 'a', slot: 1 }], ['first']]);
+    for (const ms of [10_000, 20_000]) {
+      expect([applier.putBack(''), applier.putBack('')]).toEqual([[{ log: 'a', slot: 1 }], []]);
+      expect([after(ms - 1), after(1)]).toEqual([[], ['first']]);
+    }
+    done.add('first');
+    expect([after(0), applier.putBack('')]).toEqual([['second'], [{ log: 'a', slot: 2 }]]);
+    expect(after(0)).toEqual(['second']);
+  });
+
+  test('are dropped with their log, and are never those that end logs or delete stores', async () => {
+    const { applier, store, after } = await start('a', 'ended', RETENTION_LOG, STORES_LOG);
+    expect(applier.putBack('').map(({ log }) => log)).toEqual(['a', 'ended']);
+    store.isEnded = (log) => log === 'ended';
+    store.end('ended');
+    expect([after(0), applier.heldUp()]).toEqual([['a'], ['a']]);
   });
 });
 

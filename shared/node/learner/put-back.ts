@@ -1,0 +1,65 @@
+/**
+ * The long commands that were put back because the heap was nearly full (R14, docs/decisions/0062). Nobody knows which of them filled it, so
+ * they begin again one at a time. One that is put back again waits longer, and then gets a longer turn. None is given up: the cause may pass.
+ */
+
+/** The first turn. Each further one is twice as long, up to the limit. Milliseconds. */
+const TURN_MS = { first: 10_000, max: 300_000 };
+
+interface Command {
+  readonly slot: number;
+  readonly why: string;
+  readonly turnMs: number;
+  /** When it may begin again at the earliest. */
+  readonly due: number;
+  hasBegun: boolean;
+}
+
+export class PutBackCommands {
+  readonly #byLog = new Map<string, Command>();
+  /** A turn has an end in time, because its command may have none. */
+  #turn: { readonly log: string; readonly until: number } | undefined;
+
+  get logs(): Iterable<string> {
+    return this.#byLog.keys();
+  }
+
+  add(log: string, slot: number, why: string, now: number): void {
+    const waitMs = this.#byLog.get(log)?.turnMs ?? 0;
+    const turnMs = Math.min(TURN_MS.max, Math.max(TURN_MS.first, 2 * waitMs));
+    this.remove(log);
+    this.#byLog.set(log, { slot, why, turnMs, due: now + waitMs, hasBegun: false });
+  }
+
+  /** The slots of the log below `next` are applied. */
+  applied(log: string, next: number): void {
+    if (next > (this.#byLog.get(log)?.slot ?? Infinity)) this.remove(log);
+  }
+
+  remove(log: string): void {
+    this.#byLog.delete(log);
+    if (this.#turn?.log === log) this.#turn = undefined;
+  }
+
+  /** Lets the next command begin, if one is due and no other has the turn. */
+  passTurn(now: number): void {
+    if (this.#turn !== undefined && now < this.#turn.until) return;
+    for (const [log, command] of this.#byLog) {
+      if (command.hasBegun || now < command.due) continue;
+      command.hasBegun = true;
+      this.#turn = { log, until: now + command.turnMs };
+      return;
+    }
+  }
+
+  mustWait(log: string): boolean {
+    return this.#byLog.get(log)?.hasBegun === false;
+  }
+
+  /** For people. Undefined unless the command of this log was put back. */
+  describe(log: string): string | undefined {
+    const command = this.#byLog.get(log);
+    if (command === undefined) return undefined;
+    return `the command in slot ${String(command.slot)} was put back, and is tried again: ${command.why}. If this lasts, start the learner with a larger heap`;
+  }
+}
