@@ -171,6 +171,7 @@ export const USUAL = {
   'test/unit/base/busy-map.test.ts': 1,
   'test/unit/platform/connection.test.ts': 1,
   'test/unit/learner-store/repairs.test.ts': 4,
+  'test/unit/platform/heap.test.ts': 1,
   'test/unit/platform/output.test.ts': 3,
   'test/unit/store/spans.test.ts': 1,
   'test/unit/store/clock.test.ts': 3,
