@@ -79,8 +79,8 @@ export function acceptorMetrics(metrics: Metrics) {
     fetchRefused: (): void => {
       refused.inc({});
     },
-    busy: (): void => {
-      rejects.inc({ phase: 'accept', reason: 'busy' });
+    busy: (phase: Phase): void => {
+      rejects.inc({ phase, reason: 'busy' });
     },
     note: (note: Note): void => {
       if (note.kind === 'promised') promises.inc({ purpose: note.purpose });

@@ -68,6 +68,7 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
       options.isOnce === true ? Infinity : misses.timeFor(options.attemptMs),
     );
     const isCutShort = givenMs < Math.min(options.attemptMs, options.timeoutMs) / 2;
+    const halfway = clock.now() + givenMs / 2;
     let last: ClientError;
     try {
       await connect(connection, Math.min(CONNECT_MS, Math.max(1, end - clock.now())), signal);
@@ -80,7 +81,9 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     } catch (error) {
       last = asClientError(error, connection.address);
     }
-    const saysWhy = !last.silent && !isOtherRole(last) && !(isCutShort && last.code === 'DEADLINE_EXCEEDED');
+    // A learner says UNAVAILABLE if the time was too short to ask a quorum.
+    const isLate = last.code === 'DEADLINE_EXCEEDED' || clock.now() >= halfway;
+    const saysWhy = !last.silent && !isOtherRole(last) && !(isCutShort && isLate);
     if (saysWhy || (reason === undefined && !last.silent)) reason = last;
     if (last.outcome === 'unknown' && options.reads !== true) outcome = 'unknown';
     throwIfGivenUp(options, outcome);

@@ -10,7 +10,7 @@ import { formatBallot, isFast } from '../../paxos/ballot.ts';
 import type { Owner } from '../../paxos/ballot.ts';
 import type { Introduction, IntroductionAnswer, RosterState } from '../../paxos/membership/introduction.ts';
 import type { Ended, FromAcceptor, RejectReason, Tip, ToLearner, Votes } from '../../paxos/messages.ts';
-import type { Note } from '../../paxos/notes.ts';
+import type { Note, Phase } from '../../paxos/notes.ts';
 import type { Finding, RosterSettings } from '../../paxos/membership/roster.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Journal } from '../../ports/journal.ts';
@@ -91,8 +91,8 @@ export interface CorePorts {
   readonly note: (note: Note) => void;
   /** So many journal entries became durable together. */
   readonly recorded: (count: number) => void;
-  /** An Accept was refused because too many bytes wait for the journal. */
-  readonly busy: () => void;
+  /** An Accept was refused because too many bytes wait for the journal, or a request because its proposer has used up its time. */
+  readonly busy: (phase: Phase) => void;
   /** While this is true, messages of proposers and questions of readers are lost. */
   readonly isPaused?: () => boolean;
   /** The acceptor is a member: from now on it promises and votes. */
@@ -144,7 +144,7 @@ export class Core {
 
   noteBusy(): void {
     this.#busy++;
-    this.#ports.busy();
+    this.#ports.busy('accept');
   }
 
   /** Introduces itself. To be called once the server answers introductions. */
@@ -233,9 +233,7 @@ export class Core {
       encode: encodeRecord,
       voteReader,
       logOfVote,
-      onBusy: () => {
-        this.noteBusy();
-      },
+      onBusy: this.#ports.busy,
       send: (message, position) => {
         this.#send(message, position);
       },

@@ -8,7 +8,7 @@ import { SynodError, messageOf } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
 import type { Acceptor, AcceptorEffect, AcceptorEvent } from '../../paxos/acceptor/acceptor.ts';
 import type { AcceptorRecord } from '../../paxos/messages.ts';
-import type { Note } from '../../paxos/notes.ts';
+import type { Note, Phase } from '../../paxos/notes.ts';
 import type { Journal } from '../../ports/journal.ts';
 import type { Moment } from '../../paxos/step.ts';
 import { Inbox, type InboxPorts } from '../inbox.ts';
@@ -29,7 +29,7 @@ export interface AcceptorPorts extends InboxPorts, LoadPorts {
   readonly flush: () => void;
   readonly note: (note: Note) => void;
   /** A request was dropped, because its proposer has used up its time in this turn. */
-  readonly onBusy?: () => void;
+  readonly onBusy?: (phase: Phase) => void;
   /** Told of all that comes in, happens and leaves, while somebody follows it. */
   readonly trace?: AcceptorTrace;
 }
@@ -126,7 +126,7 @@ export class AcceptorNode {
   /** The machine always knows what the journal takes, so that it refuses what `append` would. */
   #step(event: AcceptorEvent, moment: Moment): AcceptorEffect[] {
     if (!this.#time.admits(askerOf(event), moment.now)) {
-      this.#ports.onBusy?.();
+      this.#ports.onBusy?.(event.kind === 'proposer' && event.message.kind === 'prepare' ? 'prepare' : 'accept');
       return [];
     }
     const { hasRoom, room } = this.#journal;

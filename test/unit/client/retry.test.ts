@@ -61,7 +61,7 @@ test('after the deadline the reason that a proposer gave is told, though the las
 });
 
 /** A call of 1,000 ms with tries of up to 500 ms, each refused after `share` of its time by a member that says how long it had. */
-async function cutShort(share: number): Promise<string> {
+async function cutShort(share: number, code: ClientError['code']): Promise<string> {
   let now = 0;
   const clock = {
     now: () => now,
@@ -78,7 +78,7 @@ async function cutShort(share: number): Promise<string> {
     ({ timeoutMs }) => {
       now += timeoutMs * share;
       const text = `not chosen within ${String(timeoutMs)} ms`;
-      return Promise.reject(new ClientError('DEADLINE_EXCEEDED', text, 'none', { address: ADDRESS }));
+      return Promise.reject(new ClientError(code, text, 'none', { address: ADDRESS }));
     },
   );
   const error = await call.then(
@@ -89,12 +89,15 @@ async function cutShort(share: number): Promise<string> {
   return error.message;
 }
 
-test('a try that the deadline cut short does not hide the reason of one that had its time, and the setting has its name', async () => {
-  // 500, then 490 or less, then what little is left: the last of them had no chance.
-  expect(await cutShort(0.95)).toMatch(
-    /^not done within 1500 ms \(--timeout\) and \d+ tries; last: not chosen within [45]\d\d/,
-  );
-});
+test.each(['DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
+  'a try that the deadline cut short does not hide the reason of one that had its time, and the setting has its name (%s)',
+  async (code) => {
+    // 500, then 490 or less, then what little is left: the last of them had no chance.
+    expect(await cutShort(0.95, code)).toMatch(
+      /^not done within 1500 ms \(--timeout\) and \d+ tries; last: not chosen within [45]\d\d/,
+    );
+  },
+);
 
 test('where nobody gave a reason, that nobody answered is told', async () => {
   const { error } = await ends(false);
