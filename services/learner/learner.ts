@@ -37,7 +37,7 @@ import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
 import type { VirtualTime } from './etcd/server.ts';
 import { Stores } from './etcd/stores.ts';
-import { keepDisputes } from './disputes.ts';
+import { forgetRemoved, keepDisputes, restoreDisputes } from './disputes.ts';
 import { Finishing } from './finishing.ts';
 import { Forgetting } from './forgetting.ts';
 import { Machines } from './machines.ts';
@@ -221,6 +221,7 @@ class LearnerProcess implements RunningLearner {
 
   async start(): Promise<void> {
     const host = this.#host;
+    restoreDisputes(this.#node, this.#data.disputed);
     await host.servePages({ ...this.#readiness(), status: () => this.#status.json() });
     await host.serve({
       services: [this.#service()],
@@ -238,6 +239,11 @@ class LearnerProcess implements RunningLearner {
     if (etcd !== undefined) await this.#stores.start(etcd);
     host.every(COUNT_MS, () => {
       this.#peers.count();
+      if (this.#peers.isSettled)
+        forgetRemoved(
+          this.#node,
+          this.#peers.links.map(({ id }) => id),
+        );
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
       this.#askOthers();

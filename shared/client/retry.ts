@@ -67,8 +67,7 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
       Math.max(1, end - clock.now()),
       options.isOnce === true ? Infinity : misses.timeFor(options.attemptMs),
     );
-    const isCutShort = givenMs < Math.min(options.attemptMs, options.timeoutMs) / 2;
-    const halfway = clock.now() + givenMs / 2;
+    const began = clock.now();
     let last: ClientError;
     try {
       await connect(connection, Math.min(CONNECT_MS, Math.max(1, end - clock.now())), signal);
@@ -81,9 +80,7 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     } catch (error) {
       last = asClientError(error, connection.address);
     }
-    // A learner says UNAVAILABLE if the time was too short to ask a quorum.
-    const isLate = last.code === 'DEADLINE_EXCEEDED' || clock.now() >= halfway;
-    const saysWhy = !last.silent && !isOtherRole(last) && !(isCutShort && isLate);
+    const saysWhy = !last.silent && !isOtherRole(last) && !wasCutShort(last, options, givenMs, clock.now() - began);
     if (saysWhy || (reason === undefined && !last.silent)) reason = last;
     if (last.outcome === 'unknown' && options.reads !== true) outcome = 'unknown';
     throwIfGivenUp(options, outcome);
@@ -103,6 +100,12 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     if (clock.now() + waitMs >= end) throw timeIsOver(options, tries, reason ?? last, outcome, nobody);
     if (waitMs > 0) await sleep(clock, waitMs, signal);
   }
+}
+
+/** Whether an attempt failed for lack of time. The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum. */
+function wasCutShort({ code }: ClientError, options: RetryOptions, givenMs: number, usedMs: number): boolean {
+  const isShort = givenMs < Math.min(options.attemptMs, options.timeoutMs) / 2;
+  return isShort && (code === 'DEADLINE_EXCEEDED' || usedMs >= givenMs / 2);
 }
 
 /** The member to ask. The list of members may have become empty after an attempt that may have taken effect. */

@@ -140,7 +140,7 @@ export class CopyIn {
 
   /**
    * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log, and with
-   * FAILED_PRECONDITION where one is damaged at both learners.
+   * FAILED_PRECONDITION where none here can replace a damaged one, and the header has no digest.
    */
   async add(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
@@ -235,8 +235,9 @@ export class CopyIn {
   }
 
   #fault(what: string): SynodError {
-    // Two damaged logs that do not make a whole one would not do so the next time.
-    const code = this.#isMended ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
+    // Two damaged logs that do not make a whole one would not do so the next time. But a learner that names a digest has not noticed its
+    // damage. It still serves the log, which therefore must not count as lost.
+    const code = this.#isMended && this.#header.digest.length === 0 ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
     return new SynodError(code, `the copy of log "${this.#header.log}" ${what}`);
   }
 }

@@ -581,7 +581,8 @@ export class LearnerStore {
   #entryOf(log: string): LogEntry | string {
     const known = this.#logs.get(log);
     if (known !== undefined) return known;
-    if (this.#logs.size >= LIMITS.logsMax && !log.startsWith(RESERVED_LOG_PREFIX))
+    // Synod's own logs may have come last at the acceptors, and first here.
+    if (this.#logs.size >= LIMITS.logsMax + LIMITS.ownLogsMax && !log.startsWith(RESERVED_LOG_PREFIX))
       return `log "${log}" has no place at this learner, which keeps ${String(this.#logs.size)} logs (the limit): write on in one of those`;
     const entry = newEntry(log, ++this.#lastNumber);
     this.#logs.set(log, entry);

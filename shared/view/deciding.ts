@@ -48,7 +48,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
       'CLUSTERS DIFFER',
       `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
     );
-  const verdict = withStoppedList(withRefusals(verdictOf(members), members), members);
+  const verdict = withUnserved(withStoppedList(withRefusals(verdictOf(members), members), members), members);
   const found = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
@@ -84,6 +84,21 @@ function withStoppedList(verdict: Deciding, members: readonly Member[]): Decidin
   return verdict.code === 'OK'
     ? although(verdict, text)
     : answer(verdict.canDecide, verdict.code, `${verdict.reason}. Also, ${text}`);
+}
+
+/** Operators take a plain OK as leave to replace a learner's disk, so it needs every log at every learner. */
+function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
+  if (verdict.reason !== ALL_WELL) return verdict;
+  for (const { id, said } of members) {
+    const logs = typeof said !== 'string' && said.role === 'learner' ? [...unservedBy(said)] : [];
+    if (logs.length > 0) return although(verdict, `learner ${String(id)} does not serve ${logsText(logs)}`);
+  }
+  return verdict;
+}
+
+/** Earlier versions tell only what is lost, not what is lacking. */
+function unservedBy({ status: { lost, lacking, stopped } }: Extract<Said, { role: 'learner' }>): Set<string> {
+  return new Set([...lost, ...lacking, ...stopped.map(({ log }) => log)]);
 }
 
 function although({ reason }: Deciding, flaw: string): Deciding {
@@ -315,10 +330,8 @@ function missingValues(members: readonly Member[]): string | undefined {
   if (away.some(({ id, absent }) => absent === 'not asked' || answers.some((said) => isHeardBy(said, id))))
     return undefined;
   const statuses = answers.map(({ status }) => status);
-  // What one learner says of the others may be out of date, so each speaks for itself. Earlier versions tell only what is lost.
-  const unserved = statuses.map(
-    ({ lost, lacking, stopped }) => new Set([...lost, ...lacking, ...stopped.map(({ log }) => log)]),
-  );
+  // What one learner says of the others may be out of date, so each speaks for itself.
+  const unserved = answers.map(unservedBy);
   const atAll = (logs: readonly string[]): string[] =>
     [...new Set(logs)].filter((log) => unserved.every((each) => each.has(log)));
   const dropped = (logs: readonly string[]): string =>

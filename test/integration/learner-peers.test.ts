@@ -144,6 +144,21 @@ describe('digests', () => {
     expect(await restoreSays('--dry-run')).not.toContain('DISPUTED');
   });
 
+  test('that differed keep the log stopped through a restart, until the other learner is taken out', async () => {
+    const stoppedAt = async (learner: RunningLearner): Promise<number> =>
+      (await cluster.client(learner).unary(service.status, { header: undefined }, call)).stoppedLogs;
+    cluster = await TestCluster.start(2);
+    const first = await cluster.startLearner(1);
+    await cluster.startLearner(2, {}, await planted(2));
+    voteMany(100);
+    await doubtOf(first);
+    for (const id of [1, 2]) await cluster.stopLearner(id);
+    expect(await stoppedAt(await cluster.startLearner(1))).toBe(1);
+    await cluster.stopLearner(1);
+    const alone = await cluster.startLearner(1, { learners: new Map([[1, first.address]]) });
+    while ((await stoppedAt(alone)) > 0);
+  });
+
   test('of one among three that differs stop the log at that one, and it goes on at the others', async () => {
     cluster = await TestCluster.start(3);
     const sound = await cluster.startLearner(1);

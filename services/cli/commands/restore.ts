@@ -212,7 +212,7 @@ function resultOf(plan: Plan, learner: number, from: StoreIdentity, source: Sour
 function logsOf({ ends, disputed, relisted }: Source): object {
   return {
     logs: Object.fromEntries(ends),
-    disputed: Object.fromEntries(disputed),
+    disputed: Object.fromEntries(disputed.map(([log, slot]) => [log, slot])),
     ...(relisted.length === 0 ? {} : { relisted }),
   };
 }

@@ -178,7 +178,7 @@ async function copyLog(source: Source, to: LearnerStore, log: string, end: numbe
   if (digest === undefined || wanted === undefined || !bytesEqual(digest, wanted))
     throw new SynodError(
       'DATA_LOSS',
-      `the entries of log "${log}" are not those that its digest was made of: the learner's store is damaged. Restore from another learner`,
+      `the entries of log "${log}" are not those that its digest was made of: the learner's store is damaged`,
     );
 }
 

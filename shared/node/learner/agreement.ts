@@ -20,7 +20,7 @@ export type Verdict =
   /** A majority has a different state than this learner. */
   | { readonly kind: 'outvoted'; readonly text: string };
 
-interface Dispute {
+export interface Dispute {
   /** The lowest slot at which digests differed. */
   readonly slot: number;
   readonly mine: Uint8Array;
@@ -148,7 +148,8 @@ export class Agreement {
 
   /** The digest that a majority of all learners has, if there is one. */
   #majorityOf(groups: Groups): string | undefined {
-    const majority = Math.floor(this.#learners / 2) + 1;
+    // After a start, a dispute may name learners that DNS has not listed yet.
+    const majority = Math.floor(Math.max(this.#learners, [...groups.values()].flat().length) / 2) + 1;
     return [...groups].find(([, who]) => who.length >= majority)?.[0];
   }
 
@@ -165,9 +166,9 @@ export class Agreement {
     this.#held.set(log, all.set(learner, held));
   }
 
-  /** Up to where another learner has the log on disk, as far as it said so. */
-  heldBy(learner: number, log: string): number {
-    return this.#held.get(log)?.get(learner) ?? 0;
+  /** Up to where another learner has the log on disk, as it last said; undefined if it has not. */
+  heldBy(learner: number, log: string): number | undefined {
+    return this.#held.get(log)?.get(learner);
   }
 
   /** The state after all slots below the result is durable here, up to `held`, and at another learner. */
@@ -177,8 +178,13 @@ export class Agreement {
   }
 
   /** The logs whose digests differ. All learners are asked for their digests at these slots until there is a majority. */
-  *disputes(): Iterable<{ readonly log: string; readonly slot: number; readonly mine: Uint8Array }> {
-    for (const [log, { slot, mine }] of this.#disputes) yield { log, slot, mine };
+  *disputes(): Iterable<Dispute & { readonly log: string }> {
+    for (const [log, dispute] of this.#disputes) yield { log, ...dispute };
+  }
+
+  /** Takes up a dispute that an earlier start has left open. */
+  restore(log: string, dispute: Dispute): void {
+    this.#disputes.set(log, dispute);
   }
 
   isDisputed(): boolean {

@@ -7,7 +7,7 @@ import type { LearnerStore } from '../../replica/store.ts';
 import type { LogProgress } from '../../replica/types.ts';
 import { logName, refuse, whole } from '../../wire/codec/fields.ts';
 import type { Digest, Learned } from '../../wire/gen/synod/v1/learner.ts';
-import type { Agreement } from './agreement.ts';
+import type { Agreement, Dispute } from './agreement.ts';
 import type { StoppedLogs } from './stopped.ts';
 
 /** What one learner tells another. */
@@ -87,6 +87,12 @@ export class Comparison {
     if (wasDisputed) onDispute();
   }
 
+  /** Takes up the disputes that an earlier start has left open, by log. */
+  restore(disputes: ReadonlyMap<string, Dispute>): void {
+    for (const [log, dispute] of disputes) this.#ports.agreement.restore(log, dispute);
+    this.#ports.onDispute();
+  }
+
   /** More of a log can be read here. */
   changed(log: string): void {
     for (const logs of this.#changed.values()) logs.add(log);
@@ -156,13 +162,13 @@ export class Comparison {
 
   /** Takes in what another learner tells. Throws INVALID_ARGUMENT. */
   hear(learner: number, { digests, learned }: Comparisons): void {
-    const { store, agreement, onKnown, onAgreed, onDispute } = this.#ports;
+    const { store, agreement, stopped, onKnown, onAgreed, onDispute } = this.#ports;
     const wasDisputed = agreement.isDisputed();
     for (const { log, watermark, held } of learned) {
       if (watermark === 0) agreement.withdraw(learner, log);
       this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
       // Only acceptors name logs that are not here.
-      if (store.progress(logName(log)) === undefined) continue;
+      if (store.progress(logName(log)) === undefined && !stopped.isHalted(log)) continue;
       onKnown(log, whole(watermark, 'learned.watermark'));
       // Also without its module, so that this learner knows what it lacks.
       if (store.hasMachine(log) || store.missingMachine(log) !== undefined)

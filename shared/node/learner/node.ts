@@ -232,7 +232,9 @@ export class LearnerNode {
   heldUpEverywhere(others: readonly number[]): string[] {
     return this.applier
       .heldUp()
-      .filter((log) => others.every((id) => this.agreement.heldBy(id, log) <= (this.store.progress(log)?.next ?? 0)));
+      .filter((log) =>
+        others.every((id) => (this.agreement.heldBy(id, log) ?? 0) <= (this.store.progress(log)?.next ?? 0)),
+      );
   }
 
   /** Slots that are known to have votes and are not applied here, over all logs. */
@@ -260,10 +262,16 @@ export class LearnerNode {
   withoutModule(others: readonly number[]): string | undefined {
     for (const { log } of this.stopped.list()) {
       const why = this.store.missingMachine(log);
-      const held = this.store.progress(log)?.held ?? 0;
-      if (why !== undefined && others.some((learner) => this.agreement.heldBy(learner, log) > held)) return why;
+      if (why !== undefined && this.#heldElsewhere(log, others) > (this.store.progress(log)?.held ?? 0)) return why;
     }
     return undefined;
+  }
+
+  /** A learner that has not answered, or has not been found yet, may hold all that acceptors have dropped. */
+  #heldElsewhere(log: string, others: readonly number[]): number {
+    const floor = this.machine.floor(log);
+    if (others.length === 0) return this.agreement.isAlone ? 0 : floor;
+    return Math.max(...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
   }
 
   /** Logs of which this learner lacks values that no other one has. */
@@ -328,7 +336,11 @@ export class LearnerNode {
       this.ended.tick();
       this.#keeping.dropEntries();
       this.#discardUnnamed();
-      for (const { log, isDamaged } of this.stopped.list()) if (isDamaged === true) this.#copying.ask(log);
+      for (const { log, isDamaged } of this.stopped.list()) {
+        if (isDamaged === true) this.#copying.ask(log);
+        // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
+        if (this.store.missingMachine(log) !== undefined) this.comparison.changed(log);
+      }
     });
     every(this.#options.checkMs, () => {
       this.#check();

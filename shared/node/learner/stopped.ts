@@ -1,6 +1,6 @@
 /**
  * The logs that are stopped at this learner, and why: an entry that cannot be applied, two values in one slot (R9), a damaged row, or a
- * digest that differs from that of other learners (R11). All other logs continue. The list is built anew at every start.
+ * digest that differs from that of other learners (R11). All other logs continue.
  */
 import { shortened } from '../../base/errors.ts';
 import { ENDED, stoppedError } from '../../replica/damage.ts';
@@ -25,12 +25,14 @@ export class StoppedLogs {
   }
 
   /**
-   * Where and why a log stopped. If there are two reasons, the one at the lower slot counts, because only the slots below both are sound.
+   * Where and why a log stopped. If there are two reasons, the lower slot counts, because only the slots below both are sound.
    */
   of(log: string): Stopped | undefined {
     if (this.#isEnded(log)) return { log, slot: 0, reason: `it ${ENDED}`, isEnded: true };
     const [halted, differing] = [this.#halted.get(log), this.#differing.get(log)];
-    return halted === undefined || (differing !== undefined && differing.slot < halted.slot) ? differing : halted;
+    if (halted === undefined || differing === undefined || halted.slot <= differing.slot) return halted ?? differing;
+    // Damage explains the difference, and must stay visible so that a copy mends it.
+    return halted.isDamaged === true ? { ...halted, slot: differing.slot } : differing;
   }
 
   get length(): number {
@@ -64,6 +66,11 @@ export class StoppedLogs {
   mayResume(log: string): boolean {
     const halted = this.#halted.get(log);
     return halted === undefined || halted.isDamaged === true;
+  }
+
+  /** Whether `halt` has stopped the log. */
+  isHalted(log: string): boolean {
+    return this.#halted.has(log);
   }
 
   /** Whether the digests of a log differ from those of other learners. */

@@ -196,7 +196,7 @@ describe('the first line of status', () => {
       'one learner has not noticed that the other has it again',
       { lost: { l1: ['x'] } },
       true,
-      'OK: values can be chosen',
+      'OK: values can be chosen, although learner 1 does not serve log x',
     ],
     [
       'the learner that may have it is away',
@@ -216,7 +216,18 @@ describe('the first line of status', () => {
       true,
       'VALUES MISSING: no learner that answers',
     ],
-    ['each learner copies another log', { lacking: { l1: ['x'], l2: ['y'] } }, true, 'OK: values can be chosen'],
+    [
+      'each learner copies another log',
+      { lacking: { l1: ['x'], l2: ['y'] } },
+      true,
+      'OK: values can be chosen, although learner 1 does not serve log x',
+    ],
+    [
+      'a log is stopped at one learner',
+      { stopped: { l1: ['x'] } },
+      true,
+      'OK: values can be chosen, although learner 1 does not serve log x',
+    ],
     [
       'it is copied from a learner that was not asked',
       { lacking: { l1: ['x'] }, unnamed: ['l2'] },
@@ -410,7 +421,7 @@ test('members of two clusters are not taken for one', () => {
 
 test.each([
   ['synod.machine.stores', /^OK: .*, although the list of stores is stopped at learner 1, so created stores may not/],
-  ['orders', /^OK: values can be chosen$/],
+  ['orders', /^OK: values can be chosen, although learner 1 does not serve log orders$/],
 ])('the first line of status says whether other logs depend on the stopped log %s', (log, summary) => {
   expect(decidingOf(cluster({ stopped: { l1: [log] } })).summary).toMatch(summary);
 });

@@ -28,6 +28,14 @@ describe('R11, among learners', () => {
     expect(new Agreement(1).agreed('x', 700)).toBe(700);
   });
 
+  test('a restored dispute has its verdict although the others are not found yet, and ends when they agree', () => {
+    const agreement = new Agreement(1);
+    agreement.restore('x', { slot: 256, mine: A, theirs: new Map([2, 3].map((learner) => [learner, B])) });
+    expect(verdictOf(agreement)).toBe('outvoted');
+    for (const learner of [2, 3]) agreement.compare(learner, 'x', 512, C, C);
+    expect(verdictOf(agreement)).toBe('agreed');
+  });
+
   test('two that differ have no majority', () => {
     const agreement = new Agreement(2);
     agreement.compare(2, 'x', 256, A, B);
@@ -66,14 +74,14 @@ describe('R11, among learners', () => {
   test('a difference at the end of a log that rested is judged anew at the next slot, once the log moved', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 100, A, B);
-    expect([...agreement.disputes()]).toEqual([{ log: 'x', slot: 100, mine: A }]);
+    expect([...agreement.disputes()]).toMatchObject([{ log: 'x', slot: 100, mine: A }]);
     agreement.compare(3, 'x', 256, C, B);
-    expect([...agreement.disputes()]).toEqual([{ log: 'x', slot: 256, mine: C }]);
+    expect([...agreement.disputes()]).toMatchObject([{ log: 'x', slot: 256, mine: C }]);
     agreement.compare(2, 'x', 256, C, B);
     expect(verdictOf(agreement)).toBe('outvoted');
     // The control: a fixed slot can be asked for at any time, and stays.
     agreement.compare(2, 'x', 300, C, A);
-    expect([...agreement.disputes()]).toEqual([{ log: 'x', slot: 256, mine: C }]);
+    expect([...agreement.disputes()]).toMatchObject([{ log: 'x', slot: 256, mine: C }]);
   });
 
   test('one that a majority outvoted differs from then on, and the log goes on at the others each time it rests', () => {
@@ -215,7 +223,7 @@ describe('logs that are stopped', () => {
     expect([stopped.length, stopped.agrees]).toEqual([0, true]);
   });
 
-  test('of two reasons the one further down counts, whichever was found first (R11)', () => {
+  test('of two reasons the one further down counts, but a dispute does not hide damage (R11)', () => {
     const stopped = stoppedLogs();
     stopped.halt(damaged(500));
     stopped.differ([differs(256)]);
@@ -228,6 +236,9 @@ describe('logs that are stopped', () => {
     }).toThrow('digests differ');
     expect([stopped.halt(damaged(700)), stopped.halt(damaged(100))]).toEqual([false, true]);
     expect(stopped.of('x')).toEqual(damaged(100));
+    stopped.halt({ ...damaged(50), isDamaged: true });
+    stopped.differ([differs(7)]);
+    expect(stopped.of('x')).toEqual({ ...damaged(7), isDamaged: true });
   });
 
   test('a log whose digests are no longer disputed goes on, and one that holds what cannot be applied does not', () => {
@@ -251,6 +262,7 @@ function comparing(): { readonly comparison: Comparison; readonly disputes: bool
       progress: () => undefined,
     },
     agreement,
+    stopped: { isHalted: () => false },
     onKnown: () => undefined,
     onDispute: () => disputes.push(agreement.isDisputed()),
   } as unknown as ComparisonPorts);
@@ -281,11 +293,12 @@ test('what a learner says of a log that is not here is no answer to any question
   const comparison = new Comparison({
     store: { hasMachine: () => true, progress: (log: string) => (log === 'here' ? { next: 1 } : undefined) },
     agreement,
+    stopped: { isHalted: () => false },
     onKnown: (log: string) => known.push(log),
   } as unknown as ComparisonPorts);
   const learned = ['here', 'nowhere'].map((log) => ({ log, watermark: 9, held: 9, first: 0 }));
   comparison.hear(2, { digests: [], learned });
-  expect([known, agreement.heldBy(2, 'here'), agreement.heldBy(2, 'nowhere')]).toEqual([['here'], 9, 0]);
+  expect([known, agreement.heldBy(2, 'here'), agreement.heldBy(2, 'nowhere')]).toEqual([['here'], 9, undefined]);
 });
 
 test('of many idle logs, those on which others do not agree yet are told of first', () => {

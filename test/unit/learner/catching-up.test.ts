@@ -3,8 +3,9 @@
  * memory that copy from one another, on a clock that the test moves. Acceptors have dropped everything.
  */
 import { createHash } from 'node:crypto';
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
+import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
@@ -201,6 +202,22 @@ describe('a replaced learner', () => {
     expect(rowsOf(second)).toBe(99);
   });
 
+  test('is not ready without the module, unless all others have answered that they have nothing either', async () => {
+    const { learners } = await withOne();
+    const second = await learners.start(2, undefined, false);
+    dropped(second, 100);
+    const isHeldBack = async (): Promise<boolean> => {
+      await learners.pass(2_000);
+      second.comparison.tick();
+      return second.withoutModule([1]) !== undefined;
+    };
+    expect(await isHeldBack()).toBe(true);
+    second.onLearnerUp(1);
+    expect(await isHeldBack()).toBe(true);
+    await learners.start(1);
+    expect(await isHeldBack()).toBe(false);
+  });
+
   test.each([0, 96, 100])(
     'takes no state that is disputed from slot %d on, and is not ready without it (R11)',
     async (slot) => {
@@ -394,6 +411,34 @@ test('rows are given between two long commands, and refused after a while in one
   const refused = node.copies.partsInTurn(request, node.applier).next();
   learners.work(30_000);
   await expect(refused).rejects.toMatchObject({ code: 'ABORTED' });
+});
+
+test('a log whose copy has a damaged row is not lost while the other learner serves it', async () => {
+  const disk = new MemoryDisk();
+  const { learners, first } = await withOne(undefined, disk);
+  disk.damage((key, value) => (key[0] === KINDS.machine ? new Uint8Array(0) : value));
+  const second = await learners.start(2);
+  await learners.copy(second, 100);
+  expect([first.stopped.length, second.toCopy([1]), second.lost([1])]).toEqual([0, 1, []]);
+  await learners.start(1, disk);
+  await learners.pass(1_000);
+  await learners.copy(second, 100);
+  expect([second.toCopy([1]), second.lost([1])]).toEqual([0, [LOG]]);
+});
+
+test('a learner has a place for every log that acceptors take, also if those of Synod come first', async () => {
+  const replaced = [
+    jest.replaceProperty(LIMITS, 'logsMax', 2 as never),
+    jest.replaceProperty(LIMITS, 'ownLogsMax', 1 as never),
+  ];
+  try {
+    const learners = new Learners();
+    const node = await learners.start(1);
+    for (const log of [LOG, 'a', 'b', 'one too many']) await learners.choose([node], 1, log);
+    expect(node.stopped.list().map(({ log }) => log)).toEqual(['one too many']);
+  } finally {
+    for (const each of replaced) each.restore();
+  }
 });
 
 test('a damaged log is mended by a learner at which a command stopped it', async () => {
