@@ -21,7 +21,7 @@ export function restoreDisputes({ comparison, store }: LearnerNode, kept: KeptLi
 /** A learner that was taken out while this one was down would keep a restored dispute open for ever. `others`: all other learners. */
 export function forgetRemoved({ agreement, comparison }: LearnerNode, others: readonly number[]): void {
   const named = new Set([...agreement.disputes()].flatMap(({ theirs }) => [...theirs.keys()]));
-  for (const learner of named) if (!others.includes(learner)) comparison.forget(learner);
+  for (const learner of named) if (!others.includes(learner)) comparison.forget(learner, 'unlisted');
 }
 
 /** A log stays on the list until it is agreed up to the disputed slot, or ended. It has digests while it is stopped. */

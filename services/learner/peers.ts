@@ -109,7 +109,7 @@ export class Peers {
     if (address === undefined) {
       this.count();
       comparison.down(id);
-      comparison.forget(id);
+      comparison.forget(id, 'unlisted');
       return;
     }
     const link = this.#link(id, address);

@@ -28,6 +28,8 @@ export interface Dispute {
   readonly theirs: Map<number, Uint8Array>;
 }
 
+export type Forgotten = 'new disk' | 'unlisted';
+
 interface Equal {
   readonly slot: number;
   readonly digest: Uint8Array;
@@ -65,11 +67,15 @@ export class Agreement {
     return this.#isAlone;
   }
 
-  /** The learner's digests no longer count: it is no longer a member, or it has a new disk. */
-  forget(learner: number): void {
+  /**
+   * The learner's digests no longer count. But a majority against this learner stands if its members are only `unlisted`: DNS does not list
+   * those that wait for a machine.
+   */
+  forget(learner: number, why: Forgotten = 'new disk'): void {
     this.#equal.delete(learner);
     for (const held of this.#held.values()) held.delete(learner);
-    for (const log of this.#disputes.keys()) this.withdraw(learner, log);
+    for (const [log, { kind }] of this.verdicts())
+      if (why === 'new disk' || kind !== 'outvoted') this.withdraw(learner, log);
   }
 
   /** The learner's digest of a log no longer counts: it found damage there. */

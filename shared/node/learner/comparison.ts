@@ -7,7 +7,7 @@ import type { LearnerStore } from '../../replica/store.ts';
 import type { LogProgress } from '../../replica/types.ts';
 import { logName, refuse, whole } from '../../wire/codec/fields.ts';
 import type { Digest, Learned } from '../../wire/gen/synod/v1/learner.ts';
-import type { Agreement, Dispute } from './agreement.ts';
+import type { Agreement, Dispute, Forgotten } from './agreement.ts';
 import type { StoppedLogs } from './stopped.ts';
 
 /** What one learner tells another. */
@@ -79,11 +79,11 @@ export class Comparison {
     for (const said of this.#stalled.values()) said.delete(learner);
   }
 
-  /** A learner is no longer a member, or began again on an empty disk: its earlier digests count no more. */
-  forget(learner: number): void {
+  /** A learner is no longer a member, or began again on an empty disk: see `Agreement.forget`. */
+  forget(learner: number, why?: Forgotten): void {
     const { agreement, onDispute } = this.#ports;
     const wasDisputed = agreement.isDisputed();
-    agreement.forget(learner);
+    agreement.forget(learner, why);
     if (wasDisputed) onDispute();
   }
 

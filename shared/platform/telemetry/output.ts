@@ -200,17 +200,18 @@ export function standardError(): Output {
 }
 
 /**
- * Node writes to a file synchronously, so what `console` or a library prints there goes through the queues from now on. Only for our own
- * programs: an application that embeds a cluster may not want its lines dropped.
+ * What `console` or a library prints goes through the queues from now on: Node would wait for a file, and keep all that a pipe does not
+ * take. Only for our own programs: an application that embeds a cluster may not want its lines dropped.
  */
 export function queueDirectWrites(): void {
   for (const stream of [process.stdout, process.stderr]) {
     const output = outputOf(stream.fd, () => stream);
-    if (!fstatSync(stream.fd).isFile()) continue;
-    stream._write = (bytes: Uint8Array, _encoding: string, done: () => void): void => {
-      output.write(bytes);
+    stream._write = (chunk: string | Uint8Array, encoding: BufferEncoding, done: () => void): void => {
+      output.write(typeof chunk === 'string' ? Buffer.from(chunk, encoding) : chunk);
       done();
     };
+    // Corked writes would take this way past the queue.
+    Object.assign(stream, { _writev: null });
   }
 }
 

@@ -36,6 +36,17 @@ describe('R11, among learners', () => {
     expect(verdictOf(agreement)).toBe('agreed');
   });
 
+  test.each([
+    ['unlisted', 'outvoted'],
+    ['new disk', 'agreed'],
+  ] as const)('when the majority against a learner is gone (%s), it is %s', (why, verdict) => {
+    const agreement = new Agreement(3);
+    for (const learner of [2, 3]) agreement.compare(learner, 'x', 256, A, B);
+    agreement.setLearners(1, true);
+    for (const learner of [2, 3]) agreement.forget(learner, why);
+    expect(verdictOf(agreement)).toBe(verdict);
+  });
+
   test('two that differ have no majority', () => {
     const agreement = new Agreement(2);
     agreement.compare(2, 'x', 256, A, B);

@@ -233,13 +233,26 @@ test('a file has all lines of both streams and of the console, once and in order
   expect([status, read]).toEqual([78, numbered(100).join('')]);
 });
 
+test('what the console prints to a pipe that nobody reads is dropped, not kept', async () => {
+  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+  const script = `
+    const { linesDropped, queueDirectWrites } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/output.ts'))});
+    queueDirectWrites();
+    for (let i = 0; i < 200; i++) console.log('x'.repeat(100_000));
+    process.exit(process.stdout.writableLength === 0 && linesDropped() > 0 ? 0 : 1);
+  `;
+  const loader = ['--no-warnings', '--import', here('../learner-store/typescript.mjs')];
+  const child = spawn(process.execPath, [...loader, '--input-type=module', '-e', script]);
+  expect(await new Promise((resolve) => child.once('exit', resolve))).toBe(0);
+});
+
 test('a start survives a standard error that cannot be written, and does not end with code 0 if it never finishes', async () => {
   const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const script = `
     const { runMain } = await import(${JSON.stringify(here('../../../shared/platform/main.ts'))});
     runMain(async () => {
       await new Promise((done) => process.stdin.on('end', done).resume());
-      process.stderr.write('a warning', (error) => console.log(error?.code));
+      process.stderr.write('a warning', () => console.log('it goes on'));
       await new Promise(() => undefined);
     });
   `;
@@ -256,7 +269,7 @@ test('a start survives a standard error that cannot be written, and does not end
   child.stdout.on('data', (text: Buffer) => (said += text.toString()));
   child.stderr.once('close', () => child.stdin.end()).destroy();
   const code = await new Promise((resolve) => child.once('close', resolve));
-  expect([code, said]).toEqual([78, 'EPIPE\n']);
+  expect([code, said]).toEqual([78, 'it goes on\n']);
 });
 
 test('the reason for an end is left as one sentence where somebody asks for it, and nowhere else', () => {
