@@ -99,7 +99,6 @@ export const LONG = {
   'test/unit/learner-store/faults.test.ts': 6,
   'test/unit/store/lists.test.ts': 4,
   'test/unit/store/long-keys.test.ts': 5,
-  'test/unit/store/store.test.ts': 15,
   'test/unit/store/watches.test.ts': 8,
   'test/unit/tls/certificates.test.ts': 6,
 };
@@ -176,6 +175,7 @@ export const USUAL = {
   'test/unit/store/spans.test.ts': 1,
   'test/unit/store/clock.test.ts': 3,
   'test/unit/store/reads.test.ts': 5,
+  'test/unit/store/store.test.ts': 13,
   'test/unit/tls/strangers.test.ts': 2,
   'test/unit/views.test.ts': 3,
 };

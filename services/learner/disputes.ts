@@ -3,25 +3,27 @@ import { isDeepStrictEqual } from 'node:util';
 import { toHex } from '../../shared/machine/bytes.ts';
 import type { Dispute } from '../../shared/node/learner/agreement.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
+import { isFixed } from '../../shared/platform/config/values.ts';
+import type { MemberList } from '../../shared/platform/config/values.ts';
 import type { Disputed } from '../../shared/platform/disputed.ts';
 import type { KeptList } from '../../shared/platform/kept-list.ts';
 
-/** Call it before the learner serves anybody. */
-export function restoreDisputes({ comparison, store }: LearnerNode, kept: KeptList<Disputed>): void {
+/** Call it before the learner serves anybody. Whoever is not on a fixed list of `learners` was taken out on purpose. */
+export function restoreDisputes(
+  { comparison, store }: LearnerNode,
+  kept: KeptList<Disputed>,
+  learners: MemberList,
+): void {
   const disputes = new Map<string, Dispute>();
   for (const [log, slot, digests] of kept.rows) {
     // A log that is no longer here has no state to dispute.
     if (digests === undefined || store.progress(log) === undefined) continue;
-    const theirs = new Map(digests.theirs.map(([learner, digest]) => [learner, Buffer.from(digest, 'hex')]));
+    const said = digests.theirs.filter(([learner]) => !isFixed(learners) || learners.has(learner));
+    if (said.every(([, digest]) => digest === digests.mine)) continue;
+    const theirs = new Map(said.map(([learner, digest]) => [learner, Buffer.from(digest, 'hex')]));
     disputes.set(log, { slot, mine: Buffer.from(digests.mine, 'hex'), theirs });
   }
   comparison.restore(disputes);
-}
-
-/** A learner that was taken out while this one was down would keep a restored dispute open for ever. `others`: all other learners. */
-export function forgetRemoved({ agreement, comparison }: LearnerNode, others: readonly number[]): void {
-  const named = new Set([...agreement.disputes()].flatMap(({ theirs }) => [...theirs.keys()]));
-  for (const learner of named) if (!others.includes(learner)) comparison.forget(learner, 'unlisted');
 }
 
 /** A log stays on the list until it is agreed up to the disputed slot, or ended. It has digests while it is stopped. */

@@ -37,7 +37,7 @@ import { Data } from './data.ts';
 import type { DataPorts } from './data.ts';
 import type { VirtualTime } from './etcd/server.ts';
 import { Stores } from './etcd/stores.ts';
-import { forgetRemoved, keepDisputes, restoreDisputes } from './disputes.ts';
+import { keepDisputes, restoreDisputes } from './disputes.ts';
 import { Finishing } from './finishing.ts';
 import { Forgetting } from './forgetting.ts';
 import { Machines } from './machines.ts';
@@ -221,7 +221,7 @@ class LearnerProcess implements RunningLearner {
 
   async start(): Promise<void> {
     const host = this.#host;
-    restoreDisputes(this.#node, this.#data.disputed);
+    restoreDisputes(this.#node, this.#data.disputed, this.#config.learners);
     await host.servePages({ ...this.#readiness(), status: () => this.#status.json() });
     await host.serve({
       services: [this.#service()],
@@ -239,11 +239,6 @@ class LearnerProcess implements RunningLearner {
     if (etcd !== undefined) await this.#stores.start(etcd);
     host.every(COUNT_MS, () => {
       this.#peers.count();
-      if (this.#peers.isSettled)
-        forgetRemoved(
-          this.#node,
-          this.#peers.links.map(({ id }) => id),
-        );
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
       this.#askOthers();
@@ -296,8 +291,9 @@ class LearnerProcess implements RunningLearner {
     this.#node.comparison.askAbout(this.#stalled);
     const sound = (log: string): number =>
       this.#node.stopped.of(log)?.isDamaged === true ? 0 : (this.store.progress(log)?.next ?? 0);
+    const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
     void this.#absent?.look(
-      new Map(this.#node.lackedByAll(links.map(({ id }) => id)).map((log) => [log, sound(log)])),
+      new Map(wanted.map((log) => [log, sound(log)])),
       new Set([this.store.identity.disk, ...links.map(({ disk }) => disk)]),
     );
   }
@@ -324,7 +320,7 @@ class LearnerProcess implements RunningLearner {
           if (!this.#acceptors.knowsAllLogs(this.#node.quorum)) return 'the acceptors have not named their logs yet';
           const others = this.#peers.links.map(({ id }) => id);
           const withoutModule = this.#node.withoutModule(others);
-          if (withoutModule !== undefined) return `other learners have more of a log: ${withoutModule}`;
+          if (withoutModule !== undefined) return `other learners may have more of a log: ${withoutModule}`;
           const logs = this.#node.toCopy(others);
           const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
           const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;

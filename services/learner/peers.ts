@@ -131,11 +131,6 @@ export class Peers {
     this.#node.agreement.setLearners(this.links.length + 1, this.#directory.isSettled);
   }
 
-  /** Whether no more learners are expected than `links` has. */
-  get isSettled(): boolean {
-    return this.#directory.isSettled;
-  }
-
   /** The other known learners, which should find this start; undefined while DNS has not been asked. */
   others(): Asked[] | undefined {
     return this.#directory.isAsked ? this.links.map(({ member }) => member.asked()) : undefined;

@@ -52,19 +52,24 @@ export interface Heap {
  * steps. It calls `free`, with words for people, if the heap is nearly full even after a collection.
  */
 export function heapGuard(heap: Heap = realHeap()): (free: (why: string) => void) => void {
-  const full = heap.limit * FULL_PART;
-  let threshold = full;
-  return (free) => {
+  const above = (size: number): number => Math.max(heap.limit * FULL_PART, size + heap.limit * GROWTH_PART);
+  /** What the last collection left, and the last `free`. The work is not blamed for the latter again. */
+  let [collected, ofOthers] = [0, 0];
+  const look = (): number => {
     const size = heap.size();
-    threshold = Math.min(threshold, Math.max(full, size + heap.limit * GROWTH_PART));
-    if (size < threshold) return;
+    collected = Math.min(collected, size);
+    ofOthers = Math.min(ofOthers, size);
+    return size;
+  };
+  return (free) => {
+    if (look() < above(collected)) return;
     heap.collect();
-    if (heap.size() >= full) {
-      free(describe(heap.size(), heap.limit));
-      // Otherwise `watchHeap` would blame callers for what is garbage by now.
-      heap.collect();
-    }
-    threshold = Math.max(full, heap.size() + heap.limit * GROWTH_PART);
+    collected = look();
+    if (collected < above(ofOthers)) return;
+    free(describe(collected, heap.limit));
+    // Otherwise `watchHeap` would blame callers for what is garbage by now.
+    heap.collect();
+    collected = ofOthers = heap.size();
   };
 }
 

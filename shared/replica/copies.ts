@@ -236,7 +236,7 @@ export class CopyIn {
 
   #fault(what: string): SynodError {
     // Two damaged logs that do not make a whole one would not do so the next time. But a learner that names a digest has not noticed its
-    // damage. It still serves the log, which therefore must not count as lost.
+    // damage. It may still serve the log, which therefore must not count as lost.
     const code = this.#isMended && this.#header.digest.length === 0 ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
     return new SynodError(code, `the copy of log "${this.#header.log}" ${what}`);
   }

@@ -66,9 +66,9 @@ export class MachineState {
     return undefined;
   }
 
-  /** Forgets the command that has paused, so that the next step begins it again. False if there is none. */
+  /** Forgets the command that has paused, so that the next step begins it again. False if none has begun. */
   rewind(): boolean {
-    if (this.#run === undefined) return false;
+    if (this.#entry.draft === undefined) return false;
     this.#run = undefined;
     this.#entry.draft = undefined;
     return true;

@@ -33,6 +33,7 @@ test('commands that fit only one at a time each take effect once at a learner th
   await harness.end('learner', 2);
   for (const machine of machines) await ctl('execute', machine, '150');
   await harness.allBack();
+  await eventually('they are put back', () => putBack() > 0);
   await harness.end('learner', 1);
   for (const machine of machines) expect(await ctl('ask', machine, '{}')).toBe('2');
   await harness.allBack();

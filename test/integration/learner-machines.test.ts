@@ -123,7 +123,7 @@ test('a learner that lacks the module of a log that another one has is not ready
     const second = await two.startLearner(2);
     let page = await pageOf(second);
     while (!page.includes('SYNOD_MACHINES')) page = await pageOf(second);
-    expect(page).toMatch(/other learners have more of a log: this learner has no state machine "seats"/);
+    expect(page).toMatch(/other learners may have more of a log: this learner has no state machine "seats"/);
     // Control: the learner that has it says nothing of the kind.
     expect(await pageOf(first)).not.toMatch(/state machine/);
   } finally {

@@ -156,7 +156,7 @@ describe('digests', () => {
     expect(await stoppedAt(await cluster.startLearner(1))).toBe(1);
     await cluster.stopLearner(1);
     const alone = await cluster.startLearner(1, { learners: new Map([[1, first.address]]) });
-    while ((await stoppedAt(alone)) > 0);
+    expect(await stoppedAt(alone)).toBe(0);
   });
 
   test('of one among three that differs stop the log at that one, and it goes on at the others', async () => {

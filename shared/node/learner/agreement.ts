@@ -68,14 +68,16 @@ export class Agreement {
   }
 
   /**
-   * The learner's digests no longer count. But a majority against this learner stands if its members are only `unlisted`: DNS does not list
-   * those that wait for a machine.
+   * The learner's digests no longer count. But if it is only `unlisted`, no verdict changes: DNS does not list a learner that waits for a
+   * machine, and it may have the sound state.
    */
   forget(learner: number, why: Forgotten = 'new disk'): void {
     this.#equal.delete(learner);
     for (const held of this.#held.values()) held.delete(learner);
-    for (const [log, { kind }] of this.verdicts())
-      if (why === 'new disk' || kind !== 'outvoted') this.withdraw(learner, log);
+    for (const [log, dispute] of this.#disputes) {
+      const differs = !bytesEqual(dispute.theirs.get(learner) ?? dispute.mine, dispute.mine);
+      if (why === 'new disk' || (differs && this.#judge(log, dispute).kind === 'upheld')) this.withdraw(learner, log);
+    }
   }
 
   /** The learner's digest of a log no longer counts: it found damage there. */
@@ -154,7 +156,7 @@ export class Agreement {
 
   /** The digest that a majority of all learners has, if there is one. */
   #majorityOf(groups: Groups): string | undefined {
-    // After a start, a dispute may name learners that DNS has not listed yet.
+    // A dispute may name learners that DNS does not list.
     const majority = Math.floor(Math.max(this.#learners, [...groups.values()].flat().length) / 2) + 1;
     return [...groups].find(([, who]) => who.length >= majority)?.[0];
   }
@@ -162,7 +164,7 @@ export class Agreement {
   /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
   agreed(log: string, held: number): number {
     // The only learner has no one to compare with: its state is the only one.
-    if (this.#isAlone) return held;
+    if (this.#isAlone && !this.#disputes.has(log)) return held;
     return Math.min(this.#agreed.get(log) ?? 0, held);
   }
 

@@ -260,18 +260,21 @@ export class LearnerNode {
    * like that.
    */
   withoutModule(others: readonly number[]): string | undefined {
-    for (const { log } of this.stopped.list()) {
-      const why = this.store.missingMachine(log);
-      if (why !== undefined && this.#heldElsewhere(log, others) > (this.store.progress(log)?.held ?? 0)) return why;
-    }
-    return undefined;
+    const log = this.stoppedWithoutModule().find(
+      (each) => this.#heldElsewhere(each, others) > (this.store.progress(each)?.held ?? 0),
+    );
+    return log === undefined ? undefined : this.store.missingMachine(log);
   }
 
-  /** A learner that has not answered, or has not been found yet, may hold all that acceptors have dropped. */
+  stoppedWithoutModule(): string[] {
+    return this.stopped.list().flatMap(({ log }) => (this.store.missingMachine(log) === undefined ? [] : log));
+  }
+
+  /** A learner that has not answered, or that DNS does not list, may hold all that acceptors have dropped. */
   #heldElsewhere(log: string, others: readonly number[]): number {
     const floor = this.machine.floor(log);
-    if (others.length === 0) return this.agreement.isAlone ? 0 : floor;
-    return Math.max(...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
+    const isAbsent = (others.length === 0 && !this.agreement.isAlone) || this.#ports.absentMayHave?.(log) === true;
+    return Math.max(isAbsent ? floor : 0, ...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
   }
 
   /** Logs of which this learner lacks values that no other one has. */

@@ -5,6 +5,8 @@
 
 /** The first turn. Each further one is twice as long, up to the limit. Milliseconds. */
 const TURN_MS = { first: 10_000, max: 300_000 };
+/** The wait is as long as the turn before it, up to this: the command may not have been the cause. Milliseconds. */
+const WAIT_MS_MAX = 60_000;
 
 interface Command {
   readonly slot: number;
@@ -25,10 +27,10 @@ export class PutBackCommands {
   }
 
   add(log: string, slot: number, why: string, now: number): void {
-    const waitMs = this.#byLog.get(log)?.turnMs ?? 0;
-    const turnMs = Math.min(TURN_MS.max, Math.max(TURN_MS.first, 2 * waitMs));
+    const lastMs = this.#byLog.get(log)?.turnMs ?? 0;
+    const turnMs = Math.min(TURN_MS.max, Math.max(TURN_MS.first, 2 * lastMs));
     this.remove(log);
-    this.#byLog.set(log, { slot, why, turnMs, due: now + waitMs, hasBegun: false });
+    this.#byLog.set(log, { slot, why, turnMs, due: now + Math.min(lastMs, WAIT_MS_MAX), hasBegun: false });
   }
 
   /** The slots of the log below `next` are applied. */

@@ -64,6 +64,8 @@ export class Output {
 
   /** Writes a line, now or later, or drops it. Never waits, never throws. */
   write(line: string | Uint8Array): void {
+    // A write of no bytes would look like one that failed, for ever.
+    if (line.length === 0) return;
     const bytes = Buffer.from(line);
     if (this.#bytes + bytes.length > this.#options.bytesMax) {
       this.#drop();

@@ -47,6 +47,17 @@ describe('R11, among learners', () => {
     expect(verdictOf(agreement)).toBe(verdict);
   });
 
+  test('a learner that is left alone in a dispute agrees to nothing, and one that was upheld forgets who differed', () => {
+    const [alone, upheld] = [new Agreement(2), new Agreement(3)];
+    upheld.compare(3, 'x', 256, A, A);
+    for (const agreement of [alone, upheld]) {
+      agreement.compare(2, 'x', 256, A, B);
+      agreement.forget(2, 'unlisted');
+    }
+    alone.setLearners(1, true);
+    expect([verdictOf(alone), alone.agreed('x', 900), verdictOf(upheld)]).toEqual(['disputed', 0, 'agreed']);
+  });
+
   test('two that differ have no majority', () => {
     const agreement = new Agreement(2);
     agreement.compare(2, 'x', 256, A, B);

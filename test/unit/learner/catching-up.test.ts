@@ -43,6 +43,7 @@ class Learners {
   readonly warnings: unknown[] = [];
   /** Whether the last report to acceptors called the log stopped. */
   isToldStopped = false;
+  absentMayHave = false;
   /** The slots that proposers were asked to complete. */
   readonly finishes: string[] = [];
   soon: (callback: () => void) => void = queueMicrotask;
@@ -80,6 +81,7 @@ class Learners {
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
         copy: (other, log, from, whole) => this.#copy(other, log, from, whole),
         finish: (log, from, to) => this.finishes.push(`${log} ${from},${to}`),
+        absentMayHave: () => this.absentMayHave,
         lateBecause: () => '',
         note: () => undefined,
         onTransaction: () => undefined,
@@ -213,9 +215,11 @@ describe('a replaced learner', () => {
     };
     expect(await isHeldBack()).toBe(true);
     second.onLearnerUp(1);
-    expect(await isHeldBack()).toBe(true);
+    expect([await isHeldBack(), second.agreement.heldBy(1, LOG)]).toEqual([true, 100]);
     await learners.start(1);
     expect(await isHeldBack()).toBe(false);
+    learners.absentMayHave = true;
+    expect(await isHeldBack()).toBe(true);
   });
 
   test.each([0, 96, 100])(

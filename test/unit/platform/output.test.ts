@@ -233,6 +233,13 @@ test('a file has all lines of both streams and of the console, once and in order
   expect([status, read]).toEqual([78, numbered(100).join('')]);
 });
 
+test('an empty write holds up no later line', () => {
+  const lengths: number[] = [];
+  const output = new Output({ write: ({ length }) => lengths.push(length) && length });
+  for (const line of ['', 'a\n']) output.write(line);
+  expect(lengths).toEqual([2]);
+});
+
 test('what the console prints to a pipe that nobody reads is dropped, not kept', async () => {
   const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const script = `
