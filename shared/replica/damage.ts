@@ -70,3 +70,8 @@ export function droppedError(log: string, from: number, first: number): SynodErr
     `log "${log}" begins at slot ${String(first)} here; slot ${String(from)} was asked for, and the slots below ${String(first)} are gone`,
   );
 }
+
+/** Whether a new reason for a stop replaces the earlier one: it concerns a lower slot, or it is damage, which may have caused the other. */
+export function supersedes({ slot, isDamaged }: Pick<Stopped, 'slot' | 'isDamaged'>, before: Stopped): boolean {
+  return slot < before.slot || (slot === before.slot && isDamaged === true && before.isDamaged !== true);
+}

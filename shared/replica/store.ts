@@ -20,7 +20,7 @@ import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
 import { RowBuffer } from './buffer.ts';
 import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
-import { Damage, endedError, StoreDamage, stoppedError } from './damage.ts';
+import { Damage, endedError, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
 import { checkLog } from './disk-check.ts';
 import { Dropping } from './dropping.ts';
@@ -550,7 +550,9 @@ export class LearnerStore {
    */
   *check(only?: string): Generator<void, void> {
     for (const entry of only === undefined ? [...this.#logs.values()] : [this.#logs.get(only)]) {
-      if (entry === undefined || entry.stopped !== undefined) continue;
+      if (entry === undefined || entry.stopped?.isDamaged === true) continue;
+      // Damage may be why a command failed. But without the module, no copy can mend it.
+      if (entry.stopped !== undefined && this.missingMachine(entry.name) !== undefined) continue;
       const snapshot = this.#rows.snapshot();
       try {
         yield* checkLog(snapshot, entry.name, entry.number, this.checkpointSlots);
@@ -616,12 +618,12 @@ export class LearnerStore {
   }
 
   /**
-   * The first reason counts, unless a later one concerns a lower slot. `slot`: all slots below can be read. Default: the end of the log.
+   * The first reason counts, unless a later one `supersedes` it. `slot`: all slots below can be read. Default: the end of the log.
    */
   #stop(entry: LogEntry, reason: string, slot = entry.next, isDamaged = false): Stopped {
     // The session table in memory has counted the command that failed. The stored one is as of the end of the log.
     if (!isDamaged) this.#loaded.drop(entry);
-    if (entry.stopped === undefined || slot < entry.stopped.slot)
+    if (entry.stopped === undefined || supersedes({ slot, isDamaged }, entry.stopped))
       entry.stopped = { log: entry.name, slot, reason, isDamaged };
     this.onStopped(entry.stopped);
     return entry.stopped;

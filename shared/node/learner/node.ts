@@ -435,6 +435,8 @@ export class LearnerNode {
     // This learner may hold less of the log than it reported.
     this.#held.changed(stopped.log);
     this.comparison.changed(stopped.log);
+    // A damaged key can make a correct command throw.
+    if (this.#stops.length > 0 && stopped.isDamaged !== true && this.store.hasMachine(stopped.log)) this.#check();
   }
 
   #listen(): void {

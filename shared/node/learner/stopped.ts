@@ -3,7 +3,7 @@
  * digest that differs from that of other learners (R11). All other logs continue.
  */
 import { shortened } from '../../base/errors.ts';
-import { ENDED, stoppedError } from '../../replica/damage.ts';
+import { ENDED, stoppedError, supersedes } from '../../replica/damage.ts';
 import type { Stopped } from '../../replica/types.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Waiting } from './waiting.ts';
@@ -14,6 +14,8 @@ export class StoppedLogs {
   readonly #isEnded: (log: string) => boolean;
   /** Stopped until this process ends. */
   readonly #halted = new Map<string, Stopped>();
+  /** Those of them that have two values in a slot. */
+  readonly #broken = new Set<string>();
   /** Stopped while their digests differ. */
   #differing = new Map<string, Stopped>();
 
@@ -52,10 +54,12 @@ export class StoppedLogs {
     return [...names].sort().flatMap((log) => this.of(log) ?? []);
   }
 
-  /** Returns true if this is a change: the log was not stopped before, or at a higher slot. */
+  /** Returns true if this is a change: the log was not stopped before, or this reason `supersedes` the other. */
   halt(stopped: Stopped): boolean {
     const before = this.#halted.get(stopped.log);
-    if (before !== undefined && before.slot <= stopped.slot) return false;
+    if (before !== undefined && !supersedes(stopped, before)) return false;
+    // R9: as damage, a slot with two values would be forgotten after a copy.
+    if (before?.slot === stopped.slot && this.#broken.has(stopped.log)) return false;
     // Proposers and synodctl take a learner for dead whose status, with all these reasons, does not fit into a message.
     this.#halted.set(stopped.log, { ...stopped, reason: shortened(stopped.reason) });
     this.#say(stopped);
@@ -97,12 +101,14 @@ export class StoppedLogs {
 
   /** The log was replaced by a copy, and goes on. */
   resume(log: string): void {
+    this.#broken.delete(log);
     if (this.#halted.delete(log)) this.#log.info({ log }, 'a log goes on: it was copied from another learner');
   }
 
   /** The log was ended: nobody waits for it any more, whether it was stopped or not. */
   ended(log: string): void {
     this.#halted.delete(log);
+    this.#broken.delete(log);
     this.#differing.delete(log);
     this.#waiting.stopped(log);
   }
@@ -110,7 +116,7 @@ export class StoppedLogs {
   /** The messages about a log break a rule. */
   breaks(log: string, slot: number, why: string): void {
     const reason = `${why}. A slot has two different values, which cannot happen while all members follow the protocol. Continue in another log`;
-    this.halt({ log, slot, reason });
+    if (this.halt({ log, slot, reason })) this.#broken.add(log);
   }
 
   /** Replaces the list of logs whose digests differ. Returns true if there is a new one. */

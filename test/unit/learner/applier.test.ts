@@ -378,6 +378,7 @@ test('a copy makes a damaged log go on, and not one with two values in a slot (R
   const stopped = new StoppedLogs(silentLog, new Waiting({ now: () => 0, after: () => () => undefined }, 10));
   stopped.halt({ log: 'a', slot: 3, reason: 'a damaged row', isDamaged: true });
   stopped.breaks('b', 3, 'R9');
+  stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row', isDamaged: true });
   expect(['a', 'b', 'c'].map((log) => stopped.mayResume(log))).toEqual([true, false, true]);
 });
 

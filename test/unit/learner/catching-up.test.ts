@@ -445,6 +445,14 @@ test('a learner has a place for every log that acceptors take, also if those of 
   }
 });
 
+test.each([true, false])('a learner looks for damage when a command throws (there is some: %s)', async (isDamaged) => {
+  const disk = new MemoryDisk();
+  const { learners, first } = await withOne(100, disk);
+  if (isDamaged) disk.damage((key, value) => (key[0] === KINDS.machine ? new Uint8Array(0) : value));
+  await learners.choose([first], 101);
+  expect(first.stopped.of(LOG)).toMatchObject({ slot: 100, isDamaged });
+});
+
 test('a damaged log is mended by a learner at which a command stopped it', async () => {
   const { learners, first } = await withOne(100);
   const disk = new MemoryDisk();
