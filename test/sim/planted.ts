@@ -323,8 +323,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a command that waits for its end is saved as applied',
     file: 'shared/replica/log-state.ts',
-    find: 'if (step.done !== true) report(slot);',
-    replace: 'if (step.done !== true) report(slot + 1);',
+    find: 'if (result === undefined) report(slot);',
+    replace: 'if (result === undefined) report(slot + 1);',
   },
   {
     name: 'session rows on disk keep sessions that have expired',
