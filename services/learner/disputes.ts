@@ -21,7 +21,8 @@ export function restoreDisputes(
     const said = digests.theirs.filter(([learner]) => !isFixed(learners) || learners.has(learner));
     if (said.every(([, digest]) => digest === digests.mine)) continue;
     const theirs = new Map(said.map(([learner, digest]) => [learner, Buffer.from(digest, 'hex')]));
-    disputes.set(log, { slot, mine: Buffer.from(digests.mine, 'hex'), theirs });
+    const all = isFixed(learners) ? learners.size : (digests.learners ?? 0);
+    disputes.set(log, { slot, mine: Buffer.from(digests.mine, 'hex'), theirs, learners: all });
   }
   comparison.restore(disputes);
 }
@@ -31,8 +32,9 @@ export function keepDisputes({ agreement, stopped, ended }: LearnerNode, kept: K
   const open = new Map<string, Disputed>();
   for (const [log, slot] of kept.rows)
     if (agreement.agreed(log, slot) < slot && !ended.has(log)) open.set(log, [log, slot]);
-  for (const { log, slot, mine, theirs } of agreement.disputes()) {
-    const digests = { mine: toHex(mine), theirs: [...theirs].map(([id, digest]) => [id, toHex(digest)] as const) };
+  for (const { log, slot, mine, theirs, learners } of agreement.disputes()) {
+    const said = [...theirs].map(([id, digest]) => [id, toHex(digest)] as const);
+    const digests = { mine: toHex(mine), theirs: said, learners };
     if (stopped.isDisputed(log)) open.set(log, [log, slot, digests]);
   }
   const rows = [...open.values()];

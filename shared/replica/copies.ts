@@ -139,8 +139,8 @@ export class CopyIn {
   }
 
   /**
-   * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log, and with
-   * FAILED_PRECONDITION where none here can replace a damaged one, and the header has no digest.
+   * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log. The code is
+   * FAILED_PRECONDITION instead if the other learner knows that the log is damaged, and the rows here cannot mend it.
    */
   async add(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];

@@ -83,7 +83,8 @@ export class Dropping {
 
   #mend(entry: LogEntry, below: number): SynodError | undefined {
     if (below > entry.first) {
-      if (entry.stopped !== undefined || !this.#ports.hasRows(entry) || below > this.#firstMax(entry)) return undefined;
+      if (entry.stopped?.isDamaged === true || !this.#ports.hasRows(entry) || below > this.#firstMax(entry))
+        return undefined;
       // In the middle of a command, the session table is ahead of the log.
       if (entry.isBusy && below > entry.saved) return undefined;
       try {

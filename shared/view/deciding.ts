@@ -89,11 +89,16 @@ function withStoppedList(verdict: Deciding, members: readonly Member[]): Decidin
 /** Operators take a plain OK as leave to replace a learner's disk, so it needs every log at every learner. */
 function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.reason !== ALL_WELL) return verdict;
-  for (const { id, said } of members) {
-    const logs = typeof said !== 'string' && said.role === 'learner' ? [...unservedBy(said)] : [];
-    if (logs.length > 0) return although(verdict, `learner ${String(id)} does not serve ${logsText(logs)}`);
-  }
-  return verdict;
+  const learners = members.flatMap(({ id, said }) =>
+    typeof said !== 'string' && said.role === 'learner' ? [{ id, logs: unservedBy(said) }] : [],
+  );
+  const flawed = learners.filter(({ logs }) => logs.size > 0);
+  if (flawed.length === 0) return verdict;
+  // To name one learner would say that the others have the log.
+  const nowhere = [...(flawed[0]?.logs ?? [])].filter((log) => learners.every(({ logs }) => logs.has(log)));
+  if (nowhere.length > 0) return although(verdict, `no learner serves ${logsText(nowhere)}`);
+  const each = flawed.map(({ id, logs }) => `learner ${String(id)} does not serve ${logsText([...logs])}`);
+  return although(verdict, each.join(', and '));
 }
 
 /** Earlier versions tell only what is lost, not what is lacking. */

@@ -26,6 +26,8 @@ export interface Dispute {
   readonly mine: Uint8Array;
   /** The digests of the other learners at that slot, by learner. */
   readonly theirs: Map<number, Uint8Array>;
+  /** The most learners that were known while it was open. A majority is one of these, so DNS cannot make one by listing fewer. */
+  learners: number;
 }
 
 export type Forgotten = 'new disk' | 'unlisted';
@@ -44,6 +46,8 @@ export class Agreement {
   readonly #equal = new Map<number, Map<string, Equal>>();
   /** What other learners have on disk, by log and learner. */
   readonly #held = new Map<string, Map<number, number>>();
+  /** The most that a learner had on disk when DNS stopped listing it, by log. */
+  readonly #heldByUnlisted = new Map<string, number>();
   readonly #disputes = new Map<string, Dispute>();
   #mismatches = 0;
 
@@ -60,6 +64,7 @@ export class Agreement {
   setLearners(learners: number, isAll: boolean): void {
     this.#learners = learners;
     this.#isAlone = learners === 1 && isAll;
+    for (const dispute of this.#disputes.values()) dispute.learners = Math.max(dispute.learners, learners);
   }
 
   /** There is no other learner, and none is expected. */
@@ -73,7 +78,10 @@ export class Agreement {
    */
   forget(learner: number, why: Forgotten = 'new disk'): void {
     this.#equal.delete(learner);
-    for (const held of this.#held.values()) held.delete(learner);
+    for (const [log, held] of this.#held) {
+      if (why === 'unlisted') this.#heldByUnlisted.set(log, Math.max(this.heldByUnlisted(log), held.get(learner) ?? 0));
+      held.delete(learner);
+    }
     for (const [log, dispute] of this.#disputes) {
       const differs = !bytesEqual(dispute.theirs.get(learner) ?? dispute.mine, dispute.mine);
       if (why === 'new disk' || (differs && this.#judge(log, dispute).kind === 'upheld')) this.withdraw(learner, log);
@@ -98,6 +106,7 @@ export class Agreement {
     this.#agreed.delete(log);
     this.doubt(log);
     this.#held.delete(log);
+    this.#heldByUnlisted.delete(log);
     this.#disputes.delete(log);
   }
 
@@ -115,9 +124,11 @@ export class Agreement {
     if (!isEqual) {
       this.#mismatches++;
       equal.delete(log);
-      if (dispute === undefined || slot < dispute.slot || this.#isNews(dispute, learner, slot))
-        this.#disputes.set(log, { slot, mine, theirs: this.#equalAt(log, slot, mine).set(learner, copyOf(theirs)) });
-      else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
+      if (dispute === undefined || slot < dispute.slot || this.#isNews(dispute, learner, slot)) {
+        const said = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
+        const learners = Math.max(this.#learners, dispute?.learners ?? 0);
+        this.#disputes.set(log, { slot, mine, theirs: said, learners });
+      } else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
       return false;
     }
     if (slot >= (equal.get(log)?.slot ?? 0)) equal.set(log, { slot, digest: copyOf(mine) });
@@ -144,21 +155,15 @@ export class Agreement {
   }
 
   /** Whether a difference at a higher slot must be judged anew. */
-  #isNews({ slot: before, mine, theirs }: Dispute, learner: number, slot: number): boolean {
+  #isNews(dispute: Dispute, learner: number, slot: number): boolean {
+    const { slot: before, mine, theirs } = dispute;
     if (slot <= before) return false;
     const said = theirs.get(learner);
     if (said !== undefined && bytesEqual(said, mine)) return true;
     // A learner with another state than the majority differs from then on, which says nothing about this learner.
-    if (this.#majorityOf(groupsOf(mine, theirs)) !== undefined) return false;
+    if (majorityOf(dispute) !== undefined) return false;
     // The digest at the end of a log is available only while the log is idle. Once the log has moved on, a later one decides.
     return before % this.#checkpointSlots !== 0;
-  }
-
-  /** The digest that a majority of all learners has, if there is one. */
-  #majorityOf(groups: Groups): string | undefined {
-    // A dispute may name learners that DNS does not list.
-    const majority = Math.floor(Math.max(this.#learners, [...groups.values()].flat().length) / 2) + 1;
-    return [...groups].find(([, who]) => who.length >= majority)?.[0];
   }
 
   /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
@@ -179,6 +184,11 @@ export class Agreement {
     return this.#held.get(log)?.get(learner);
   }
 
+  /** The most that a learner had of the log on disk when DNS stopped listing it; 0 if there is no such learner. */
+  heldByUnlisted(log: string): number {
+    return this.#heldByUnlisted.get(log) ?? 0;
+  }
+
   /** The state after all slots below the result is durable here, up to `held`, and at another learner. */
   secured(log: string, held: number): number {
     const agreed = this.agreed(log, held);
@@ -192,7 +202,7 @@ export class Agreement {
 
   /** Takes up a dispute that an earlier start has left open. */
   restore(log: string, dispute: Dispute): void {
-    this.#disputes.set(log, dispute);
+    this.#disputes.set(log, { ...dispute, learners: Math.max(dispute.learners, this.#learners) });
   }
 
   isDisputed(): boolean {
@@ -211,10 +221,11 @@ export class Agreement {
     );
   }
 
-  #judge(log: string, { slot, mine, theirs }: Dispute): Verdict {
+  #judge(log: string, dispute: Dispute): Verdict {
+    const { slot, mine, theirs } = dispute;
     const groups = groupsOf(mine, theirs);
     const own = hex(mine);
-    const right = this.#majorityOf(groups);
+    const right = majorityOf(dispute);
     const where = `log "${log}": at slot ${String(slot)} the state of this learner has digest ${own}`;
     const said = [...groups]
       .map(([name, who]) => [name, who.filter((learner) => learner !== undefined)] as const)
@@ -227,16 +238,22 @@ export class Agreement {
       };
     const text = `R11: ${where}, and others differ: ${said}`;
     if (right !== undefined) return { kind: 'upheld', text };
-    const silent = this.#learners - 1 - theirs.size;
+    const all = learnersOf(dispute);
+    if (all > this.#learners)
+      return {
+        kind: 'disputed',
+        text: `${text}. No majority of the ${String(all)} learners is known to have one state, and DNS lists only ${String(this.#learners)} of them: start the others with their data folders. If they are gone for good, see docs/runbooks/digest-mismatch.md`,
+      };
+    const silent = all - 1 - theirs.size;
     if (silent > 0)
       return {
         kind: 'disputed',
-        text: `${text}. No majority of the ${String(this.#learners)} learners is known to have one state; ${String(silent)} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run`,
+        text: `${text}. No majority of the ${String(all)} learners is known to have one state; ${String(silent)} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run`,
       };
     return {
       kind: 'disputed',
       text:
-        `${text}. No majority of the ${String(this.#learners)} learners has one state, so nobody can say which is right. Read the log at each of them to ` +
+        `${text}. No majority of the ${String(all)} learners has one state, so nobody can say which is right. Read the log at each of them to ` +
         'find out (synodctl log --local); then stop the one that is wrong, move its data folder away and start it: it takes all logs from the others. This does not ' +
         'help where a state machine of yours comes to different results at each learner: continue in another log, with a module that does not',
     };
@@ -250,6 +267,17 @@ function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Gr
   const groups = new Map<string, (number | undefined)[]>([[hex(mine), [undefined]]]);
   for (const [learner, digest] of theirs) groups.set(hex(digest), [...(groups.get(hex(digest)) ?? []), learner]);
   return groups;
+}
+
+/** One learner may have taken the place of another, and the digests of both count. */
+function learnersOf({ learners, theirs }: Dispute): number {
+  return Math.max(learners, theirs.size + 1);
+}
+
+/** The digest that a majority of all learners has, if there is one. */
+function majorityOf(dispute: Dispute): string | undefined {
+  const majority = Math.floor(learnersOf(dispute) / 2) + 1;
+  return [...groupsOf(dispute.mine, dispute.theirs)].find(([, who]) => who.length >= majority)?.[0];
 }
 
 function hex(digest: Uint8Array): string {

@@ -274,7 +274,9 @@ export class LearnerNode {
   #heldElsewhere(log: string, others: readonly number[]): number {
     const floor = this.machine.floor(log);
     const isAbsent = (others.length === 0 && !this.agreement.isAlone) || this.#ports.absentMayHave?.(log) === true;
-    return Math.max(isAbsent ? floor : 0, ...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
+    // The floor of a log stands still once the log has stopped here.
+    const absent = isAbsent ? Math.max(floor, this.agreement.heldByUnlisted(log)) : 0;
+    return Math.max(absent, ...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
   }
 
   /** Logs of which this learner lacks values that no other one has. */

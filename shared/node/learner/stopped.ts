@@ -58,7 +58,7 @@ export class StoppedLogs {
   halt(stopped: Stopped): boolean {
     const before = this.#halted.get(stopped.log);
     if (before !== undefined && !supersedes(stopped, before)) return false;
-    // R9: as damage, a slot with two values would be forgotten after a copy.
+    // Damage at the very slot that has two values must not take the place of that reason: a copy would not mend the log (R9).
     if (before?.slot === stopped.slot && this.#broken.has(stopped.log)) return false;
     // Proposers and synodctl take a learner for dead whose status, with all these reasons, does not fit into a message.
     this.#halted.set(stopped.log, { ...stopped, reason: shortened(stopped.reason) });

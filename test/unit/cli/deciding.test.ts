@@ -220,7 +220,13 @@ describe('the first line of status', () => {
       'each learner copies another log',
       { lacking: { l1: ['x'], l2: ['y'] } },
       true,
-      'OK: values can be chosen, although learner 1 does not serve log x',
+      'OK: values can be chosen, although learner 1 does not serve log x, and learner 2 does not serve log y',
+    ],
+    [
+      'a log is stopped at all learners',
+      { stopped: { l1: ['x', 'y'], l2: ['y'] } },
+      true,
+      'OK: values can be chosen, although no learner serves log y',
     ],
     [
       'a log is stopped at one learner',

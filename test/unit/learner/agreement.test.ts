@@ -30,7 +30,8 @@ describe('R11, among learners', () => {
 
   test('a restored dispute has its verdict although the others are not found yet, and ends when they agree', () => {
     const agreement = new Agreement(1);
-    agreement.restore('x', { slot: 256, mine: A, theirs: new Map([2, 3].map((learner) => [learner, B])) });
+    const theirs = new Map([2, 3].map((learner) => [learner, B]));
+    agreement.restore('x', { slot: 256, mine: A, theirs, learners: 3 });
     expect(verdictOf(agreement)).toBe('outvoted');
     for (const learner of [2, 3]) agreement.compare(learner, 'x', 512, C, C);
     expect(verdictOf(agreement)).toBe('agreed');
@@ -56,6 +57,23 @@ describe('R11, among learners', () => {
     }
     alone.setLearners(1, true);
     expect([verdictOf(alone), alone.agreed('x', 900), verdictOf(upheld)]).toEqual(['disputed', 0, 'agreed']);
+  });
+
+  test('two of four learners do not become a majority because DNS lists fewer, nor after a restart', () => {
+    const agreement = new Agreement(4);
+    agreement.compare(2, 'x', 256, A, A);
+    agreement.compare(3, 'x', 256, A, B);
+    agreement.setLearners(3, true);
+    agreement.forget(3, 'unlisted');
+    const restarted = new Agreement(1);
+    for (const dispute of agreement.disputes()) restarted.restore('x', dispute);
+    expect([verdictOf(agreement), verdictOf(restarted)]).toEqual(['disputed', 'disputed']);
+    expect(agreement.verdicts().get('x')?.text).toContain(
+      '4 learners is known to have one state, and DNS lists only 3',
+    );
+    // The control: a third one of the four decides.
+    agreement.compare(4, 'x', 256, A, A);
+    expect(verdictOf(agreement)).toBe('upheld');
   });
 
   test('two that differ have no majority', () => {
@@ -200,11 +218,11 @@ describe('R11, among learners', () => {
 
   test('what a learner said counts no more once it is forgotten', () => {
     const agreement = new Agreement(4);
-    for (const learner of [2, 3, 4]) agreement.compare(learner, 'x', 256, A, learner === 4 ? A : B);
+    for (const learner of [2, 3, 4]) agreement.compare(learner, 'x', 256, A, B);
+    expect(verdictOf(agreement)).toBe('outvoted');
     agreement.forget(2);
-    agreement.setLearners(3, true);
-    expect(verdictOf(agreement)).toBe('upheld');
-    agreement.forget(3);
+    expect(verdictOf(agreement)).toBe('disputed');
+    for (const learner of [3, 4]) agreement.forget(learner);
     expect(agreement.isDisputed()).toBe(false);
   });
 

@@ -222,6 +222,31 @@ describe('a replaced learner', () => {
     expect(await isHeldBack()).toBe(true);
   });
 
+  test('is not ready without the module when DNS stops listing a learner that went on after the log stopped here', async () => {
+    const learners = new Learners();
+    const [first, second] = [await learners.start(1), await learners.start(2, undefined, false)];
+    await learners.choose([first, second], 100);
+    second.onLearnerUp(1);
+    await learners.pass(2_000);
+    second.comparison.tick();
+    second.comparison.forget(1, 'unlisted');
+    // The control: the acceptors know no absent disk.
+    expect(second.withoutModule([])).toBeUndefined();
+    learners.absentMayHave = true;
+    expect(second.withoutModule([])).toBeDefined();
+  });
+
+  test('takes the sound rows of a log that a command stopped, although an old entry is damaged', async () => {
+    const disk = new MemoryDisk();
+    const { learners, first } = await withOne(100, disk);
+    disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 85 ? new Uint8Array(0) : value));
+    await learners.choose([first], 101);
+    expect([firstOf(first), first.stopped.of(LOG)]).toMatchObject([86, { slot: 100, isDamaged: false }]);
+    const second = await learners.start(2);
+    await learners.copy(second, 100);
+    expect([rowsOf(second), second.lost([1])]).toEqual([99, []]);
+  });
+
   test.each([0, 96, 100])(
     'takes no state that is disputed from slot %d on, and is not ready without it (R11)',
     async (slot) => {

@@ -32,7 +32,7 @@ test('work gives way each time that it fills three quarters of the heap, and not
   expect([at({ work: 75 }), at({ work: 75 })]).toEqual([GIVES_WAY, GIVES_WAY]);
 });
 
-test('small work goes on in a heap that others have filled, until it grows or has been empty', () => {
+test('small work goes on in a heap that others have filled, until the work grows or the heap has been empty', () => {
   const at = guarded();
   expect([at({ others: 80, work: 1 }), at({ work: 2 }), at({ work: 4 })]).toEqual([GIVES_WAY, [], GIVES_WAY]);
   expect(at({ work: 1, garbage: 5 })).toEqual(['collect']);
