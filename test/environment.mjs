@@ -1,7 +1,7 @@
 /**
  * Node as jest gives it to tests, and four things about each file:
  * - Time never decides a test. `testTimeout` of jest.config.mjs ends one that hangs; a file may ask for more time, not for less.
- * - The shell does not decide one either: its umask and its settings for a real cluster do not count.
+ * - The shell does not decide one either: its umask, its proxies, its colours and its settings for a real cluster do not count.
  * - It counts the processes that a file starts, of which its kind allows so many (files.mjs).
  * - Where SYNOD_TEST_SECONDS names a file, it writes there what each took: processor time, children included.
  */
@@ -27,6 +27,10 @@ const OF_TESTS =
 // SYNOD_ENDPOINTS, for one, would send the commands of the tests to a real cluster.
 for (const name of Object.keys(process.env))
   if (/^(SYNOD|ETCDCTL)_/.test(name) && !OF_TESTS.test(name)) Reflect.deleteProperty(process.env, name);
+// Tests read what programs print.
+delete process.env.FORCE_COLOR;
+// For the plain gRPC clients of tests. The proxy itself stays set, because compilers may need it to fetch packages.
+process.env.no_grpc_proxy = 'localhost,127.0.0.1,127.0.0.0/8,::1';
 // Roles refuse a data folder that its group can write.
 process.umask(0o022);
 

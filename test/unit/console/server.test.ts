@@ -323,7 +323,9 @@ describe('bounds', () => {
 
 describe('settings', () => {
   function optionsFor(line: string, variables: Record<string, string> = {}): ReturnType<typeof optionsOf> {
-    const loaded = loadConfig(consoleSettings, { name: 'console', summary: '', argv: line.split(' '), env: variables });
+    // A path may have spaces.
+    const argv = line.split(/ (?=--)/).flatMap((setting) => setting.split(/(?<=^\S+) /));
+    const loaded = loadConfig(consoleSettings, { name: 'console', summary: '', argv, env: variables });
     if (loaded.kind === 'help') throw new Error(loaded.text);
     return optionsOf(loaded, variables);
   }
