@@ -6,6 +6,7 @@ import { heapLimit } from '../../shared/platform/heap.ts';
 import type { RolePorts } from '../../shared/platform/host.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
+import { spaceText } from '../../shared/platform/disk-error.ts';
 import { DISPUTED } from '../../shared/platform/disputed.ts';
 import type { Disputed } from '../../shared/platform/disputed.ts';
 import { KeptList } from '../../shared/platform/kept-list.ts';
@@ -39,6 +40,8 @@ export class Data {
   readonly #lock: FolderLock;
   readonly #file: string | undefined;
   readonly #full: Full;
+  readonly #log: DataPorts['log'];
+  #wasNearlyFull = false;
 
   private constructor(
     store: LearnerStore,
@@ -53,6 +56,7 @@ export class Data {
     this.#lock = lock;
     this.#file = file;
     this.#full = full;
+    this.#log = log;
   }
 
   /**
@@ -104,6 +108,17 @@ export class Data {
   /** All of the store was read, and nothing in it ended the process. */
   checked(): void {
     if (this.#file !== undefined) storeIsReadable(dirname(this.#file));
+  }
+
+  /** Call it now and then. It warns when the disk has become nearly full: large logs wait from then on, so it may never be full. */
+  lookAtSpace(): void {
+    const { isNearlyFull } = this.store;
+    if (isNearlyFull && !this.#wasNearlyFull && this.#file !== undefined)
+      this.#log.warn(
+        {},
+        `the disk is nearly full: ${spaceText(dirname(this.#file))}. Give it more space, or drop values (synodctl log trim, keep or end)`,
+      );
+    this.#wasNearlyFull = isNearlyFull;
   }
 
   /** Why nothing is saved now, for people; undefined while the disk has space. */

@@ -242,6 +242,7 @@ class LearnerProcess implements RunningLearner {
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
       this.#askOthers();
+      this.#data.lookAtSpace();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
     });

@@ -42,8 +42,14 @@ export function fullText(folder: string): string {
   const space = spaceIn(folder);
   if (space !== undefined && space.files < FILES_MIN && space.free >= FULL_BELOW_BYTES)
     return `the file system has no room for more files (inodes), although it has space: ${String(space.files)} are left in ${folder}`;
+  return `the disk is full: ${spaceText(folder)}`;
+}
+
+/** For example `12.0 of 64.0 MiB are free in data/learner-1`. */
+export function spaceText(folder: string): string {
+  const space = spaceIn(folder);
   const left = space === undefined ? '' : `${mebibytes(space.free)} of ${mebibytes(space.total)} MiB are free `;
-  return `the disk is full: ${left}in ${folder}`;
+  return `${left}in ${folder}`;
 }
 
 /**

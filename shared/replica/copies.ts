@@ -111,7 +111,7 @@ export interface CopyInPorts {
   readonly own: (kind: number, key: Uint8Array) => Uint8Array | undefined;
   /** Puts the log in the place of the one that is here. Rejects if its digest is not that of the header. */
   readonly adopt: (entry: LogEntry) => Promise<void>;
-  /** Loads the session table of the copy, with pauses. */
+  /** See `CopyIn.load`. */
   readonly load: (entry: LogEntry) => Generator<void, void>;
   /** `entry`: of the copy, if all of it came. */
   readonly onClosed: (entry: LogEntry | undefined) => void;
@@ -176,7 +176,7 @@ export class CopyIn {
     return { ...piece, value: joined(this.#pieces.splice(0)) };
   }
 
-  /** Call it after the last rows. It pauses while a large session table is loaded, which `finish` would do at once. Errors as `finish`. */
+  /** Call it after the last rows. It pauses while the keys on a damaged disk are checked, and while a large session table is loaded. Errors as `finish`. */
   *load(): Generator<void, void> {
     yield* this.#ports.load((this.#entry ??= this.#whole()));
   }

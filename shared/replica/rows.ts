@@ -41,6 +41,11 @@ export interface Rows {
   readonly isNearlyFull?: boolean;
   /** The log with this number was ended. While commits wait for space, its rows may go before them, and what they write to it is left out. */
   giveUp?(log: number): void;
+  /**
+   * Throws `StoreDamage` unless the keys of all rows are in order and a lookup finds each. Yields now and then; commits may come between.
+   * Undefined where damage cannot change a key.
+   */
+  checkKeys?(): Generator<void, void>;
 }
 
 export interface RowSnapshot {

@@ -470,12 +470,18 @@ export class LearnerStore {
       block: this.checkpointSlots,
       own: (kind, key) => this.#buffer.get(keys.content(kind, here.number, key)),
       adopt: (entry) => this.#adopt(header, here, entry),
-      load: (entry) => this.#loaded.prepare(entry, () => !this.#saver.hasFailed),
+      load: (entry) => this.#prepareCopy(here, entry),
       onClosed: (entry) => {
         this.#arriving.delete(number);
         if (entry !== undefined && entry !== this.#logs.get(entry.name)) this.#loaded.drop(entry);
       },
     });
+  }
+
+  *#prepareCopy(old: LogEntry, entry: LogEntry): Generator<void, void> {
+    // If a misplaced key caused the damage, it would hide rows of the copy, too.
+    if (old.stopped?.isDamaged === true) yield* this.checkKeys();
+    yield* this.#loaded.prepare(entry, () => !this.#saver.hasFailed);
   }
 
   /** Puts a log that was copied in the place of the one that was here. */
@@ -564,6 +570,15 @@ export class LearnerStore {
         snapshot.close();
       }
       yield;
+    }
+  }
+
+  /** Checks the order of all keys on disk (R16), with pauses. One that is out of order can hide rows of any log, so the whole store fails. */
+  *checkKeys(): Generator<void, void> {
+    try {
+      yield* this.#rows.checkKeys?.() ?? [];
+    } catch (error) {
+      this.#saver.fail(error instanceof Error ? error : new Error(messageOf(error)));
     }
   }
 

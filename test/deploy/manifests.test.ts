@@ -12,7 +12,7 @@ import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import { envOf, loadConfig } from '../../shared/platform/config/load.ts';
 import { ROOT, textOf } from '../tidy/source.ts';
-import { APPLIED, missing, nameOf, objectsOf } from './kustomize.ts';
+import { APPLIED, missing, nameOf, objectsOf, parseObjects } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';
 import { ROLES } from './edges.ts';
 import type { Role } from './edges.ts';
@@ -44,6 +44,20 @@ function selects(selector: Readonly<Record<string, string>> | undefined, templat
   const labels = template.metadata?.labels ?? {};
   return selector !== undefined && Object.entries(selector).every(([name, value]) => labels[name] === value);
 }
+
+test.each([...names, 'console'] as const)(
+  'no startup probe in %s comes in the first five seconds, while a healthy start may still run',
+  (name) => {
+    const objects =
+      name === 'console'
+        ? parseObjects(textOf(ROOT, 'deploy/kubernetes/components/console/console.yaml'))
+        : objectsOf(name);
+    const containers = workloads(objects).flatMap(({ spec }) => spec.template.spec!.containers);
+    const delays = containers.flatMap(({ startupProbe: probe }) => (probe ? (probe.initialDelaySeconds ?? 0) : []));
+    expect(delays.length).toBeGreaterThan(0);
+    expect(Math.min(...delays)).toBeGreaterThanOrEqual(5);
+  },
+);
 
 const container = (set: IStatefulSet): NonNullable<IPodTemplateSpec['spec']>['containers'][number] =>
   set.spec!.template.spec!.containers[0]!;

@@ -371,7 +371,7 @@ export class LearnerNode {
   /** Reads everything on disk, a little at a time, unless that is under way. */
   #check(): void {
     if (this.#stopCheck !== undefined) return;
-    const check = this.store.check();
+    const check = checkAll(this.store);
     let ticks = 0;
     const stopTicks = everyMs(this.#ports.clock, CHECK_STEP_MS, () => {
       // A learner that waits for a copy comes first: at full speed, this takes as much time as the copy does.
@@ -570,4 +570,10 @@ export class LearnerNode {
       },
     });
   }
+}
+
+/** Keys last: the check of the logs finds most damage, and stops only the log that has it. */
+function* checkAll(store: LearnerStore): Generator<void, void> {
+  yield* store.check();
+  yield* store.checkKeys();
 }

@@ -45,6 +45,7 @@ const LEFT_PART = 4;
 const STORE_FILES = 3;
 const AGAIN_MS = 500;
 const SAMPLE_ROWS = 8;
+const KEYS_AT_ONCE = 1_000;
 const DAMAGED = new Uint8Array(0);
 
 /** The disk did not take a transaction. This says nothing against the rows that were to be written. */
@@ -138,6 +139,28 @@ export class LmdbRows implements Rows {
         transaction.done();
       },
     };
+  }
+
+  /**
+   * A changed key keeps its place in the tree, and so does a changed copy of a key in an inner page. Searches that pass it then miss sound
+   * rows of any log, also rows that are written later. No removal reaches it, so no copy of a log mends that.
+   */
+  *checkKeys(): Generator<void, void> {
+    for (let start = this.#checkKeysFrom(keys.identity()); start !== undefined; start = this.#checkKeysFrom(start))
+      yield;
+  }
+
+  /** Returns the key to go on from; undefined after the last one. */
+  #checkKeysFrom(start: Uint8Array): Uint8Array | undefined {
+    try {
+      const some = [...this.#db.getKeys({ start, limit: KEYS_AT_ONCE })];
+      const isInOrder = (key: Uint8Array, at: number): boolean =>
+        at === 0 ? Buffer.compare(start, key) <= 0 : Buffer.compare(some[at - 1] ?? start, key) < 0;
+      if (some.every((key, at) => isInOrder(key, at) && this.#db.doesExist(key))) return some[KEYS_AT_ONCE - 1];
+    } catch (error) {
+      throw this.#readError(error);
+    }
+    throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
   }
 
   #pass(range: RangeOptions, most: number): Passed {

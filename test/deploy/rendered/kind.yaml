@@ -421,6 +421,7 @@ spec:
             httpGet:
               path: /api/health
               port: http
+            initialDelaySeconds: 15
             periodSeconds: 2
           volumeMounts:
             - mountPath: /var/lib/grafana
@@ -520,6 +521,7 @@ spec:
             httpGet:
               path: /-/healthy
               port: http
+            initialDelaySeconds: 5
             periodSeconds: 2
           volumeMounts:
             - mountPath: /etc/prometheus
@@ -630,6 +632,7 @@ spec:
             httpGet:
               path: /healthz
               port: http
+            initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError
@@ -732,6 +735,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+            initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 5
           terminationMessagePolicy: FallbackToLogsOnError

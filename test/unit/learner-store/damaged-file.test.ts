@@ -3,21 +3,27 @@
  * end this process; each store is opened as it was first, as a control.
  */
 import { execFileSync } from 'node:child_process';
+import { createHash } from 'node:crypto';
 import {
+  closeSync,
   copyFileSync,
   mkdirSync,
   mkdtempSync,
+  openSync,
   readFileSync,
   rmSync,
   statSync,
   symlinkSync,
   truncateSync,
   writeFileSync,
+  writeSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { open } from 'lmdb';
+import { messageOf } from '../../../shared/base/errors.ts';
+import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import { sealed } from '../../../shared/platform/lmdb/checksums.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
@@ -144,6 +150,93 @@ test('a log whose name cannot be read can be left out by its number, so that the
   const store = await readLearnerStore(folder, ['#2']);
   expect([...store.logs()]).toMatchObject([{ log: 'x', held: 3_000 }]);
   await store.close();
+});
+
+describe('a key that changed on disk, so that lookups miss other rows (R16)', () => {
+  const keyOf = (name: string): Uint8Array => keys.machine(9, Buffer.from(name));
+  const names = Array.from({ length: 2_500 }, (_, at) => `key-${String(at).padStart(4, '0')}`);
+
+  /** A store with many rows beside its log. */
+  async function withRows(name: string): Promise<string> {
+    const folder = copy(name);
+    const rows = new LmdbRows({ folder });
+    await rows.commit(names.map((each) => ({ key: keyOf(each), value: Buffer.from('value') })));
+    await rows.close();
+    return folder;
+  }
+
+  /** Makes keys greater in the file: the one with this name in the leaves, or else the lowest ones in the inner pages. */
+  function misplace(folder: string, name?: string): void {
+    const file = join(folder, 'data.mdb');
+    const bytes = readFileSync(file);
+    const isInner = (at: number): boolean => (bytes.readUInt16LE(at - (at % 4_096) + 18) & 0x07) === 1;
+    const text = name ?? 'key-0';
+    // In place: a store that is open has mapped this file.
+    const handle = openSync(file, 'r+');
+    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1))
+      if (isInner(at) === (name === undefined)) writeSync(handle, '9', at + 'key-'.length);
+    closeSync(handle);
+  }
+
+  test('in a leaf: the store is refused, but its sound logs can be read for a restore', async () => {
+    const folder = await withRows('leaf');
+    misplace(folder, 'key-0003');
+    await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: a key .* out of order/);
+    const store = await readLearnerStore(folder);
+    expect(store.read('x', 2_999, EVERYTHING)).toHaveLength(1);
+    await store.close();
+  });
+
+  test.each([
+    ['an inner page, where a scan would find all rows in order', undefined],
+    ['the last rows', 'key-2490'],
+  ])('in %s: the store that runs fails at its next check', async (where, name) => {
+    const folder = await withRows(where);
+    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    const failures: string[] = [];
+    store.onFailed = ({ message }) => failures.push(message);
+    for (const _pause of store.checkKeys());
+    expect(failures).toEqual([]);
+    misplace(folder, name);
+    for (const _pause of store.checkKeys());
+    expect(failures).toEqual([expect.stringContaining('out of order')]);
+    await store.close();
+  });
+
+  test.each([true, false])('a copy mends a damaged log only if all keys are in order (%s)', async (isInOrder) => {
+    const folder = await withRows(`mended-${String(isInOrder)}`);
+    const rows = new LmdbRows({ folder });
+    await rows.commit([{ key: keys.batch(1, 2_700), value: undefined }]);
+    await rows.close();
+    const store = await openLearnerStore({ folder, identity: IDENTITY });
+    for (const _pause of store.check());
+    expect([...store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
+    if (!isInOrder) misplace(folder, 'key-1234');
+    const other = await openLearnerStore({ folder: copy(`other-${String(isInOrder)}`), identity: IDENTITY });
+    const out = other.copyOut('x');
+    const taken = store.copyIn(out.header);
+    await taken.add([...out.rows]);
+    for (const _pause of taken.load());
+    const outcome = await taken.finish().then(() => 'mended', messageOf);
+    expect(outcome).toContain(isInOrder ? 'mended' : 'out of order');
+    out.close();
+    await Promise.all([store.close(), other.close()]);
+  });
+
+  test('negative control: keys of any bytes and lengths are in order, also if commits come between the steps', async () => {
+    const rows = new LmdbRows({ folder: copy('sound keys') });
+    const stored = Array.from({ length: 4_000 }, (_, at) => {
+      const hash = createHash('sha256').update(String(at)).digest();
+      const length = at % 10 === 0 ? KEY_BYTES_MAX : at % 9;
+      return keys.machine(9, Buffer.alloc(length, at % 2 === 0 ? hash : hash.map((byte) => (byte % 3) - 1)));
+    });
+    await rows.commit(stored.map((key, at) => ({ key, value: Buffer.alloc(at % 500 === 0 ? 1_000_000 : 1) })));
+    let steps = 0;
+    for (const _pause of rows.checkKeys())
+      await rows.commit(stored.slice(steps * 300, ++steps * 300).map((key) => ({ key, value: undefined })));
+    expect(steps).toBeGreaterThan(0);
+    await rows.close();
+  });
 });
 
 describe('a store that may have ended its process', () => {

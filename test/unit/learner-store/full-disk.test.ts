@@ -7,6 +7,8 @@ import { mkdirSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } f
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import type { LearnerConfig } from '../../../services/learner/config.ts';
+import { Data } from '../../../services/learner/data.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
@@ -34,6 +36,24 @@ function fill(left = 256 * 1024): void {
   });
   afterAll(() => {
     execFileSync('umount', ['-l', folder]);
+  });
+
+  test('a learner warns once, with the free space and the folder, when its disk is nearly full', async () => {
+    const warnings: string[] = [];
+    const log = { ...silentLog, warn: (_: object, text: string) => warnings.push(text) };
+    const config = { cluster: 'c', id: 1, data: join(folder, 'nearly') } as LearnerConfig;
+    const data = await Data.open(config, () => undefined, { log, onFatal: () => undefined });
+    data.lookAtSpace();
+    expect(warnings).toEqual([]);
+    fill(1_500_000);
+    data.lookAtSpace();
+    data.lookAtSpace();
+    expect(warnings).toEqual([
+      expect.stringMatching(/^the disk is nearly full: 1\.\d of 8\.0 MiB are free in .*nearly\./),
+    ]);
+    rmSync(ballast);
+    await data.close();
+    rmSync(config.data, { recursive: true });
   });
 
   test('waits, tells why, and applies all in order once there is space', async () => {

@@ -72,6 +72,7 @@ spec:
             httpGet:
               path: /healthz
               port: http
+            initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 60

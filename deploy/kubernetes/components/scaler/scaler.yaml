@@ -154,6 +154,7 @@ spec:
             httpGet:
               path: /livez
               port: http
+            initialDelaySeconds: 5
             periodSeconds: 2
             timeoutSeconds: 5
             failureThreshold: 60

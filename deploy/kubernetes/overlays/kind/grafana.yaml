@@ -71,6 +71,7 @@ spec:
             httpGet:
               path: /api/health
               port: http
+            initialDelaySeconds: 15
             periodSeconds: 2
             failureThreshold: 90
           livenessProbe:

@@ -57,6 +57,7 @@ spec:
             httpGet:
               path: /-/healthy
               port: http
+            initialDelaySeconds: 5
             periodSeconds: 2
             failureThreshold: 60
           livenessProbe:
