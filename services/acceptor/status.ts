@@ -150,7 +150,7 @@ export function oldestKept(machine: Pick<Acceptor, 'keepers'>, hasRoom: boolean)
       most = log;
   if (most === undefined) return '';
   const kept = `log ${JSON.stringify(most.log)}: ${slotsText(most.floor, most.highest)} above its trim floor`;
-  if (most.isHeldBack === true) return `stopped ${kept} (make it go on, or end it: synodctl log end)`;
+  if (most.isHeldBack === true) return `stopped ${kept} (make it go on, or give it up: docs/runbooks/log-stopped.md)`;
   return most.hasUsedItsPart === true ? `${kept}; it has used its part of the journal and takes no new values` : kept;
 }
 
