@@ -189,12 +189,13 @@ describe('a run', () => {
   async function wholeRun(
     args: readonly string[],
     env: Record<string, string>,
+    nodeFlags: readonly string[] = [],
   ): Promise<{ code: number | null; said: string; calls: string }> {
     const folder = mkdtempSync(join(tmpdir(), 'synod-stand-in-'));
     try {
       for (const name of ['kind', 'docker', 'kubectl'])
         symlinkSync(join(ROOT, 'test', 'deploy', 'stand-in.mjs'), join(folder, name));
-      const child = spawn(process.execPath, [join(KIND, 'e2e.mjs'), ...args], {
+      const child = spawn(process.execPath, [...nodeFlags, join(KIND, 'e2e.mjs'), ...args], {
         env: {
           ...process.env,
           PATH: `${folder}:${dirname(process.execPath)}:${process.env['PATH'] ?? ''}`,
@@ -243,6 +244,21 @@ describe('a run', () => {
       'kind delete',
     ])
       expect(calls).toContain(call);
+  });
+
+  test('of e2e:kind: a node stays stopped for as long as --stopped says', async () => {
+    // A second passes whenever the script looks at its clock, and is noted among the calls.
+    const clock = `
+      import { appendFileSync } from 'node:fs';
+      let now = Date.now();
+      Date.now = () => {
+        appendFileSync(process.env.STAND_IN + '/calls', 'a second passes\\n');
+        return (now += 1000);
+      };`;
+    const flags = ['--import', `data:text/javascript,${encodeURIComponent(clock)}`];
+    const { calls } = await wholeRun(['--only', 'a node is stopped', '--stopped', '10'], {}, flags);
+    const [, meanwhile = ''] = /docker pause synod-worker(.*)docker unpause synod-worker/s.exec(calls) ?? [];
+    expect(meanwhile.split('a second passes').length - 1).toBeGreaterThanOrEqual(10);
   });
 
   test('of e2e:kind: negative control: a value that is lost fails the run, with code 1, and the cluster is removed all the same', async () => {

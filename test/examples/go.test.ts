@@ -5,6 +5,7 @@
 import { afterAll, beforeAll, expect, jest, test } from '@jest/globals';
 import { Harness, built, scratch } from '../e2e/cluster.ts';
 import { freePorts } from '../support/ports.ts';
+import { FakeLog, deadAddress, fakeLearner } from '../unit/client/fakes.ts';
 import { compileGo, describeWith, goTools, run } from './support.ts';
 
 // The compiler starts with the sources of gRPC.
@@ -53,6 +54,21 @@ describeWith(goTools(), 'the example client in Go', () => {
     expect(heard.map(({ slot }) => slot)).toEqual([first?.['slot'], second?.['slot']]);
     const [resumed] = await go('subscribe', '--log', 'go', '--from', String(heard[0]?.['next']), '--count', '1');
     expect(Buffer.from(String(resumed?.['payload']), 'base64').toString()).toBe('twice');
+  });
+
+  test('goes on subscribing to a silent log whose streams are accepted and break, again and again', async () => {
+    // Its time is always over, so it gives up as soon as both learners have failed in a row.
+    const subscribe = (at: string) =>
+      run(program, ['subscribe', '--learners', `${at},${at}`, '--count', '1', '--timeout', '1ns']);
+    const log = new FakeLog();
+    log.values.push(Buffer.from('late'));
+    const learner = await fakeLearner(log);
+    learner.silentBreaks = 3;
+    const heard = await subscribe(learner.address).finally(learner.stop);
+    expect(heard).toEqual({ code: 0, out: expect.stringContaining('slot 0  late'), err: '' });
+    expect(learner.subscribed).toHaveLength(4);
+    // Control: it gives up where no stream is accepted.
+    expect(await subscribe(deadAddress())).toMatchObject({ code: 4, err: expect.stringContaining('nobody answers') });
   });
 
   test('says that nobody answers where no cluster runs, and what is wrong with an id', async () => {

@@ -285,6 +285,36 @@ describeWith(tools, 'the example in Python', () => {
     );
   });
 
+  test('goes on subscribing to a silent log whose streams are accepted and break, again and again', async () => {
+    // Its time is always over, so it gives up as soon as both learners have failed in a row. The fourth stream has an entry.
+    const script = `
+import grpc, client
+from types import SimpleNamespace as Fake
+class Broken(grpc.RpcError):
+    def code(self): return grpc.StatusCode.UNAVAILABLE
+    def trailing_metadata(self): return ()
+class Stream:
+    def __init__(self, accepted, entries): self.accepted, self.entries = accepted, entries
+    def initial_metadata(self): return ()
+    def is_active(self): return self.accepted
+    def cancel(self): pass
+    def __iter__(self):
+        if self.entries: yield Fake(entries=self.entries)
+        raise Broken()
+for accepted in (True, False):
+    streams = iter([Stream(accepted, [])] * 3 + [Stream(True, [Fake(slot=0, payload="late")])])
+    client.Members.current = (Fake(Subscribe=lambda request: next(streams)), "there")
+    try:
+        print(next(client.Client(["127.0.0.1:1"], ["127.0.0.1:1", "127.0.0.1:2"], timeout=-1).subscribe("a"))[0].payload)
+    except client.SynodError as error:
+        print(error)
+`;
+    const { code, out, err } = await run(python.command, ['-c', script], importing());
+    // Control: it gives up where no stream is accepted.
+    const said = ['late', 'subscribing to a: nobody answers at there'];
+    expect({ code, said: out.split('\n'), err }).toEqual({ code: 0, said, err: '' });
+  });
+
   test('a fork is another client: it connects anew, and opens a session under a client id of its own (R12)', async () => {
     const script = `
 import os, types, client

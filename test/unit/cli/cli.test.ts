@@ -25,6 +25,7 @@ import { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';
 import { markBegun, openStamp } from '../../../shared/journal/index.ts';
+import { realClock } from '../../../shared/platform/clock.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
@@ -255,6 +256,29 @@ describe('propose', () => {
       return 'c\n';
     });
     expect([code, log.texts()]).toEqual([0, ['a', 'b', 'c']]);
+  });
+
+  /** Proposes a file of three lines. After the first one, the proposer answers nothing for 12 seconds of the client's clock. */
+  async function loadWithSilence(...flags: string[]): Promise<Result> {
+    const now = jest.spyOn(realClock, 'now').mockReturnValue(0);
+    cleanups.push(() => now.mockRestore());
+    log.window = 1;
+    const out = jest.fn<Io['out']>().mockImplementationOnce(() => (proposer.silent = true));
+    const load = synodctl(['propose', '--file', fileOf('a\nb\nc\n'), ...flags], { out });
+    await until(() => proposer.streamed.flatMap(({ proposals }) => proposals).length === 2);
+    now.mockReturnValue(12_000);
+    proposer.silent = false;
+    return load;
+  }
+
+  test('a load outlasts a silence of the proposers that is longer than the time limit of one value', async () => {
+    expect(await loadWithSilence()).toMatchObject({ code: 0, err: [] });
+    expect(log.texts()).toEqual(['a', 'b', 'c']);
+  });
+
+  test('control: with the time limit of one value, a load does not outlast that silence', async () => {
+    const { code, err } = await loadWithSilence('--timeout', '5');
+    expect([code, err]).toEqual([3, [expect.stringContaining('within 5000 ms (--timeout)')]]);
   });
 
   test('a load whose idle stream ends for good fails, and says where to go on', async () => {
@@ -609,6 +633,22 @@ describe('operating', () => {
       `proposer=${swallows}`,
     ]);
     expect([alone.code, alone.err.join()]).toEqual([4, expect.stringContaining('no connection within 1000 ms')]);
+  });
+
+  test('learner forget asks the next learner when the first one has the request and does not answer', async () => {
+    const first = await fakeLearner(log);
+    cleanups.push(first.stop);
+    first.timesOut = true;
+    const disk = 'ab'.repeat(16);
+    const forget = (endpoints: string) => synodctl(['learner', 'forget', disk, '--endpoints', endpoints]);
+    expect(await forget(`learner=${first.address},learner=${learner.address}`)).toEqual({
+      code: 0,
+      out: [`disk ${disk} is forgotten by the acceptors 1, 2, 3`],
+      err: [],
+    });
+    expect([first.forgets.length, learner.forgets.length]).toEqual([1, 1]);
+    // Control: with nobody else to ask, the outcome is unknown.
+    expect((await forget(`learner=${first.address}`)).code).toBe(3);
   });
 
   test("status names Synod's own logs as what a journal is kept for only with --all", async () => {

@@ -4,14 +4,15 @@
  */
 import { readdirSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, afterEach, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { demo } from '../../../services/cli/commands/demo.ts';
 import { DEMOS } from '../../../shared/view/demo/demos.ts';
 import * as claims from '../../../shared/view/demo/claims.ts';
 import * as fast from '../../../shared/view/demo/fast-claims.ts';
 import { Picture } from '../../../shared/view/demo/picture.ts';
 import type { Band } from '../../../shared/view/demo/picture.ts';
-import { contradiction, judged } from '../../../shared/view/demo/stage.ts';
+import { contradiction, judged, Stage } from '../../../shared/view/demo/stage.ts';
+import type { Teller } from '../../../shared/view/demo/teller.ts';
 import { TerminalTeller } from '../../../services/cli/demo/teller.ts';
 import { parseEndpoints } from '../../../shared/view/endpoints.ts';
 import { errorLine, exitCodeOf } from '../../../services/cli/exit.ts';
@@ -23,6 +24,7 @@ import { CLASSIC, FAST } from '../../../shared/paxos/ballot.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
 import type { RunningServer } from '../../../shared/platform/grpc/server.ts';
+import { Leading } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 const ballot = (round: number, proposer: number): Ballot =>
@@ -315,6 +317,38 @@ test('the counts of FAST proposals are those of all proposers since the beginnin
   });
   expect(fast.isCounted(counts, { 'way.fast': 4 })).toMatchObject({ holds: false });
   expect(fast.isCounted(counts, { 'way.coordinated': 1 })).toEqual({ holds: false, because: 'coordinated 0' });
+});
+
+describe('a scene', () => {
+  afterEach(() => {
+    jest.useRealTimers();
+  });
+
+  /** The events that have come when a scene begins. Member 1 says that it has done this; the event of it comes 5 seconds late. */
+  async function eventsBefore(said: object, early: Traced, late: Traced): Promise<Traced[]> {
+    jest.useFakeTimers();
+    let before: Traced[] = [];
+    const teller = ({ events }: Stage) => ({ scene: () => (before = [...events]) }) as unknown as Teller;
+    const reach = { endpoints: parseEndpoints('proposer=127.0.0.1:1', '--endpoints'), timeoutMs: 5_000 };
+    const { signal } = new AbortController();
+    const stage = new Stage(reach, { demo: 'multi', teller, signal, drawn: [], omitted: [], kill: undefined });
+    jest.spyOn(stage, 'members').mockResolvedValue([{ id: 1, said } as Member]);
+    stage.events.push(early);
+    setTimeout(() => stage.events.push(late), 5_000);
+    await Promise.all([stage.scene({ en: 'No majority votes.', zh: '中文' }), jest.runAllTimersAsync()]);
+    return before;
+  }
+
+  test.each([
+    ['chosen', 'proposer', (slot: number) => ({ leading: Leading.LEADING_LEADS, watermark: slot + 1 })],
+    ['voted', 'acceptor', (slot: number) => ({ highest: slot })],
+    ['applied', 'learner', (slot: number) => ({ applied: slot + 1 })],
+  ])('does not begin before a late "%s" of the scene before has come', async (kind, role, upTo) => {
+    const at = (first: number): Traced => event(`${role.slice(0, 1)}1`, kind, { first });
+    expect(await eventsBefore({ role, logs: [upTo(5)] }, at(4), at(5))).toEqual([at(4), at(5)]);
+    // Control: it does not wait for what the member has not done yet.
+    expect(await eventsBefore({ role, logs: [upTo(4)] }, at(4), at(5))).toEqual([at(4)]);
+  });
 });
 
 describe('the text', () => {

@@ -1,5 +1,5 @@
 /** A proposer and a learner that keep one log in memory, served over real gRPC on free ports; faults are planted one by one. */
-import { Metadata, Server, ServerCredentials } from '@grpc/grpc-js';
+import { Metadata, Server, ServerCredentials, status as Status } from '@grpc/grpc-js';
 import type { ServerDuplexStream, ServerUnaryCall, ServerWritableStream, sendUnaryData } from '@grpc/grpc-js';
 import { ANY_SESSION } from '../../../shared/client/lookout.ts';
 import { idOfClient } from '../../../shared/client/proposal-id.ts';
@@ -14,6 +14,8 @@ import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner
 import type {
   EndRequest,
   EndResponse,
+  ForgetLearnerRequest,
+  ForgetLearnerResponse,
   ReadRequest,
   ReadResponse,
   SubscribeRequest,
@@ -280,10 +282,15 @@ export async function fakeProposer(log: FakeLog, leader = 1): Promise<FakePropos
 export interface FakeLearner extends Fake {
   /** Subscriptions end with UNAVAILABLE after so many entries. */
   breakAfter: number;
+  /** So many subscriptions are accepted, and then break before any entry, as when their connection is closed: without an outcome. */
+  silentBreaks: number;
   /** Named in the headers of subscriptions, which are refused if they are for another one. Empty: a learner that names none. */
   cluster: string;
   readonly subscribed: SubscribeRequest[];
   readonly reads: ReadRequest[];
+  readonly forgets: ForgetLearnerRequest[];
+  /** While set, calls to forget a learner end at once as they do when their time is over: DEADLINE_EXCEEDED, without an outcome. */
+  timesOut: boolean;
 }
 
 export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
@@ -291,12 +298,15 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
   const fake = {
     address: '',
     breakAfter: Infinity,
+    silentBreaks: 0,
     cluster: '',
     subscribed: [] as SubscribeRequest[],
     reads: [] as ReadRequest[],
+    forgets: [] as ForgetLearnerRequest[],
+    timesOut: false,
     stop: () => server.forceShutdown(),
   };
-  const { read, subscribe, end } = LearnerServiceService;
+  const { read, subscribe, end, forgetLearner } = LearnerServiceService;
   const entry = (slot: number): LearnedEntry => ({
     slot,
     kind: 3,
@@ -308,8 +318,16 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
     effect: 1,
   });
   server.addService(
-    { read, subscribe, end },
+    { read, subscribe, end, forgetLearner },
     {
+      forgetLearner: (
+        { request }: ServerUnaryCall<ForgetLearnerRequest, ForgetLearnerResponse>,
+        answer: sendUnaryData<ForgetLearnerResponse>,
+      ) => {
+        fake.forgets.push(request);
+        if (fake.timesOut) answer({ code: Status.DEADLINE_EXCEEDED });
+        else answer(null, { learnerDisk: request.learnerDisk, acceptors: [1, 2, 3], missing: [], lost: [] });
+      },
       read: ({ request }: ServerUnaryCall<ReadRequest, ReadResponse>, answer: sendUnaryData<ReadResponse>) => {
         fake.reads.push(request);
         if (request.from > 0 && request.from < log.first) {
@@ -327,6 +345,12 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
       subscribe: (stream: ServerWritableStream<SubscribeRequest, SubscribeResponse>) => {
         fake.subscribed.push(stream.request);
         stream.on('error', () => {});
+        if (fake.silentBreaks > 0) {
+          fake.silentBreaks--;
+          stream.sendMetadata(new Metadata());
+          stream.emit('error', { code: Status.UNAVAILABLE });
+          return;
+        }
         if (fake.cluster !== '') {
           const headers = new Metadata();
           headers.set('synod-cluster', fake.cluster);
