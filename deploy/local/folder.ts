@@ -137,6 +137,13 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   const file = join(folder, 'cluster.json');
   if (!existsSync(file)) {
     const others = listFolder(folder, refuse).filter((name) => !isNoMatter(name) && !OWN.test(name));
+    const members = others.filter((name) => /^(acceptor|learner)-\d+$/.test(name));
+    if (members.length > 0)
+      refuse(
+        `has data of members (${members.slice(0, 3).join(', ')}), but no cluster.json. Put that file back, or write it anew: ` +
+          '{"format": 1, "cluster": "ID", "acceptors": N}. ID is "cluster" in an acceptor\'s identity.json, and N is --acceptors of the first start; ' +
+          'add "quorum" if that had --quorum.',
+      );
     if (others.length > 0)
       refuse(
         `holds other things (${others.slice(0, 3).join(', ')}) and no cluster; choose an empty or new one with --data.`,

@@ -1,4 +1,5 @@
 /** Finds what is missing among the rows of a log, while they pass by in the order of their keys. */
+import { compareBytes } from '../base/batch.ts';
 import { numberAt } from '../base/bytes.ts';
 import { RowSum } from '../machine/row-sum.ts';
 import type { Row } from '../machine/state-machine.ts';
@@ -11,12 +12,20 @@ export class Contents {
   readonly #slots = new Run();
   readonly #digests = new Run();
   readonly #sum = new RowSum();
+  /** Of the last row of the state machine. */
+  #key: Uint8Array | undefined;
+  /** The sum does not show a key that is there twice, and a copy would keep only one of its values. */
+  #isInOrder = true;
   /** Of all entries. */
   bytes = 0;
 
   /** Takes the next row; its key lacks kind and log number. Returns what is missing before it. */
   add(kind: number, { key, value }: Row): string | undefined {
-    if (kind === KINDS.machine) this.#sum.add({ key, value });
+    if (kind === KINDS.machine) {
+      this.#sum.add({ key, value });
+      if (this.#key !== undefined && compareBytes(this.#key, key) >= 0) this.#isInOrder = false;
+      this.#key = key;
+    }
     if (kind === KINDS.checkpoint && !this.#digests.add(numberAt(key, 0), 1)) return 'lacks a digest';
     if (kind !== KINDS.batch) return undefined;
     const slot = numberAt(key, 0);
@@ -43,6 +52,7 @@ export class Contents {
     if (!this.#slots.covers(first, next)) return `lacks entries between slots ${String(first)} and ${String(next)}`;
     if (!this.#digests.covers(Math.max(1, Math.floor(first / block)), Math.floor(next / block) + 1))
       return 'lacks a digest';
+    if (!this.#isInOrder) return 'has rows of the state machine twice, or out of order';
     return sum.equals(this.#sum) ? undefined : 'lacks rows of the state machine, or has too many';
   }
 }

@@ -111,7 +111,9 @@ export interface CopyInPorts {
   readonly own: (kind: number, key: Uint8Array) => Uint8Array | undefined;
   /** Puts the log in the place of the one that is here. Rejects if its digest is not that of the header. */
   readonly adopt: (entry: LogEntry) => Promise<void>;
-  /** See `CopyIn.load`. */
+  /** Checks the keys on disk if the log here is damaged: a misplaced key that caused this would hide rows of the copy, too. */
+  readonly checkKeys: () => Iterable<void>;
+  /** Loads the session table of the copy, with pauses. */
   readonly load: (entry: LogEntry) => Generator<void, void>;
   /** `entry`: of the copy, if all of it came. */
   readonly onClosed: (entry: LogEntry | undefined) => void;
@@ -178,6 +180,7 @@ export class CopyIn {
 
   /** Call it after the last rows. It pauses while the keys on a damaged disk are checked, and while a large session table is loaded. Errors as `finish`. */
   *load(): Generator<void, void> {
+    yield* this.#ports.checkKeys();
     yield* this.#ports.load((this.#entry ??= this.#whole()));
   }
 

@@ -5,7 +5,7 @@ import { Damage } from './damage.ts';
 import { readState } from './head.ts';
 import { describeKey } from './machine-state.ts';
 import { CONTENT_KINDS, keys, KINDS, nameOfKind, PREFIX_BYTES } from './rows.ts';
-import type { RowSnapshot } from './rows.ts';
+import type { Rows, RowSnapshot } from './rows.ts';
 
 /** Bytes that are read between two pauses. */
 const CHECKED_AT_ONCE = 256 * 1024;
@@ -15,7 +15,25 @@ const CHECKED_AT_ONCE = 256 * 1024;
  * row, if one changed, and if entries, digests or rows of the state machine are missing. Damage to entries and digests is thrown only
  * at the end, when it is known whether all above it is sound. `block`: slots between two digests.
  */
-export function* checkLog(rows: RowSnapshot, log: string, number: number, block: number): Generator<void, void> {
+export function* checkLog(rows: Rows, log: string, number: number, block: number): Generator<void, void> {
+  const snapshot = rows.snapshot();
+  try {
+    yield* checkSnapshot(snapshot, log, number, block);
+  } finally {
+    snapshot.close();
+  }
+}
+
+/** Checks the keys of all logs: see `Rows.checkKeys`. It tells `onFailed` instead of throwing. */
+export function* checkKeys(rows: Rows, onFailed: (error: Error) => void): Generator<void, void> {
+  try {
+    yield* rows.checkKeys?.() ?? [];
+  } catch (error) {
+    onFailed(error instanceof Error ? error : new Error(String(error)));
+  }
+}
+
+function* checkSnapshot(rows: RowSnapshot, log: string, number: number, block: number): Generator<void, void> {
   const contents = new Contents();
   let left = CHECKED_AT_ONCE;
   let gap: string | undefined;

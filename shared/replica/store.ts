@@ -22,7 +22,7 @@ import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
-import { checkLog } from './disk-check.ts';
+import { checkKeys, checkLog } from './disk-check.ts';
 import { Dropping } from './dropping.ts';
 import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
@@ -470,18 +470,13 @@ export class LearnerStore {
       block: this.checkpointSlots,
       own: (kind, key) => this.#buffer.get(keys.content(kind, here.number, key)),
       adopt: (entry) => this.#adopt(header, here, entry),
-      load: (entry) => this.#prepareCopy(here, entry),
+      checkKeys: () => (here.stopped?.isDamaged === true ? this.checkKeys() : []),
+      load: (entry) => this.#loaded.prepare(entry, () => !this.#saver.hasFailed),
       onClosed: (entry) => {
         this.#arriving.delete(number);
         if (entry !== undefined && entry !== this.#logs.get(entry.name)) this.#loaded.drop(entry);
       },
     });
-  }
-
-  *#prepareCopy(old: LogEntry, entry: LogEntry): Generator<void, void> {
-    // If a misplaced key caused the damage, it would hide rows of the copy, too.
-    if (old.stopped?.isDamaged === true) yield* this.checkKeys();
-    yield* this.#loaded.prepare(entry, () => !this.#saver.hasFailed);
   }
 
   /** Puts a log that was copied in the place of the one that was here. */
@@ -559,27 +554,22 @@ export class LearnerStore {
       if (entry === undefined || entry.stopped?.isDamaged === true) continue;
       // Damage may be why a command failed. But without the module, no copy can mend it.
       if (entry.stopped !== undefined && this.missingMachine(entry.name) !== undefined) continue;
-      const snapshot = this.#rows.snapshot();
       try {
-        yield* checkLog(snapshot, entry.name, entry.number, this.checkpointSlots);
+        yield* checkLog(this.#rows, entry.name, entry.number, this.checkpointSlots);
       } catch (error) {
-        // A copy may have replaced the log since the snapshot was taken.
+        // A copy may have replaced the log since the check began.
         if (this.#logs.get(entry.name) === entry && this.#dropping.mend(entry, error) === undefined)
           this.#stopBy(entry, error);
-      } finally {
-        snapshot.close();
       }
       yield;
     }
   }
 
   /** Checks the order of all keys on disk (R16), with pauses. One that is out of order can hide rows of any log, so the whole store fails. */
-  *checkKeys(): Generator<void, void> {
-    try {
-      yield* this.#rows.checkKeys?.() ?? [];
-    } catch (error) {
-      this.#saver.fail(error instanceof Error ? error : new Error(messageOf(error)));
-    }
+  checkKeys(): Generator<void, void> {
+    return checkKeys(this.#rows, (error) => {
+      this.#saver.fail(error);
+    });
   }
 
   /** Closes the store once everything is durable. */

@@ -219,7 +219,7 @@ describe('a log with a state machine', () => {
     expect([...store.stopped()]).toHaveLength(1);
   });
 
-  test('is copied with its rows, and a copy that lacks any of them is refused', async () => {
+  test('is copied with its rows, and a copy that lacks any of them, or has them out of order, is refused', async () => {
     const [store, other] = [await openWith(new MemoryDisk()), await openWith(new MemoryDisk())];
     await applyAll(
       store,
@@ -236,6 +236,11 @@ describe('a log with a state machine', () => {
       await expect(copy.finish()).rejects.toMatchObject({ code: 'DATA_LOSS' });
       copy.close();
     }
+    // The sum of these rows is right. So is that of a learner whose damaged tree has stored a key twice.
+    const unordered = other.copyIn(source.header);
+    await unordered.add([...rows.slice(0, -2), ...rows.slice(-2).reverse()]);
+    await expect(unordered.finish()).rejects.toThrow('twice, or out of order');
+    unordered.close();
     const copy = other.copyIn(source.header);
     await copy.add(rows);
     await copy.finish();

@@ -55,6 +55,16 @@ test('negative control: a folder that holds a letter is foreign to both', async 
   await expect(openStamp(await openFolder(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(/holds letter\.txt/);
 });
 
+test('a folder with members but without cluster.json is refused with a file that mends it', () => {
+  mkdirSync(join(folder, 'acceptor-1'));
+  expect(() => claimFolder(folder, SHAPE, 7000)).toThrow('anew: {"format": 1, "cluster": "ID", "acceptors": N}');
+  const cluster = 'a'.repeat(32);
+  writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ format: 1, cluster, acceptors: SHAPE.acceptors }));
+  const claimed = claimFolder(folder, SHAPE, 7000);
+  claimed.release();
+  expect(claimed).toMatchObject({ cluster });
+});
+
 test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place of %s is named', (name) => {
   claimFolder(folder, SHAPE, 7000).release();
   rmSync(join(folder, name), { force: true });
