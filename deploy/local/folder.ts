@@ -141,8 +141,8 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
     if (members.length > 0)
       refuse(
         `has data of members (${members.slice(0, 3).join(', ')}), but no cluster.json. Put that file back, or write it anew: ` +
-          '{"format": 1, "cluster": "ID", "acceptors": N}. ID is "cluster" in an acceptor\'s identity.json, and N is --acceptors of the first start; ' +
-          'add "quorum" if that had --quorum.',
+          '{"format": 1, "cluster": "ID", "acceptors": N}. ID is "cluster" in an acceptor\'s identity.json, and N is --acceptors of the first start. ' +
+          'If that start had --quorum Q, add "quorum": "Q".',
       );
     if (others.length > 0)
       refuse(

@@ -20,6 +20,7 @@ export class AbsentDisks {
   readonly #header: Header;
   /** Logs of which the acceptors know no absent disk. */
   #nowhere = new Set<string>();
+  #present: ReadonlySet<string | undefined> = new Set();
   #why: string | undefined;
   #isLooking = false;
 
@@ -45,22 +46,22 @@ export class AbsentDisks {
    * the disks of the known learners and of this one.
    */
   async look(logs: ReadonlyMap<string, number>, present: ReadonlySet<string | undefined>): Promise<void> {
-    this.#nowhere = new Set([...this.#nowhere].filter((log) => logs.has(log)));
+    // What the acceptors said while a disk was present does not hold once it is absent.
+    const isAnyGone = [...this.#present].some((disk) => !present.has(disk));
+    this.#present = present;
+    this.#nowhere = new Set([...this.#nowhere].filter((log) => !isAnyGone && logs.has(log)));
     if (this.#isLooking) return;
     this.#isLooking = true;
-    this.#why = await this.#firstAbsent(logs, present);
+    this.#why = await this.#firstAbsent(logs);
     this.#isLooking = false;
   }
 
   /** One disk is enough to wait for, and there may be very many logs. */
-  async #firstAbsent(
-    logs: ReadonlyMap<string, number>,
-    present: ReadonlySet<string | undefined>,
-  ): Promise<string | undefined> {
+  async #firstAbsent(logs: ReadonlyMap<string, number>): Promise<string | undefined> {
     for (const [log, sound] of logs) {
       if (this.#nowhere.has(log)) continue;
       const answers = await Promise.all(this.#acceptors.map((acceptor) => this.#disksAbove(acceptor, log, sound)));
-      const disk = answers.flatMap((disks) => disks ?? []).find((each) => !present.has(each));
+      const disk = answers.flatMap((disks) => disks ?? []).find((each) => !this.#present.has(each));
       if (disk !== undefined)
         return (
           `more of log ${JSON.stringify(log)} is on the disk of a learner that DNS does not list: start that learner. ` +

@@ -96,9 +96,12 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
   if (flawed.length === 0) return verdict;
   // To name one learner would say that the others have the log.
   const nowhere = [...(flawed[0]?.logs ?? [])].filter((log) => learners.every(({ logs }) => logs.has(log)));
-  if (nowhere.length > 0) return although(verdict, `no learner serves ${logsText(nowhere)}`);
-  const each = flawed.map(({ id, logs }) => `learner ${String(id)} does not serve ${logsText([...logs])}`);
-  return although(verdict, each.join(', and '));
+  const flaws = nowhere.length === 0 ? [] : [`no learner serves ${logsText(nowhere)}`];
+  for (const { id, logs } of flawed) {
+    const own = [...logs].filter((log) => !learners.every((other) => other.logs.has(log)));
+    if (own.length > 0) flaws.push(`learner ${String(id)} does not serve ${logsText(own)}`);
+  }
+  return although(verdict, flaws.join(', and '));
 }
 
 /** Earlier versions tell only what is lost, not what is lacking. */

@@ -26,8 +26,8 @@ export interface Dispute {
   readonly mine: Uint8Array;
   /** The digests of the other learners at that slot, by learner. */
   readonly theirs: Map<number, Uint8Array>;
-  /** The most learners that were known while it was open. A majority is one of these, so DNS cannot make one by listing fewer. */
-  learners: number;
+  /** The learners that were known when it began. A majority is counted over at least so many, so DNS cannot make one by listing fewer. */
+  readonly learners: number;
 }
 
 export type Forgotten = 'new disk' | 'unlisted';
@@ -64,7 +64,6 @@ export class Agreement {
   setLearners(learners: number, isAll: boolean): void {
     this.#learners = learners;
     this.#isAlone = learners === 1 && isAll;
-    for (const dispute of this.#disputes.values()) dispute.learners = Math.max(dispute.learners, learners);
   }
 
   /** There is no other learner, and none is expected. */
@@ -126,7 +125,7 @@ export class Agreement {
       equal.delete(log);
       if (dispute === undefined || slot < dispute.slot || this.#isNews(dispute, learner, slot)) {
         const said = this.#equalAt(log, slot, mine).set(learner, copyOf(theirs));
-        const learners = Math.max(this.#learners, dispute?.learners ?? 0);
+        const learners = dispute?.learners ?? this.#learners;
         this.#disputes.set(log, { slot, mine, theirs: said, learners });
       } else if (slot === dispute.slot) dispute.theirs.set(learner, copyOf(theirs));
       return false;
@@ -161,9 +160,20 @@ export class Agreement {
     const said = theirs.get(learner);
     if (said !== undefined && bytesEqual(said, mine)) return true;
     // A learner with another state than the majority differs from then on, which says nothing about this learner.
-    if (majorityOf(dispute) !== undefined) return false;
+    if (this.#majorityOf(dispute) !== undefined) return false;
     // The digest at the end of a log is available only while the log is idle. Once the log has moved on, a later one decides.
     return before % this.#checkpointSlots !== 0;
+  }
+
+  /** A dispute may name learners that DNS does not list. */
+  #learnersOf({ learners, theirs }: Dispute): number {
+    return Math.max(this.#learners, learners, theirs.size + 1);
+  }
+
+  /** The digest that a majority of all learners has, if there is one. */
+  #majorityOf(dispute: Dispute): string | undefined {
+    const majority = Math.floor(this.#learnersOf(dispute) / 2) + 1;
+    return [...groupsOf(dispute.mine, dispute.theirs)].find(([, who]) => who.length >= majority)?.[0];
   }
 
   /** All slots below the result are durable here, up to `held`, and another learner has the same digest. */
@@ -202,7 +212,7 @@ export class Agreement {
 
   /** Takes up a dispute that an earlier start has left open. */
   restore(log: string, dispute: Dispute): void {
-    this.#disputes.set(log, { ...dispute, learners: Math.max(dispute.learners, this.#learners) });
+    this.#disputes.set(log, dispute);
   }
 
   isDisputed(): boolean {
@@ -225,7 +235,7 @@ export class Agreement {
     const { slot, mine, theirs } = dispute;
     const groups = groupsOf(mine, theirs);
     const own = hex(mine);
-    const right = majorityOf(dispute);
+    const right = this.#majorityOf(dispute);
     const where = `log "${log}": at slot ${String(slot)} the state of this learner has digest ${own}`;
     const said = [...groups]
       .map(([name, who]) => [name, who.filter((learner) => learner !== undefined)] as const)
@@ -238,7 +248,7 @@ export class Agreement {
       };
     const text = `R11: ${where}, and others differ: ${said}`;
     if (right !== undefined) return { kind: 'upheld', text };
-    const all = learnersOf(dispute);
+    const all = this.#learnersOf(dispute);
     if (all > this.#learners)
       return {
         kind: 'disputed',
@@ -267,17 +277,6 @@ function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Gr
   const groups = new Map<string, (number | undefined)[]>([[hex(mine), [undefined]]]);
   for (const [learner, digest] of theirs) groups.set(hex(digest), [...(groups.get(hex(digest)) ?? []), learner]);
   return groups;
-}
-
-/** One learner may have taken the place of another, and the digests of both count. */
-function learnersOf({ learners, theirs }: Dispute): number {
-  return Math.max(learners, theirs.size + 1);
-}
-
-/** The digest that a majority of all learners has, if there is one. */
-function majorityOf(dispute: Dispute): string | undefined {
-  const majority = Math.floor(learnersOf(dispute) / 2) + 1;
-  return [...groupsOf(dispute.mine, dispute.theirs)].find(([, who]) => who.length >= majority)?.[0];
 }
 
 function hex(digest: Uint8Array): string {

@@ -135,6 +135,8 @@ export class LearnerNode {
   #wholeTicks = 0;
   /** Ends the check of the disk that is under way. */
   #stopCheck: (() => void) | undefined;
+  /** Another check was asked for since that one began. It may have passed the log that has damage. */
+  #checksAgain = false;
 
   constructor(options: LearnerNodeOptions, ports: LearnerNodePorts) {
     const { id, quorum, store, newHash } = options;
@@ -348,7 +350,7 @@ export class LearnerNode {
       }
     });
     every(this.#options.checkMs, () => {
-      this.#check();
+      if (this.#stopCheck === undefined) this.#check();
     });
     // The process may have ended before a copied command took effect.
     this.ended.dropAll();
@@ -368,9 +370,10 @@ export class LearnerNode {
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
   }
 
-  /** Reads everything on disk, a little at a time, unless that is under way. */
+  /** Reads everything on disk, a little at a time: now, or after the check that is under way. */
   #check(): void {
-    if (this.#stopCheck !== undefined) return;
+    this.#checksAgain = this.#stopCheck !== undefined;
+    if (this.#checksAgain) return;
     const check = checkAll(this.store);
     let ticks = 0;
     const stopTicks = everyMs(this.#ports.clock, CHECK_STEP_MS, () => {
@@ -379,6 +382,7 @@ export class LearnerNode {
       if (check.next().done !== true) return;
       this.#stopCheck?.();
       this.#ports.onChecked?.();
+      if (this.#checksAgain) this.#check();
     });
     this.#stopCheck = () => {
       stopTicks();

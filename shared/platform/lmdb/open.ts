@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
+import { checkKeysAtStart } from './misplaced.ts';
 import { LmdbRows } from './rows.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
@@ -20,9 +21,6 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
   readonly onFull?: (why: string | undefined) => void;
 }
 
-/** A start checks keys for this long. The learner checks the rest while it runs. */
-const CHECK_MS_MAX = 1_000;
-
 /** Opens or makes a store. Errors as `LearnerStore.open`; DATA_LOSS where LMDB cannot read its file, RESOURCE_EXHAUSTED where the disk is full. */
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
   const { folder } = options;
@@ -30,8 +28,7 @@ export async function openLearnerStore(options: LmdbStoreOptions): Promise<Learn
   const rows = new LmdbRows(options);
   try {
     requireOwnNumbers(rows, folder);
-    const until = performance.now() + CHECK_MS_MAX;
-    for (const _pause of rows.checkKeys()) if (performance.now() > until) break;
+    checkKeysAtStart(folder, rows.checkKeys());
     const store = await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
     if (!hasEarlyHead(folder)) forgetSyncedHead(folder);
     return store;

@@ -17,6 +17,7 @@ import type { Covered } from './checksums.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
+import { markMisplacedKey } from './misplaced.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
@@ -45,7 +46,9 @@ const LEFT_PART = 4;
 const STORE_FILES = 3;
 const AGAIN_MS = 500;
 const SAMPLE_ROWS = 8;
+/** A check of keys pauses after so many, or after so many bytes of their values. */
 const KEYS_AT_ONCE = 1_000;
+const KEY_CHECK_BYTES = 1024 * 1024;
 const DAMAGED = new Uint8Array(0);
 
 /** The disk did not take a transaction. This says nothing against the rows that were to be written. */
@@ -93,11 +96,9 @@ export class LmdbRows implements Rows {
 
   /** The first few rows, with their checksums. */
   #sample(): Row[] {
-    try {
-      return [...(this.#db.getRange({ start: keys.states()[0], limit: SAMPLE_ROWS }) as Iterable<Row>)];
-    } catch (error) {
-      throw this.#readError(error);
-    }
+    return this.#reading(() => [
+      ...(this.#db.getRange({ start: keys.states()[0], limit: SAMPLE_ROWS }) as Iterable<Row>),
+    ]);
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
@@ -152,15 +153,29 @@ export class LmdbRows implements Rows {
 
   /** Returns the key to go on from; undefined after the last one. */
   #checkKeysFrom(start: Uint8Array): Uint8Array | undefined {
+    const some = this.#reading(() => [...this.#db.getKeys({ start, limit: KEYS_AT_ONCE })]);
+    let bytes = 0;
+    for (const [at, key] of some.entries()) {
+      const order = Buffer.compare(some[at - 1] ?? start, key);
+      const isInOrder = order < 0 || (order === 0 && at === 0);
+      const value = isInOrder ? this.#reading(() => this.#db.getBinaryFast(key)) : undefined;
+      if (value === undefined) {
+        markMisplacedKey(this.#options.folder);
+        throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
+      }
+      // A lookup reads the value, too.
+      bytes += value.length;
+      if (order < 0 && bytes >= KEY_CHECK_BYTES) return key;
+    }
+    return some[KEYS_AT_ONCE - 1];
+  }
+
+  #reading<T>(read: () => T): T {
     try {
-      const some = [...this.#db.getKeys({ start, limit: KEYS_AT_ONCE })];
-      const isInOrder = (key: Uint8Array, at: number): boolean =>
-        at === 0 ? Buffer.compare(start, key) <= 0 : Buffer.compare(some[at - 1] ?? start, key) < 0;
-      if (some.every((key, at) => isInOrder(key, at) && this.#db.doesExist(key))) return some[KEYS_AT_ONCE - 1];
+      return read();
     } catch (error) {
       throw this.#readError(error);
     }
-    throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
   }
 
   #pass(range: RangeOptions, most: number): Passed {

@@ -226,7 +226,7 @@ describe('the first line of status', () => {
       'a log is stopped at all learners',
       { stopped: { l1: ['x', 'y'], l2: ['y'] } },
       true,
-      'OK: values can be chosen, although no learner serves log y',
+      'OK: values can be chosen, although no learner serves log y, and learner 1 does not serve log x',
     ],
     [
       'a log is stopped at one learner',

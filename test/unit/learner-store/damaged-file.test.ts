@@ -7,6 +7,7 @@ import { createHash } from 'node:crypto';
 import {
   closeSync,
   copyFileSync,
+  existsSync,
   mkdirSync,
   mkdtempSync,
   openSync,
@@ -25,6 +26,7 @@ import { open } from 'lmdb';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
 import { sealed } from '../../../shared/platform/lmdb/checksums.ts';
+import { checkKeysAtStart } from '../../../shared/platform/lmdb/misplaced.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { storeIsReadable, tryStore } from '../../../shared/platform/lmdb/trial.ts';
@@ -201,6 +203,33 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     for (const _pause of store.checkKeys());
     expect(failures).toEqual([expect.stringContaining('out of order')]);
     await store.close();
+  });
+
+  test('a start that has no time for all keys checks them all if an earlier check has failed', async () => {
+    const folder = await withRows('marked');
+    const sound = readFileSync(join(folder, 'data.mdb'));
+    misplace(folder, 'key-2490');
+    const start = async (msMax: number): Promise<void> => {
+      const rows = new LmdbRows({ folder });
+      try {
+        checkKeysAtStart(folder, rows.checkKeys(), msMax);
+      } finally {
+        await rows.close();
+      }
+    };
+    await start(0);
+    await expect(start(Infinity)).rejects.toThrow('out of order');
+    await expect(start(0)).rejects.toThrow('out of order');
+    writeFileSync(join(folder, 'data.mdb'), sound);
+    await start(0);
+    expect(existsSync(join(folder, 'misplaced-key'))).toBe(false);
+  });
+
+  test('the check pauses between large values', async () => {
+    const rows = new LmdbRows({ folder: join(root, 'large values') });
+    await rows.commit(names.slice(0, 6).map((name) => ({ key: keyOf(name), value: Buffer.alloc(1_100_000) })));
+    expect([...rows.checkKeys()]).toHaveLength(6);
+    await rows.close();
   });
 
   test.each([true, false])('a copy mends a damaged log only if all keys are in order (%s)', async (isInOrder) => {

@@ -59,21 +59,30 @@ describe('R11, among learners', () => {
     expect([verdictOf(alone), alone.agreed('x', 900), verdictOf(upheld)]).toEqual(['disputed', 0, 'agreed']);
   });
 
-  test('two of four learners do not become a majority because DNS lists fewer, nor after a restart', () => {
+  test('two of four learners do not become a majority because DNS lists fewer', () => {
     const agreement = new Agreement(4);
     agreement.compare(2, 'x', 256, A, A);
     agreement.compare(3, 'x', 256, A, B);
     agreement.setLearners(3, true);
     agreement.forget(3, 'unlisted');
-    const restarted = new Agreement(1);
-    for (const dispute of agreement.disputes()) restarted.restore('x', dispute);
-    expect([verdictOf(agreement), verdictOf(restarted)]).toEqual(['disputed', 'disputed']);
+    expect(verdictOf(agreement)).toBe('disputed');
     expect(agreement.verdicts().get('x')?.text).toContain(
       '4 learners is known to have one state, and DNS lists only 3',
     );
     // The control: a third one of the four decides.
     agreement.compare(4, 'x', 256, A, A);
     expect(verdictOf(agreement)).toBe('upheld');
+  });
+
+  test('a majority that a fourth learner has taken away is one again when that learner is gone', () => {
+    const agreement = new Agreement(3);
+    agreement.compare(2, 'x', 256, A, A);
+    agreement.compare(3, 'x', 256, A, B);
+    const verdictWith = (learners: number): string => {
+      agreement.setLearners(learners, true);
+      return verdictOf(agreement);
+    };
+    expect([3, 4, 3].map(verdictWith)).toEqual(['upheld', 'disputed', 'upheld']);
   });
 
   test('two that differ have no majority', () => {

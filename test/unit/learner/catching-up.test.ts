@@ -478,6 +478,20 @@ test.each([true, false])('a learner looks for damage when a command throws (ther
   expect(first.stopped.of(LOG)).toMatchObject({ slot: 100, isDamaged });
 });
 
+test('a check of the disk ends with its keys, and one that is asked for meanwhile follows it', async () => {
+  const { learners, first } = await withOne(100);
+  let [checks, isAtKeys] = [0, true];
+  jest.spyOn(first.store, 'checkKeys').mockImplementation(function* () {
+    for (checks++; isAtKeys;) yield;
+  });
+  await learners.choose([first], 101);
+  first.store.onStopped({ log: LOG, slot: 99, reason: 'another cause' });
+  expect(checks).toBe(1);
+  isAtKeys = false;
+  await learners.pass(1_000);
+  expect(checks).toBe(2);
+});
+
 test('a damaged log is mended by a learner at which a command stopped it', async () => {
   const { learners, first } = await withOne(100);
   const disk = new MemoryDisk();

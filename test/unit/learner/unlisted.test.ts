@@ -1,0 +1,53 @@
+// Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with acceptors as stubs.
+import { expect, test } from '@jest/globals';
+import { AbsentDisks } from '../../../services/learner/absent.ts';
+import { keepDisputes, restoreDisputes } from '../../../services/learner/disputes.ts';
+import { Agreement } from '../../../shared/node/learner/agreement.ts';
+import type { Dispute } from '../../../shared/node/learner/agreement.ts';
+import type { LearnerNode } from '../../../shared/node/learner/node.ts';
+import { majority } from '../../../shared/paxos/quorum/quorum.ts';
+import type { MemberList } from '../../../shared/platform/config/values.ts';
+import { DISPUTED } from '../../../shared/platform/disputed.ts';
+import { KeptList } from '../../../shared/platform/kept-list.ts';
+import type { Member } from '../../../shared/platform/member.ts';
+import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
+import { silentLog } from '../../support/silent-log.ts';
+
+test('a disk that had more of a log while it was present is waited for once it is absent', async () => {
+  const [own, other] = ['a'.repeat(32), 'b'.repeat(32)];
+  const holders = [{ learnerDisk: Buffer.from(other, 'hex'), held: 100 }];
+  const acceptor = { connection: { unary: () => Promise.resolve({ logs: [{ holders }] }) } } as unknown as Member;
+  const header = {
+    cluster: 'c',
+    configuration: 'c'.repeat(16),
+    role: Role.ROLE_LEARNER,
+    id: 1,
+    incarnation: 'd'.repeat(16),
+  };
+  const absent = new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
+  const logs = new Map([['x', 0]]);
+  await absent.look(logs, new Set([own, other]));
+  expect(absent.mayHave('x')).toBe(false);
+  await absent.look(logs, new Set([own]));
+  expect([absent.mayHave('x'), absent.why]).toEqual([true, expect.stringContaining(other)]);
+});
+
+test.each([
+  ['DNS lists', { kind: 'dns' }, 'disputed'],
+  ['a fixed list names', new Map([1, 2, 3].map((id) => [id, ''])), 'upheld'],
+])('a dispute among four learners is judged rightly after a restart at which %s three', (_, learners, verdict) => {
+  const [mine, theirs] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)];
+  const [before, after] = [new Agreement(4), new Agreement(3)];
+  before.compare(2, 'x', 256, mine, mine);
+  before.compare(3, 'x', 256, mine, theirs);
+  const kept = new KeptList(undefined, DISPUTED, silentLog);
+  const stopping = { agreement: before, stopped: { isDisputed: () => true }, ended: new Set() };
+  keepDisputes(stopping as unknown as LearnerNode, kept);
+  kept.set((JSON.parse(JSON.stringify(kept.rows)) as unknown[]).filter(DISPUTED.isRow));
+  const restore = (disputes: Map<string, Dispute>): void => {
+    for (const [log, dispute] of disputes) after.restore(log, dispute);
+  };
+  const starting = { comparison: { restore }, store: { progress: () => ({}) } };
+  restoreDisputes(starting as unknown as LearnerNode, kept, learners as MemberList);
+  expect(after.verdicts().get('x')?.kind).toBe(verdict);
+});
