@@ -2,6 +2,7 @@
  * Goal: a learner proposes a command only where it can answer for it, and says why it does not; entries that may go are removed while
  * others come. Method: real gRPC in one process. No proposer runs, so whatever is refused with another reason was not proposed.
  */
+import { createHash } from 'node:crypto';
 import { readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
@@ -16,7 +17,8 @@ import { endedKey, retention } from '../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { MODULES } from '../../shared/platform/lifecycle.ts';
-import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
+import { LmdbRows } from '../../shared/platform/lmdb/rows.ts';
+import { LearnerStore } from '../../shared/replica/store.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../support/learner.ts';
 import { refusal, refusalSaying } from '../support/refusal.ts';
@@ -223,7 +225,7 @@ const TOMBSTONE = Buffer.from(endedKey('log2')).toString('latin1');
 test.each([
   ['a limit', /(?<!")log1/g, 'log3'],
   ['a tombstone', TOMBSTONE, `\xfe${TOMBSTONE.slice(1)}`],
-])('%s whose key changed on disk stops the log of limits, and nothing else', async (_, key, changed) => {
+])('%s whose key changed on disk stops the log of limits before that harms another log', async (_, key, changed) => {
   const data = join(cluster.folder, 'damaged');
   await cluster.stopLearner(1);
   const { store: before } = await cluster.startLearner(1, { data });
@@ -241,8 +243,12 @@ test.each([
     readFileSync(file, 'latin1').replaceAll(key, () => changed),
     'latin1',
   );
-  const store = await openLearnerStore({ folder: data, identity: before.identity, machineOf: machinesByLog(MACHINES) });
-  // On a large disk, the slow check comes too late.
+  // On a large disk, the checks of keys and rows come too late.
+  const store = await LearnerStore.open(new LmdbRows({ folder: data }), {
+    identity: before.identity,
+    machineOf: machinesByLog(MACHINES),
+    newHash: () => createHash('sha256'),
+  });
   store.check = function* () {
     for (;;) yield;
   };

@@ -514,7 +514,9 @@ describe('a log that is stopped at a learner', () => {
     expect(oldestKept(a.machine, true)).toMatch(`log "${LOG}"`);
     expect(oldestKept(a.machine, false)).toMatch('log "synod.probe"');
     stop(a, 'synod.machine.bank');
-    expect(oldestKept(a.machine, true)).toMatch(/^stopped log "synod.machine.bank": slot 0 .*synodctl log end/);
+    expect(oldestKept(a.machine, true)).toMatch(
+      /^stopped log "synod.machine.bank": slot 0 .*runbooks\/log-stopped\.md/,
+    );
   });
 
   test('has its votes written again once that frees enough of the journal', () => {
