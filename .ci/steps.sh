@@ -145,7 +145,7 @@ system_packages() {
 
 # npm ci, and npm's own record of what it installed, by which `npm test` sees that nothing is missing.
 install_packages() {
-  npm ci --ignore-scripts --no-audit --no-fund --loglevel=error
+  npm ci --include=dev --ignore-scripts --no-audit --no-fund --loglevel=error
 }
 
 # The committed code of shared/wire/gen is what `npm run gen` makes of proto/.

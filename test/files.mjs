@@ -134,6 +134,7 @@ export const USUAL = {
   'test/unit/learner/applier.test.ts': 2,
   'test/tidy/lengths.test.ts': 3,
   'test/unit/cli/sheet.test.ts': 1,
+  'test/unit/local/folder.test.ts': 1,
   'test/unit/local/ready.test.ts': 1,
   'test/unit/local/supervisor.test.ts': 1,
   'test/unit/learner/kept.test.ts': 1,

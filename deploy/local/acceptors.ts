@@ -74,9 +74,10 @@ export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, ad
         : '')
     );
   return (
-    `acceptor ${String(id)} has lost its data: ${folder} was deleted or replaced. The other acceptors go on without it` +
+    `acceptor ${String(id)} has lost its data: ${folder} was deleted or replaced. The others go on if they are a quorum; ` +
+    'if not, see "Losing a majority" in docs/operations.md. ' +
     (replaceAfter === undefined
-      ? `. To copy their data to it and make it a member again: ${command('replace')}`
-      : `, and after ${replaceAfter} they make it a member again and copy their data to it.`)
+      ? `To copy their data to it and make it a member again: ${command('replace')}`
+      : `After ${replaceAfter}, they make it a member again and copy their data to it.`)
   );
 }

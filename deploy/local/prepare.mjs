@@ -43,7 +43,8 @@ function checkNode() {
 /** The packages are those of the lock file: by our stamp or, where npm was run by hand, by npm's own, newer record. */
 function isInstalled() {
   const record = at('node_modules', '.package-lock.json');
-  if (!existsSync(record)) return false;
+  // `npm prune --omit=dev` leaves both records, and takes the compiler.
+  if (!existsSync(record) || !existsSync(at('node_modules', 'typescript'))) return false;
   if (existsSync(PACKAGES_STAMP)) return readFileSync(PACKAGES_STAMP, 'utf8') === lockHash();
   return statSync(record).mtimeMs >= statSync(at('package-lock.json')).mtimeMs;
 }
@@ -59,9 +60,10 @@ async function install() {
   // Under npm its own script is named in the environment; elsewhere `npm` is looked up.
   const npm = process.env.npm_execpath;
   const [command, first] = npm?.endsWith('.js') ? [process.execPath, [npm]] : ['npm', []];
+  // With NODE_ENV=production, npm would leave out the compiler.
   const code = await run(
     command,
-    [...first, 'ci', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'],
+    [...first, 'ci', '--include=dev', '--ignore-scripts', '--no-audit', '--no-fund', '--loglevel=error'],
     true,
   );
   if (code !== 0) fail('The packages could not be installed; npm says above why. Nothing was started.');

@@ -175,7 +175,8 @@ class AcceptorProcess implements RunningAcceptor {
   get core(): Core {
     const { core, silentBecause = '' } = this.configurations;
     if (core !== undefined) return core;
-    throw new SynodError('UNAVAILABLE', `acceptor ${String(this.#config.id)} does not take part: ${silentBecause}`);
+    const who = `acceptor ${String(this.#config.id)} does not take part`;
+    throw new SynodError('UNAVAILABLE', silentBecause.startsWith(who) ? silentBecause : `${who}: ${silentBecause}`);
   }
 
   async start(disk: Disk): Promise<void> {

@@ -453,7 +453,7 @@ export class Configurations implements Own, Peer {
     if (reserve && newest !== undefined && !this.#isMember && !(await this.contacts.reachesQuorum(newest)))
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `${this.#name} cannot connect to a quorum of the present members: check their addresses, and the network between them`,
+        `${this.#name} cannot connect to a quorum of the present members: too many may be down or have lost their disks. If not, check their addresses, and the network between them`,
       );
     // The journal of the present configuration comes first.
     if (reserve)

@@ -198,7 +198,7 @@ function memberText({ acceptor, state, copied, logs, trouble }: MemberProgress):
   const doing =
     state === 'copying'
       ? logs === 0
-        ? 'lists the logs'
+        ? 'is asking which logs to copy'
         : `has copied ${String(copied)} of ${String(logs)} logs`
       : state === 'silent'
         ? 'does not answer on its disk'

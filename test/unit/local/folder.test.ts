@@ -1,7 +1,8 @@
 /** Goal: a folder is whose it says it is, and what a system put there by itself says nothing. */
-import { execFileSync, spawn } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -13,6 +14,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { certify } from '../../../deploy/local/certificates.ts';
 import { claimFolder } from '../../../deploy/local/folder.ts';
@@ -125,6 +127,18 @@ function isHeld(owner: string, ageMs = 0): boolean {
   const script = `import(${JSON.stringify(PREPARE)}).then((it) => console.log(it.isHeld(${JSON.stringify(folder)})))`;
   return execFileSync(process.execPath, ['-e', script]).toString() === 'true\n';
 }
+
+test('packages that lack the compiler are installed again, with those for development', () => {
+  const script = join(folder, 'deploy', 'local', 'prepare.mjs');
+  cpSync(fileURLToPath(PREPARE), script);
+  mkdirSync(join(folder, 'node_modules'));
+  for (const file of ['package-lock.json', 'node_modules/.package-lock.json']) writeFileSync(join(folder, file), '{}');
+  // It stands in for npm.
+  writeFileSync(join(folder, 'npm.js'), 'console.log(process.argv.slice(2).join(" ")); process.exit(1);');
+  const run = `import(${JSON.stringify(pathToFileURL(script))}).then((it) => it.prepare())`;
+  const env = { ...process.env, npm_execpath: join(folder, 'npm.js') };
+  expect(spawnSync(process.execPath, ['-e', run], { env }).stdout.toString()).toMatch(/^ci --include=dev /);
+});
 
 test('another process that has the pid of the owner now does not hold its lock', () => {
   const file = `/proc/${process.pid}/stat`;
