@@ -29,6 +29,8 @@ for (const name of Object.keys(process.env))
   if (/^(SYNOD|ETCDCTL)_/.test(name) && !OF_TESTS.test(name)) Reflect.deleteProperty(process.env, name);
 // Tests read what programs print.
 delete process.env.FORCE_COLOR;
+// A test counts on the default number of threads.
+delete process.env.UV_THREADPOOL_SIZE;
 // For the plain gRPC clients of tests. The proxy itself stays set, because compilers may need it to fetch packages.
 process.env.no_grpc_proxy = 'localhost,127.0.0.1,127.0.0.0/8,::1';
 // Roles refuse a data folder that its group can write.

@@ -4,6 +4,7 @@
  */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { RowBuffer } from './buffer.ts';
+import { StoreDamage } from './damage.ts';
 import type { LogEntry } from './head.ts';
 
 export interface SaverPorts {
@@ -94,7 +95,8 @@ export class Saver {
     } catch (error) {
       const text = `the learner's store could not be ${what}: ${messageOf(error)}`;
       const failure = new SynodError('DATA_LOSS', text, 'unknown', error);
-      this.fail(failure);
+      // Another start does not mend damage, and the owner must know that.
+      this.fail(error instanceof StoreDamage ? error : failure);
       throw failure;
     }
   }

@@ -251,14 +251,14 @@ describe.each(names)('the objects of %s', (name) => {
   });
 
   if (name !== 'base')
-    test('two acceptors are never on one node, and a zone that is out keeps no acceptor of another zone waiting', () => {
+    test('two acceptors are never on one node, and a zone with fewer acceptors keeps none of another zone waiting', () => {
       const { topologySpreadConstraints = [], affinity } = sets.acceptor.spec!.template.spec!;
       // A skew of 1 over nodes would put a fifth acceptor beside the fourth where there are four nodes.
       const must = affinity!.podAntiAffinity!.requiredDuringSchedulingIgnoredDuringExecution!;
       expect(must.map(({ topologyKey }) => topologyKey)).toEqual([NODE]);
-      // Nodes that take no pods count as places with no acceptor; then the zones that are left may have one each, and not two.
+      // An acceptor cannot leave the zone of its volume.
       expect(topologySpreadConstraints).toEqual([
-        expect.objectContaining({ topologyKey: ZONE, whenUnsatisfiable: 'DoNotSchedule', nodeTaintsPolicy: 'Honor' }),
+        expect.objectContaining({ topologyKey: ZONE, whenUnsatisfiable: 'ScheduleAnyway', nodeTaintsPolicy: 'Honor' }),
       ]);
       expect(topologySpreadConstraints[0]!.minDomains).toBeUndefined();
     });

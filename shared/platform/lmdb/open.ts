@@ -8,6 +8,7 @@ import { SynodError } from '../../base/errors.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { LmdbRows } from './rows.ts';
+import { ScannedRows } from './scanned.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
 import { readIdentity } from '../../replica/head.ts';
@@ -56,7 +57,7 @@ function requireOwnNumbers(rows: LmdbRows, folder: string): void {
 export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {
   if (!existsSync(join(folder, 'data.mdb')))
     throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
-  const rows = new LmdbRows({ folder, isReadOnly: true });
+  const rows = new ScannedRows(folder);
   try {
     const identity = readIdentity(rows);
     if (identity === undefined)

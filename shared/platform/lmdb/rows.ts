@@ -7,6 +7,7 @@
  * - A transaction begins only while the disk has space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
  *   is waited out before the transaction begins. Meanwhile the rows of logs that were ended are removed.
  */
+import { constants } from 'node:os';
 import { open } from 'lmdb';
 import type { RangeOptions, RootDatabase } from 'lmdb';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -50,6 +51,12 @@ const SAMPLE_ROWS = 8;
 const KEYS_AT_ONCE = 1_000;
 const KEY_CHECK_BYTES = 1024 * 1024;
 const DAMAGED = new Uint8Array(0);
+/** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_PROBLEM. */
+const DAMAGE_CODES = [-30_797, -30_796, -30_779];
+/** MDB_BAD_TXN: an earlier step of the transaction has failed, and LMDB does not say why. */
+const BAD_TXN = -30_782;
+const DAMAGE_HINT =
+  '. If this happens at every start although the disk has space and no limit on the size of files, data.mdb is damaged: check that another learner is ready, then move the data folder away';
 
 /** The disk did not take a transaction. This says nothing against the rows that were to be written. */
 export class WriteFailure extends Error {}
@@ -231,7 +238,10 @@ export class LmdbRows implements Rows {
     const identity = this.#hasWritten ? undefined : this.#stored(keys.identity());
     if (identity !== undefined && hasSpace(this.#options.folder, SMALL_BYTES)) {
       this.#hasWritten = true;
-      await this.#db.put(keys.identity(), identity);
+      await this.#db.put(keys.identity(), identity).catch(async (error: unknown) => {
+        // Nothing else can spoil a transaction of one small row.
+        throw await this.#writeError(error, [...DAMAGE_CODES, BAD_TXN]);
+      });
     }
     await this.#db.flushed;
   }
@@ -328,9 +338,19 @@ export class LmdbRows implements Rows {
         }
       });
     } catch (error) {
-      throw new WriteFailure(diskErrorText(await reasonOf(error), this.#options.folder), { cause: error });
+      throw await this.#writeError(error, DAMAGE_CODES);
     }
     this.#keepTail();
+  }
+
+  /** Only a write reads the list of free pages, so damage there shows in no read. */
+  async #writeError(error: unknown, damageCodes: readonly number[]): Promise<Error> {
+    const { folder } = this.#options;
+    const reason = await reasonOf(error);
+    const { code = 0 } = (reason ?? {}) as { readonly code?: number };
+    if (damageCodes.includes(code)) return new StoreDamage(folder, messageOf(reason), error);
+    const mayBeDamage = code === BAD_TXN || code === constants.errno.EFBIG;
+    return new WriteFailure(diskErrorText(reason, folder) + (mayBeDamage ? DAMAGE_HINT : ''), { cause: error });
   }
 
   /** Only for a store that waits for space. A small one needs none: it could not free as much as the reserve. */

@@ -526,7 +526,7 @@ spec:
           maxSkew: 1
           nodeTaintsPolicy: Honor
           topologyKey: topology.kubernetes.io/zone
-          whenUnsatisfiable: DoNotSchedule
+          whenUnsatisfiable: ScheduleAnyway
   updateStrategy:
     rollingUpdate:
       maxUnavailable: 1

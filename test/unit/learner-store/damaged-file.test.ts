@@ -21,7 +21,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { open } from 'lmdb';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
@@ -126,6 +126,19 @@ test('a page of LMDB that is none is named as damage of the whole store', async 
   });
 });
 
+test('damage to the list of free pages, which only a write meets, is named as damage of the whole store', async () => {
+  const folder = copy('free');
+  const file = join(folder, 'data.mdb');
+  const bytes = readFileSync(file);
+  // The root of that list, as the two heads of the file name it, now lies just beyond the last page.
+  for (const head of [0, 4_096]) bytes.writeBigUInt64LE(bytes.readBigUInt64LE(head + 144) + 1n, head + 88);
+  writeFileSync(file, Buffer.concat([bytes, Buffer.alloc(4_096)]));
+  // lmdb-js prints the error, too.
+  const printing = jest.spyOn(console, 'error').mockImplementation(() => undefined);
+  await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: .*MDB_PAGE_NOTFOUND/);
+  printing.mockRestore();
+});
+
 /** A store with a second log, in whose file something has changed. */
 async function withSecondLog(name: string, from: string, to: string): Promise<string> {
   const folder = copy(name);
@@ -152,6 +165,37 @@ test('a log whose name cannot be read can be left out by its number, so that the
   const store = await readLearnerStore(folder, ['#2']);
   expect([...store.logs()]).toMatchObject([{ log: 'x', held: 3_000 }]);
   await store.close();
+});
+
+test.each([
+  ['greater, which would end a search for the logs', 0x81],
+  ['smaller, and stays in order', 0x00],
+])('a restore names the first log, and finds the second, if the key of its progress becomes %s', async (name, kind) => {
+  const key = '\x01\0\0\0\x01\x01x';
+  const folder = await withSecondLog(name, key, String.fromCharCode(kind) + key.slice(1));
+  await expect(readLearnerStore(folder)).rejects.toThrow(/leave it out: --without '#1'$/);
+  const store = await readLearnerStore(folder, ['#1']);
+  for (const _pause of store.check());
+  expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'second', held: 10 }], []]);
+  await store.close();
+});
+
+test('a restore takes a sound log although the damaged key of another has its number', async () => {
+  const folder = await withSecondLog('same number', '\x02\x06second', '\x01\x06second');
+  const store = await readLearnerStore(folder, ['#2']);
+  for (const _pause of store.check());
+  expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'x', held: 3_000 }], []]);
+  await store.close();
+});
+
+test('negative control: the rows of a log that was ended, and are not removed yet, are no damage for a restore', async () => {
+  const folder = copy('ended');
+  const store = await openLearnerStore({ folder, identity: IDENTITY });
+  store.end('x');
+  await store.close();
+  const read = await readLearnerStore(folder);
+  expect(read.logCount).toBe(0);
+  await read.close();
 });
 
 describe('a key that changed on disk, so that lookups miss other rows (R16)', () => {
@@ -184,7 +228,7 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     const folder = await withRows('leaf');
     misplace(folder, 'key-0003');
     await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: a key .* out of order/);
-    const store = await readLearnerStore(folder);
+    const store = await readLearnerStore(folder, ['#9']);
     expect(store.read('x', 2_999, EVERYTHING)).toHaveLength(1);
     await store.close();
   });

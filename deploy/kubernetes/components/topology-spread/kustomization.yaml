@@ -1,5 +1,5 @@
 # Members of a role on nodes of their own, and over zones as evenly as can be: a node takes one acceptor with it, a zone of three takes
-# two of five. A pod that has no such place waits; where there are fewer nodes than acceptors, leave this component out.
+# two of five. An acceptor without a node of its own waits; where there are fewer nodes than acceptors, leave this component out.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
@@ -17,9 +17,9 @@ patches:
             topologySpreadConstraints:
               - maxSkew: 1
                 topologyKey: topology.kubernetes.io/zone
-                whenUnsatisfiable: DoNotSchedule
-                # Else a zone whose nodes are cordoned or cut off counts as one without an acceptor, and where two of another
-                # zone belong, the second would wait until it is back.
+                # A volume keeps its pod in its zone. With DoNotSchedule, that pod could never start again once any zone has
+                # two acceptors fewer, such as a new one.
+                whenUnsatisfiable: ScheduleAnyway
                 nodeTaintsPolicy: Honor
                 labelSelector:
                   matchLabels:

@@ -1,0 +1,58 @@
+/**
+ * The rows of a store that is only read, for a restore. That store may be the only one, and one that its learner refuses. A search for the
+ * logs would end at a key that has changed, and miss the logs behind it. So they are found by a scan of the whole file.
+ */
+import { compareBytes } from '../../base/batch.ts';
+import type { Row } from '../../machine/state-machine.ts';
+import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../../replica/rows.ts';
+import type { RowSnapshot } from '../../replica/rows.ts';
+import { LmdbRows } from './rows.ts';
+
+const DAMAGED = new Uint8Array(0);
+const ALL: readonly [Uint8Array, Uint8Array] = [keys.identity(), Uint8Array.of(0xff, 0xff)];
+
+export class ScannedRows extends LmdbRows {
+  /** The state row of each log, by its number. */
+  #states: Map<number, Row> | undefined;
+
+  constructor(folder: string) {
+    super({ folder, isReadOnly: true });
+  }
+
+  override range(from: Uint8Array, below: Uint8Array): Iterable<Row> {
+    return from[0] === KINDS.state ? this.#statesIn(from) : super.range(from, below);
+  }
+
+  override snapshot(): RowSnapshot {
+    const snapshot = super.snapshot();
+    return {
+      ...snapshot,
+      range: (from, below) => (from[0] === KINDS.state ? this.#statesIn(from) : snapshot.range(from, below)),
+    };
+  }
+
+  /** State rows are asked for all at once, or for the one log that `from` names. */
+  #statesIn(from: Uint8Array): Row[] {
+    const states = (this.#states ??= statesOf(super.range(...ALL)));
+    if (from.length < PREFIX_BYTES) return [...states.values()].sort((a, b) => compareBytes(a.key, b.key));
+    const state = states.get(logInKey(from));
+    return state === undefined ? [] : [state];
+  }
+}
+
+/** A log gets a damaged state row if it has two, or if it has other rows and none. */
+function statesOf(rows: Iterable<Row>): Map<number, Row> {
+  const sound = new Map<number, Uint8Array>();
+  const [numbers, discarded] = [new Set<number>(), new Set<number>()];
+  for (const { key, value } of rows) {
+    if (key.length < PREFIX_BYTES) continue;
+    const [kind = KINDS.identity] = key;
+    const [number, isSound] = [logInKey(key), value.length > 0];
+    if (kind === KINDS.state && isSound) sound.set(number, sound.has(number) ? DAMAGED : value);
+    if (kind === KINDS.leftover && isSound) discarded.add(number);
+    if (kind === KINDS.state ? key.length === PREFIX_BYTES : isSound && CONTENT_KINDS.includes(kind))
+      numbers.add(number);
+  }
+  const logs = [...numbers].filter((number) => sound.has(number) || !discarded.has(number));
+  return new Map(logs.map((number) => [number, { key: keys.state(number), value: sound.get(number) ?? DAMAGED }]));
+}
