@@ -2,7 +2,7 @@
  * Goal: a learner's store whose files are not whole, or cannot be opened, is refused with the reason. Method: LMDB itself, which would
  * end this process; each store is opened as it was first, as a control.
  */
-import { execFileSync } from 'node:child_process';
+import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
   closeSync,
@@ -21,7 +21,7 @@ import {
 } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { open } from 'lmdb';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
@@ -126,17 +126,19 @@ test('a page of LMDB that is none is named as damage of the whole store', async 
   });
 });
 
-test('damage to the list of free pages, which only a write meets, is named as damage of the whole store', async () => {
+test('damage to the list of free pages, which only a write meets, is named as damage of the whole store', () => {
   const folder = copy('free');
   const file = join(folder, 'data.mdb');
   const bytes = readFileSync(file);
   // The root of that list, as the two heads of the file name it, now lies just beyond the last page.
   for (const head of [0, 4_096]) bytes.writeBigUInt64LE(bytes.readBigUInt64LE(head + 144) + 1n, head + 88);
   writeFileSync(file, Buffer.concat([bytes, Buffer.alloc(4_096)]));
-  // lmdb-js prints the error, too.
-  const printing = jest.spyOn(console, 'error').mockImplementation(() => undefined);
-  await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toThrow(/is damaged: .*MDB_PAGE_NOTFOUND/);
-  printing.mockRestore();
+  // In a process of its own, as built: lmdb-js prints the error too, and later than this test ends.
+  const built = new URL('../../../dist/shared/platform/lmdb/open.js', import.meta.url);
+  const script = `const { openLearnerStore } = await import(${JSON.stringify(built)});
+    await openLearnerStore(${JSON.stringify({ folder, identity: IDENTITY })}).catch(({ message }) => console.log(message));`;
+  const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
+  expect(stdout).toMatch(/is damaged: MDB_PAGE_NOTFOUND/);
 });
 
 /** A store with a second log, in whose file something has changed. */
