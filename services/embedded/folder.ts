@@ -1,5 +1,5 @@
 /** The folder of an embedded cluster: one file that says which cluster it is, and a folder for each acceptor and learner. */
-import { existsSync, readdirSync } from 'node:fs';
+import { existsSync, readdirSync, statSync } from 'node:fs';
 import { join } from 'node:path';
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
@@ -36,7 +36,8 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
     if (foreign !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `the folder ${folder} has ${foreign} but no ${FILE}, so it is not that of an embedded cluster: choose another folder (data)`,
+        `the folder ${folder} has ${foreign} but no ${FILE}. If it is that of an embedded cluster, put the file back, or write it anew: ` +
+          '{"cluster": "ID", "acceptors": N, "learners": M, "hasRun": true}, with the ID in an acceptor\'s identity.json. If not, choose another folder (data)',
       );
     const made = newIdentity(options);
     write(folder, made);
@@ -60,16 +61,24 @@ export function noteRun(folder: string, found: Identity): void {
 
 /** A quorum of acceptors replaces the others, and one learner has what acceptors have dropped. With less, values are lost. */
 function requireData(folder: string, { acceptors, learners }: Identity): void {
-  const lostOf = (role: string, count: number): string[] =>
+  const lostOf = (role: string, count: number, isThere: (folder: string) => boolean): string[] =>
     Array.from({ length: count }, (_, at) => `${role}-${String(at + 1)}`).filter(
-      (name) => !holdsData(join(folder, name)),
+      (name) => !isThere(join(folder, name)),
     );
-  const [lostAcceptors, lostLearners] = [lostOf('acceptor', acceptors), lostOf('learner', learners)];
+  const [lostAcceptors, lostLearners] = [
+    lostOf('acceptor', acceptors, holdsData),
+    lostOf('learner', learners, hasStore),
+  ];
   if (lostAcceptors.length * 2 < acceptors && lostLearners.length < learners) return;
   throw new SynodError(
     'FAILED_PRECONDITION',
     `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back, or delete the whole folder to begin with an empty cluster`,
   );
+}
+
+/** The small files beside a learner's store hold no values. */
+function hasStore(folder: string): boolean {
+  return (statSync(join(folder, 'data.mdb'), { throwIfNoEntry: false })?.size ?? 0) > 0;
 }
 
 function write(folder: string, what: Identity): void {

@@ -167,7 +167,12 @@ export class Lifecycle {
 
 /** Node's exit waits for libuv's threads, and so for a read that hangs. A signal does not. It comes last, after the log is written. */
 function exitProcess(code: number): void {
-  if (hangingFile() !== undefined) process.once('exit', () => process.kill(process.pid, 'SIGKILL'));
+  if (hangingFile() !== undefined)
+    process.once('exit', () => {
+      // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
+      if (process.pid === 1) process.abort();
+      process.kill(process.pid, 'SIGKILL');
+    });
   process.exit(code);
 }
 

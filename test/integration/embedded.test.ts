@@ -211,6 +211,11 @@ describe('on disk', () => {
       rmSync(join(data, lost[0]!), { recursive: true });
       for (const name of lost) renameSync(join(aside, name), join(data, name));
     }
+    const [store, storeAside] = [join(data, 'learner-1', 'data.mdb'), join(aside, 'data.mdb')];
+    renameSync(store, storeAside);
+    writeFileSync(store, '');
+    await expect(start({ data, ...SMALL })).rejects.toThrow('has lost the data of learner-1:');
+    renameSync(storeAside, store);
     const later = await start({ data, ...SMALL });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
