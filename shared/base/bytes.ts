@@ -15,7 +15,8 @@ let used = 0;
 
 /** Zero bytes. They share a block with others and keep all of it in memory, so this is not for what stays. */
 export function briefBytes(length: number): Uint8Array {
-  if (length > SHARED_BYTES_MAX) return new Uint8Array(length);
+  // A length that is no number must not get into `used`: all later callers, in all logs, would get empty arrays.
+  if (!(length >= 0 && length <= SHARED_BYTES_MAX)) return new Uint8Array(length);
   if (used + length > block.length) {
     block = new Uint8Array(BLOCK_BYTES);
     used = 0;

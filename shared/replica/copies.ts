@@ -130,8 +130,6 @@ export class CopyIn {
   /** Of the value that is arriving. */
   #pieces: Uint8Array[] = [];
   #piecesBytes = 0;
-  /** Rows that were damaged at the other learner were taken from here. */
-  #isMended = false;
 
   /** `number`: the number that the log gets in this store. */
   constructor(header: CopyHeader, number: number, ports: CopyInPorts) {
@@ -142,7 +140,7 @@ export class CopyIn {
 
   /**
    * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log. The code is
-   * FAILED_PRECONDITION instead if the other learner knows that the log is damaged, and the rows here cannot mend it.
+   * FAILED_PRECONDITION instead if the other learner knows that its log is damaged.
    */
   async add(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
@@ -212,7 +210,6 @@ export class CopyIn {
    * places. A session row of another time would go unnoticed; entries never change, and the rest has a fingerprint.
    */
   #fill({ kind, key, more }: CopiedRow): CopiedRow {
-    this.#isMended = true;
     const value = kind === KINDS.state || kind === KINDS.session ? undefined : this.#ports.own(kind, key);
     if (value !== undefined && value.length > 0) return { kind, key, value, more };
     throw this.#fault(`has a damaged row (${nameOfKind(kind)}), and none here can take its place`);
@@ -238,9 +235,9 @@ export class CopyIn {
   }
 
   #fault(what: string): SynodError {
-    // Two damaged logs that do not make a whole one would not do so the next time. But a learner that names a digest has not noticed its
+    // A log that is known to be damaged will not give a whole copy the next time either. But a learner that names a digest has not noticed its
     // damage. It may still serve the log, which therefore must not count as lost.
-    const code = this.#isMended && this.#header.digest.length === 0 ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
+    const code = this.#header.digest.length === 0 ? 'FAILED_PRECONDITION' : 'DATA_LOSS';
     return new SynodError(code, `the copy of log "${this.#header.log}" ${what}`);
   }
 }

@@ -341,6 +341,7 @@ class Draft implements WritableRows {
   }
 
   get(key: Uint8Array): Uint8Array | undefined {
+    requireKey(key);
     const text = textOfKey(key);
     const change = this.#changes.get(text);
     const value = change === undefined ? this.#reading(() => this.#lookUp(key, text)) : change.value;
@@ -349,6 +350,8 @@ class Draft implements WritableRows {
   }
 
   *range(from: Uint8Array, below?: Uint8Array): Iterable<Row> {
+    requireKey(from);
+    if (below !== undefined) requireKey(below);
     // The module may change rows while it goes through them, and sees them as they were.
     for (const { key, value } of this.#changes.over(this.#stored(from, below), from, below)) {
       this.#count(key, value);
@@ -379,6 +382,7 @@ class Draft implements WritableRows {
   }
 
   delete(key: Uint8Array): void {
+    requireKey(key);
     if (key.length <= KEY_BYTES_MAX) this.#put(bytesOfMachine(key, 'the key of a row'), undefined);
   }
 
@@ -396,6 +400,12 @@ class Draft implements WritableRows {
   #stop(error: Error): never {
     throw (this.#damage ??= error);
   }
+}
+
+/** An array of numbers has always worked as a key to look for. */
+function requireKey(key: unknown): void {
+  if (!(key instanceof Uint8Array) && !Array.isArray(key))
+    throw new TypeError(`the key of a row is ${typeof key}, not a Uint8Array`);
 }
 
 /** A key for people: as text where it is printable, otherwise in hex digits. */

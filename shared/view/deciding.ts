@@ -343,7 +343,7 @@ function missingValues(members: readonly Member[]): string | undefined {
   const atAll = (logs: readonly string[]): string[] =>
     [...new Set(logs)].filter((log) => unserved.every((each) => each.has(log)));
   const dropped = (logs: readonly string[]): string =>
-    `what acceptors dropped of ${logs.length === 1 ? `log ${logs.join()}` : `${String(logs.length)} logs`}, which can be neither read nor written`;
+    `what was dropped or damaged in ${logs.length === 1 ? `log ${logs.join()}` : `${String(logs.length)} logs`}, which can be neither read nor written`;
   const lost = atAll(statuses.flatMap((each) => each.lost));
   if (lost.length > 0 && away.length === 0)
     return `no learner has ${dropped(lost)}. Put back the data folder of a learner that had it`;

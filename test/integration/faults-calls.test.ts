@@ -182,8 +182,9 @@ describe('a unary call', () => {
   ] as const)('is heard, and its answer is not, where %s loses what goes %s', async (side, direction) => {
     make(side, { kind: 'cut' }, direction);
     // On a busy machine, a short deadline can pass before the call arrives.
-    for (let ms = 300; asked === 0; ms *= 2)
+    for (let ms = 300; asked === 0 && ms < 100_000; ms *= 2)
       await expect(finish(ms)).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
+    expect(asked).toBeGreaterThan(0);
   });
 
   test('hangs no longer than its caller waits, and ends when it is given up', async () => {

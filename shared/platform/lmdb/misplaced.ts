@@ -1,28 +1,33 @@
-/** Remembers that a store has a key out of order. Otherwise each restart would serve a large store until its check reaches that key again. */
-import { existsSync, rmSync, writeFileSync } from 'node:fs';
+/** Remembers where a store has a key out of order. Otherwise each restart would serve a large store until its check reaches that key again. */
+import { lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const FILE = 'misplaced-key';
-/** Without that file, a start checks keys for this long. The learner checks the rest while it runs. */
+/** LMDB's limit. */
+const KEY_BYTES_MAX = 1_978;
+/** A start checks keys for this long. The learner checks the rest while it runs. */
 const CHECK_MS_MAX = 1_000;
 
-export function markMisplacedKey(folder: string): void {
+/** `from`: the key at which the step of the check began that has failed. */
+export function markMisplacedKey(folder: string, from: Uint8Array): void {
   try {
-    writeFileSync(join(folder, FILE), '', { flag: 'wx', mode: 0o600 });
+    writeFileSync(join(folder, FILE), from, { flag: 'wx', mode: 0o600 });
   } catch {
     // It is there already, or the disk is full. The damage is what must be reported.
   }
 }
 
-/** Runs the steps of `checkKeys` at a start: all of them if the last check failed, else as many as there is time for. */
-export function checkKeysAtStart(folder: string, steps: Iterable<void>, msMax = CHECK_MS_MAX): void {
+/** Checks as many keys as a start has time for. It begins where the last check failed, if one did. */
+export function checkKeysAtStart(
+  folder: string,
+  checkKeys: (from?: Uint8Array) => Iterable<void>,
+  msMax = CHECK_MS_MAX,
+): void {
   const file = join(folder, FILE);
-  const until = existsSync(file) ? Infinity : performance.now() + msMax;
-  for (const _pause of steps) if (performance.now() >= until) return;
-  try {
-    // A sound copy of data.mdb was put back.
-    rmSync(file, { force: true });
-  } catch {
-    // The next start checks all keys, too.
-  }
+  const found = lstatSync(file, { throwIfNoEntry: false });
+  const hasKey = found?.isFile() === true && found.size > 0 && found.size <= KEY_BYTES_MAX;
+  const until = performance.now() + msMax;
+  for (const _pause of checkKeys(hasKey ? readFileSync(file) : undefined)) if (performance.now() >= until) break;
+  // A sound copy of data.mdb was put back.
+  if (found?.isFile() === true) rmSync(file, { force: true });
 }

@@ -8,7 +8,7 @@ import { SynodError } from '../../base/errors.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { LmdbRows } from './rows.ts';
-import { ScannedRows } from './scanned.ts';
+import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
 import { readIdentity } from '../../replica/head.ts';
@@ -29,7 +29,7 @@ export async function openLearnerStore(options: LmdbStoreOptions): Promise<Learn
   const rows = new LmdbRows(options);
   try {
     requireOwnNumbers(rows, folder);
-    checkKeysAtStart(folder, rows.checkKeys());
+    checkKeysAtStart(folder, (from) => rows.checkKeys(from));
     const store = await LearnerStore.open(rows, { ...options, newHash: () => createHash('sha256') });
     if (!hasEarlyHead(folder)) forgetSyncedHead(folder);
     return store;
@@ -50,15 +50,17 @@ function requireOwnNumbers(rows: LmdbRows, folder: string): void {
 
 /**
  * Opens the store of a learner that does not run, to be read: nothing in the folder changes. The caller holds the folder's lock.
- * `without`: logs that may be damaged; `#7` for log number 7, if its name cannot be read.
+ * `without`: logs that may be damaged; `#7` for log number 7, if its name cannot be read; `#0` for those that only a scan of the file finds.
  * A damaged identity is no obstacle: the store then has `LOST_IDENTITY`.
  * NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
  */
 export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {
   if (!existsSync(join(folder, 'data.mdb')))
     throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
-  const rows = new ScannedRows(folder);
+  const skipsScan = without.includes(UNSCANNED);
+  const rows = skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder);
   try {
+    if (!skipsScan) requireScannable(folder);
     const identity = readIdentity(rows);
     if (identity === undefined)
       throw new SynodError('NOT_FOUND', `${folder} holds a learner's store that was never begun`);

@@ -125,6 +125,11 @@ export class LmdbRows implements Rows {
     return this.#read({ start: from, end: below });
   }
 
+  /** Every row, in the order in which it lies in the tree. A range would end at a key that has changed to a greater one. */
+  protected all(): Iterable<Row> {
+    return this.#read({ start: keys.identity() });
+  }
+
   descending(from: Uint8Array, to: Uint8Array): Iterable<Row> {
     return this.#read({ start: to, end: from, reverse: true, inclusiveEnd: true });
   }
@@ -153,9 +158,8 @@ export class LmdbRows implements Rows {
    * A changed key keeps its place in the tree, and so does a changed copy of a key in an inner page. Searches that pass it then miss sound
    * rows of any log, also rows that are written later. No removal reaches it, so no copy of a log mends that.
    */
-  *checkKeys(): Generator<void, void> {
-    for (let start = this.#checkKeysFrom(keys.identity()); start !== undefined; start = this.#checkKeysFrom(start))
-      yield;
+  *checkKeys(from = keys.identity()): Generator<void, void> {
+    for (let start = this.#checkKeysFrom(from); start !== undefined; start = this.#checkKeysFrom(start)) yield;
   }
 
   /** Returns the key to go on from; undefined after the last one. */
@@ -167,7 +171,7 @@ export class LmdbRows implements Rows {
       const isInOrder = order < 0 || (order === 0 && at === 0);
       const value = isInOrder ? this.#reading(() => this.#db.getBinaryFast(key)) : undefined;
       if (value === undefined) {
-        markMisplacedKey(this.#options.folder);
+        markMisplacedKey(this.#options.folder, start);
         throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
       }
       // A lookup reads the value, too.

@@ -2,14 +2,37 @@
  * The rows of a store that is only read, for a restore. That store may be the only one, and one that its learner refuses. A search for the
  * logs would end at a key that has changed, and miss the logs behind it. So they are found by a scan of the whole file.
  */
+import { spawnSync } from 'node:child_process';
+import { createRequire } from 'node:module';
 import { compareBytes } from '../../base/batch.ts';
+import { SynodError } from '../../base/errors.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../../replica/rows.ts';
 import type { RowSnapshot } from '../../replica/rows.ts';
 import { LmdbRows } from './rows.ts';
 
 const DAMAGED = new Uint8Array(0);
-const ALL: readonly [Uint8Array, Uint8Array] = [keys.identity(), Uint8Array.of(0xff, 0xff)];
+/** No log has this number. To leave it out is to do without the scan. */
+export const UNSCANNED = '#0';
+
+const SCAN = `
+const { open } = require(process.argv[1]);
+const db = open({ path: process.argv[2], readOnly: true, noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync: false });
+for (const row of db.getRange({ start: Buffer.of(0) }));
+`;
+
+/** Throws DATA_LOSS unless another process can scan the file: LMDB ends whoever reads a damaged page, also one of a log that is left out. */
+export function requireScannable(folder: string): void {
+  const lmdb = createRequire(import.meta.url).resolve('lmdb');
+  const { status, signal, error } = spawnSync(process.execPath, ['-e', SCAN, lmdb, folder], { stdio: 'ignore' });
+  if (status === 0) return;
+  throw new SynodError(
+    'DATA_LOSS',
+    `the learner's store in ${folder} cannot be read as a whole: the process that tried ended with ${error?.message ?? signal ?? `code ${String(status)}`}. ` +
+      `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
+      'The log with the damaged page must be left out, too',
+  );
+}
 
 export class ScannedRows extends LmdbRows {
   /** The state row of each log, by its number. */
@@ -33,7 +56,7 @@ export class ScannedRows extends LmdbRows {
 
   /** State rows are asked for all at once, or for the one log that `from` names. */
   #statesIn(from: Uint8Array): Row[] {
-    const states = (this.#states ??= statesOf(super.range(...ALL)));
+    const states = (this.#states ??= statesOf(this.all()));
     if (from.length < PREFIX_BYTES) return [...states.values()].sort((a, b) => compareBytes(a.key, b.key));
     const state = states.get(logInKey(from));
     return state === undefined ? [] : [state];

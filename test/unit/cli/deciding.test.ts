@@ -202,7 +202,7 @@ describe('the first line of status', () => {
       'the learner that may have it is away',
       { lacking: { l1: ['x'] }, down: ['l2'] },
       true,
-      'VALUES MISSING: no learner that answers has what acceptors dropped of log x, which can be neither read nor written. Start learner 2 with its data folder',
+      'VALUES MISSING: no learner that answers has what was dropped or damaged in log x, which can be neither read nor written. Start learner 2 with its data folder',
     ],
     [
       'a learner of an earlier version lacks it, and the other is away',

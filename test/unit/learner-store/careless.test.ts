@@ -7,8 +7,9 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
+import { briefBytes } from '../../../shared/base/bytes.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import type { ReadableRows, StateMachine } from '../../../shared/machine/state-machine.ts';
+import type { ReadableRows, StateMachine, WritableRows } from '../../../shared/machine/state-machine.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { VALUE_MAX } from '../../../shared/replica/copies.ts';
@@ -115,6 +116,23 @@ test('a row that no learner could copy is refused where it is written', async ()
   });
   await applyAll(store, [commandAt(2), commandAt(3)]);
   expect([...store.stopped()]).toMatchObject([{ slot: 3, reason: expect.stringMatching(/67108865 bytes.*67108864/) }]);
+});
+
+test.each<[string, (rows: WritableRows) => unknown]>([
+  ['the start of a range', (rows) => [...rows.range(0 as never)]],
+  ['the end of a range', (rows) => [...rows.range(A, new ArrayBuffer(1) as never)]],
+  ['a lookup', (rows) => rows.get('a' as never)],
+  ['a deletion', (rows) => rows.delete(7 as never)],
+])('something else than bytes as the key for %s stops its log, and no other', async (_, use) => {
+  const store = await storeWith({ apply: (_command, rows) => (use(rows), A) });
+  await applyAll(store, [commandAt(2), commandAt(0, 'other'), commandAt(1, 'other')]);
+  expect([...store.stopped()]).toMatchObject([{ log: 'own', reason: expect.stringContaining('not a Uint8Array') }]);
+  expect(store.progress('other')?.next).toBe(2);
+});
+
+test('a length that is no number spoils no later array', () => {
+  briefBytes(undefined as never);
+  expect(briefBytes(3)).toHaveLength(3);
 });
 
 test.each(['set', 'delete'] as const)(

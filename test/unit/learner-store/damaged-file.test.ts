@@ -170,15 +170,37 @@ test('a log whose name cannot be read can be left out by its number, so that the
 });
 
 test.each([
-  ['greater, which would end a search for the logs', 0x81],
-  ['smaller, and stays in order', 0x00],
-])('a restore names the first log, and finds the second, if the key of its progress becomes %s', async (name, kind) => {
-  const key = '\x01\0\0\0\x01\x01x';
-  const folder = await withSecondLog(name, key, String.fromCharCode(kind) + key.slice(1));
-  await expect(readLearnerStore(folder)).rejects.toThrow(/leave it out: --without '#1'$/);
-  const store = await readLearnerStore(folder, ['#1']);
-  for (const _pause of store.check());
-  expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'second', held: 10 }], []]);
+  ['greater, which would end a search for the logs', '\x81\0'],
+  ['greater than all', '\xff\xff'],
+  ['smaller, and stays in order', '\0\0'],
+])(
+  'a restore names the first log, and finds the second, if the key of its progress becomes %s',
+  async (name, begin) => {
+    const key = '\x01\0\0\0\x01\x01x';
+    const folder = await withSecondLog(name, key, begin + key.slice(2));
+    await expect(readLearnerStore(folder)).rejects.toThrow(/leave it out: --without '#1'$/);
+    const store = await readLearnerStore(folder, ['#1']);
+    for (const _pause of store.check());
+    expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'second', held: 10 }], []]);
+    await store.close();
+  },
+);
+
+test('a page that would end whoever scans it is named to a restore, which can take the other logs without a scan', async () => {
+  const folder = await withSecondLog('zeroed', 'second', 'second');
+  const rows = new LmdbRows({ folder });
+  const value = Buffer.from('in the first log');
+  await rows.commit(
+    Array.from({ length: 600 }, (_, at) => ({ key: keys.machine(1, Buffer.from(`row-${String(1_000 + at)}`)), value })),
+  );
+  await rows.close();
+  const file = join(folder, 'data.mdb');
+  const bytes = readFileSync(file);
+  const page = Math.floor(bytes.indexOf('row-1300in the first') / 4_096) * 4_096;
+  writeFileSync(file, bytes.fill(0, page, page + 4_096));
+  await expect(readLearnerStore(folder, ['x'])).rejects.toThrow(/cannot be read as a whole: .* --without '#0'/);
+  const store = await readLearnerStore(folder, ['x', '#0']);
+  expect(store.read('second', 0, EVERYTHING)).toHaveLength(10);
   await store.close();
 });
 
@@ -251,14 +273,14 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     await store.close();
   });
 
-  test('a start that has no time for all keys checks them all if an earlier check has failed', async () => {
+  test('a start that has no time for all keys begins where an earlier check has failed', async () => {
     const folder = await withRows('marked');
     const sound = readFileSync(join(folder, 'data.mdb'));
     misplace(folder, 'key-2490');
     const start = async (msMax: number): Promise<void> => {
       const rows = new LmdbRows({ folder });
       try {
-        checkKeysAtStart(folder, rows.checkKeys(), msMax);
+        checkKeysAtStart(folder, (from) => rows.checkKeys(from), msMax);
       } finally {
         await rows.close();
       }

@@ -455,6 +455,18 @@ test('a log whose copy has a damaged row is not lost while the other learner ser
   expect([second.toCopy([1]), second.lost([1])]).toEqual([0, [LOG]]);
 });
 
+test('a log with a gap at both learners counts as lost, so that they serve the others', async () => {
+  const learners = new Learners();
+  const disks = [new MemoryDisk(), new MemoryDisk()];
+  await learners.choose([await learners.start(1, disks[0]), await learners.start(2, disks[1])], 100, 'plain');
+  for (const disk of disks)
+    disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 50 ? undefined : value));
+  await learners.start(1, disks[0]);
+  const second = await learners.start(2, disks[1]);
+  await learners.pass(10_000);
+  expect([second.toCopy([1]), second.lost([1])]).toEqual([0, ['plain']]);
+});
+
 test('a learner has a place for every log that acceptors take, also if those of Synod come first', async () => {
   const replaced = [
     jest.replaceProperty(LIMITS, 'logsMax', 2 as never),

@@ -1,5 +1,5 @@
-# Members of a role on nodes of their own, and over zones as evenly as can be: a node takes one acceptor with it, a zone of three takes
-# two of five. An acceptor without a node of its own waits; where there are fewer nodes than acceptors, leave this component out.
+# Members of a role on nodes of their own, and over zones as evenly as can be: a node takes one acceptor with it, a zone of three should
+# take two of five. An acceptor without a node of its own waits; where there are fewer nodes than acceptors, leave this component out.
 apiVersion: kustomize.config.k8s.io/v1alpha1
 kind: Component
 patches:
