@@ -10,7 +10,6 @@ import type { MemberList } from '../../../shared/platform/config/values.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import { KeptList } from '../../../shared/platform/kept-list.ts';
 import type { Member } from '../../../shared/platform/member.ts';
-import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 test('a disk that had more of a log while it was present is waited for once it is absent', async () => {
@@ -20,7 +19,7 @@ test('a disk that had more of a log while it was present is waited for once it i
   const header = {
     cluster: 'c',
     configuration: 'c'.repeat(16),
-    role: Role.ROLE_LEARNER,
+    role: 'learner' as const,
     id: 1,
     incarnation: 'd'.repeat(16),
   };
