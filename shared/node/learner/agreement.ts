@@ -26,7 +26,7 @@ export interface Dispute {
   readonly mine: Uint8Array;
   /** The digests of the other learners at that slot, by learner. */
   readonly theirs: Map<number, Uint8Array>;
-  /** The learners that were known when it began. A majority is counted over at least so many, also if DNS lists fewer later. */
+  /** How many learners were known when it began. A majority is counted over at least so many, also if DNS lists fewer later. */
   readonly learners: number;
 }
 

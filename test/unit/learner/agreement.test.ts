@@ -74,7 +74,7 @@ describe('R11, among learners', () => {
     expect(verdictOf(agreement)).toBe('upheld');
   });
 
-  test('a majority that a fourth learner has taken away is one again when that learner is gone', () => {
+  test('two of three learners lose their majority while a fourth is listed, and get it back afterwards', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 256, A, A);
     agreement.compare(3, 'x', 256, A, B);
