@@ -95,7 +95,8 @@ export namespace Outcome {
 export interface Ballot {
   /**
    * Acceptors refuse a round more than 2^20 above what they promised in the log, or above 2^52 (REJECT_REASON_ROUND), so that no
-   * proposer can use up the numbers. A message with a number of 2^53 or more, in any field, is malformed and ends its stream.
+   * proposer can use up the numbers. On a session, a round of 2^53 or more is rejected in the same way, under the round 2^53 − 1. Anywhere
+   * else, such a number makes its message malformed.
    */
   round: number;
   proposer: number;
