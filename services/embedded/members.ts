@@ -7,6 +7,7 @@ import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
+import { WITHOUT_MODULE } from '../learner/learner.ts';
 import { identityIn, newIdentity, noteRun } from './folder.ts';
 import type { Identity } from './folder.ts';
 import { claimPortBase, layout } from './layout.ts';
@@ -97,12 +98,17 @@ export class Members {
     if (this.#closing !== undefined) throw new SynodError('FAILED_PRECONDITION', 'the cluster is closed');
   }
 
-  /** Resolves when all members that run are ready. */
+  /** Resolves when all members that run are ready, or lack only a module. */
   async ready(timeoutMs = WAIT_MS): Promise<void> {
-    const reasons = (): string[] =>
-      this.all.flatMap(({ name, run }) => run?.host.notReady().map((why) => `${name} (${why})`) ?? []);
+    // No wait brings the module, and such a learner serves all other logs.
+    const isWaitedFor = (why: string): boolean => !why.includes(`(copies: ${WITHOUT_MODULE}`);
+    const reasons = (): string[] => this.#notReady().filter(isWaitedFor);
     if ((await this.waitFor(() => reasons().length === 0 || undefined, timeoutMs)) === undefined)
       throw new SynodError('DEADLINE_EXCEEDED', `not ready after ${String(timeoutMs)} ms: ${reasons().join('; ')}`);
+  }
+
+  #notReady(): string[] {
+    return this.all.flatMap(({ name, run }) => run?.host.notReady().map((why) => `${name} (${why})`) ?? []);
   }
 
   /** Resolves with the first thing that `look` finds; with undefined after `timeoutMs`. */

@@ -149,6 +149,6 @@ export interface TestCluster extends Cluster {
   delay(members: readonly MemberName[], ms: number): Promise<void>;
   /** Ends all partitions and delays. Members that are down stay so: see `restart`. */
   heal(): Promise<void>;
-  /** Resolves when all members that run are ready, as `/readyz` means it. The error after the time limit says who is not, and why. */
+  /** Resolves when all members that run are ready, as `/readyz` means it, or lack only a module. The error after the time limit says who is not, and why. */
   ready(options?: WaitOptions): Promise<void>;
 }

@@ -55,6 +55,8 @@ import { Subscriptions } from './subscriptions.ts';
 const COUNT_MS = 1_000;
 /** How often a learner that hears no acceptor asks the other learners for their configuration. Milliseconds. */
 const HEARSAY_MS = 2_000;
+/** How the check `copies` begins if a module is all that the learner lacks. */
+export const WITHOUT_MODULE = 'other learners may have more of a log';
 /**
  * After this time without a command, the stream for the commands of a log is closed. The next one opens a new session, which the log keeps for
  * long. Milliseconds.
@@ -321,11 +323,13 @@ class LearnerProcess implements RunningLearner {
           if (!this.#acceptors.knowsAllLogs(this.#node.quorum)) return 'the acceptors have not named their logs yet';
           const others = this.#peers.links.map(({ id }) => id);
           const withoutModule = this.#node.withoutModule(others);
-          if (withoutModule !== undefined) return `other learners may have more of a log: ${withoutModule}`;
+          const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];
           const logs = this.#node.toCopy(others);
           const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
           const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;
-          return logs === 0 || `copying logs from other learners: ${String(logs)} to go${alone}${absent}`;
+          const copying =
+            logs === 0 ? [] : [`copying logs from other learners: ${String(logs)} to go${alone}${absent}`];
+          return [...copying, ...module].join('; ') || true;
         },
         disk: () => {
           const ms = this.#node.savingMs;

@@ -19,6 +19,9 @@ import type { Cluster, ClusterOptions } from '../../services/embedded/index.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { connect } from '../../shared/client/index.ts';
 import { defaultPlaces } from '../../shared/client/places.ts';
+import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
+import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { eventually } from '../e2e/cluster.ts';
 import { untilKnown } from '../support/refusal.ts';
 import { ROOT } from '../tidy/source.ts';
 
@@ -217,6 +220,24 @@ describe('on disk', () => {
     await expect(start({ data, ...SMALL })).rejects.toThrow('has lost the data of learner-1:');
     renameSync(storeAside, store);
     const later = await start({ data, ...SMALL });
+    expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
+  });
+
+  test('a log whose module is gone does not keep the cluster from starting after a learner has lost its folder', async () => {
+    const [data, machines] = [newFolder(), join(ROOT, 'docs/examples/seats.mjs')];
+    const first = await start({ data, proposers: 1, machines });
+    await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
+    await untilKnown(() => first.connect(PATIENT).execute('seats', '{"reserve":"12A","for":"Ada"}'));
+    // Otherwise the acceptors still have the command, and the empty learner need not wait for it.
+    const acceptor = connectTo(/acceptor\w*=([^,]+)/.exec(first.endpoints)?.[1] ?? '');
+    const look = { header: undefined, log: 'synod.machine.seats', after: '', limit: 0, all: true };
+    await eventually('the acceptors drop the command', async () => {
+      const { logs } = await acceptor.unary(AcceptorServiceService.logs, look, PATIENT);
+      return (logs[0]?.floor ?? 0) > 1;
+    }).finally(() => acceptor.close());
+    await first.close();
+    rmSync(join(data, 'learner-2'), { recursive: true });
+    const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
 
