@@ -10,7 +10,7 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
-import { Harness, built, synodctl } from './cluster.ts';
+import { Harness, built, eventually, synodctl } from './cluster.ts';
 import { readAll } from './load.ts';
 
 jest.setTimeout(120_000);
@@ -95,6 +95,25 @@ test('an acceptor whose folder is empty does not speak, and says how to replace 
   renameSync(`${folderOf(1)}.right`, folderOf(1));
   await expectItGoesOn(1);
   expect(said).toMatch(/^acceptor 1 does not take part with disk [0-9a-f]+: .*synodctl acceptor replace 1$/);
+});
+
+test('status says that an empty acceptor cannot be replaced while there is no quorum', async () => {
+  const status = async (first: RegExp): Promise<string> =>
+    eventually(`status says ${first.source}`, async () => {
+      const { out } = await synodctl(harness.cluster.portBase, ['status']);
+      return first.test(out) && out.replace(/\s+/g, ' ');
+    });
+  await harness.end('acceptor', 1, 'SIGTERM');
+  renameSync(folderOf(1), `${folderOf(1)}.right`);
+  await harness.cluster.restart('acceptor', 1);
+  const control = await status(/^OK: .*acceptor 1 has lost its disk/);
+  await harness.end('acceptor', 2, 'SIGTERM');
+  const said = await status(/^NO QUORUM: .*acceptor 1 has lost its disk/);
+  await harness.end('acceptor', 1);
+  rmSync(folderOf(1), { recursive: true });
+  renameSync(`${folderOf(1)}.right`, folderOf(1));
+  await expectItGoesOn(2, 1);
+  expect([control, said].map((text) => text.includes('No acceptor can be replaced'))).toEqual([false, true]);
 });
 
 describe('an acceptor refuses to speak, and ends with the code for it,', () => {

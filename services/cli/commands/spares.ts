@@ -11,6 +11,10 @@ export function spareNote({ spare }: Member): string {
   return spare === 'lost' ? 'it runs on another disk than it had; see below' : 'it is no member; see below';
 }
 
+/** A spare's own words advise a change of the acceptors, but it does not know whether one is possible. */
+export const SPARE_WITHOUT_QUORUM =
+  'No acceptor can be replaced or added without a quorum. First bring the others back with their data. If that is gone, see "Losing a majority" in docs/operations.md.';
+
 /** What to do, and the command, with the flags that lead to this cluster. */
 export function spareAdvice(
   { id, place, spare }: Member,

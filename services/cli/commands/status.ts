@@ -22,7 +22,7 @@ import { isHeard } from '../../../shared/view/hearing.ts';
 import { laterOf, numberOf, waitingSpares } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
 import { logsSummary, printLogs, stoppedUnseen } from './log-rows.ts';
-import { spareAdvice, spareNote } from './spares.ts';
+import { SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
 
 export interface StatusOptions extends CommonOptions {
   readonly log?: string;
@@ -57,7 +57,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);
   const members = await gather(context, wantedOf(options, logsMax));
   const later = laterOf(members);
-  const { canDecide, summary } = decidingOf(members, context.endpoints.notFound);
+  const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
   // A change needs a cluster that works. In any other, all that a spare says may matter.
   const spares = context.json || canDecide !== true ? [] : waitingSpares(members);
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
@@ -75,6 +75,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
     for (const line of [...quorumLines(rows), ...configurationLines(configuration), ...faultLines(rows)])
       sheet.say(line);
+    if (code === 'NO QUORUM' && waitingSpares(members).length > 0) sheet.say(SPARE_WITHOUT_QUORUM);
     for (const { advice, command } of spares.map((spare) => spareAdvice(spare, options, context))) {
       sheet.say('');
       sheet.say(advice);
