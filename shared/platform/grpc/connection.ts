@@ -19,6 +19,8 @@ import { isLookingUp, targetOf } from './names.ts';
 import { channelOptions } from './options.ts';
 import type { ChannelTuning } from './options.ts';
 
+const CONNECT_STEPS = 4;
+
 /** A connection over TLS. */
 export interface Secured {
   /** For connections to this host. */
@@ -119,9 +121,13 @@ export class Connection {
     });
   }
 
-  /** For callers that try only once: the same, but where the time went into the lookup of the name, it waits for `msMax` in all. */
+  /**
+   * For callers that try only once: the same, but a pause of this process takes only one step of the time. Where the time went into the
+   * lookup of the name, it waits for `msMax` in all.
+   */
   async connectsOnceFound(ms: number, msMax: number): Promise<boolean> {
-    return (await this.connects(ms)) || (isLookingUp(this.address) && this.connects(msMax - ms));
+    for (let step = 0; step < CONNECT_STEPS; step++) if (await this.connects(ms / CONNECT_STEPS)) return true;
+    return isLookingUp(this.address) && this.connects(msMax - ms);
   }
 
   /** Why there is no connection after so many milliseconds. */

@@ -179,6 +179,22 @@ test('a lookup that outlasts renewals is the only one of its name, and serves th
   expect(held).toHaveLength(2);
 });
 
+test('a caller that tries only once still connects after a pause of its process', async () => {
+  const alive = await fakeProposer(new FakeLog());
+  cleanups.push(alive.stop);
+  const [once, again] = [connectTo(alive.address), connectTo(alive.address)];
+  cleanups.push(() => once.close());
+  cleanups.push(() => again.close());
+  jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate', 'queueMicrotask'] });
+  try {
+    const [patient, control] = [once.connectsOnceFound(1_000, 1_000), again.connects(1_000)];
+    jest.advanceTimersByTime(5_000);
+    expect([await patient, await control]).toEqual([true, false]);
+  } finally {
+    jest.useRealTimers();
+  }
+});
+
 test('a trace that waits for a slow lookup ends when its signal is aborted', async () => {
   const held = heldLookups();
   const abort = new AbortController();
@@ -195,14 +211,16 @@ test('synodctl waits for a slow lookup at an address that is not the last one, t
   cleanups.push(alive.stop);
   const held = heldLookups();
   // The time for a connection is over at once; the longer one is for the lookup.
-  const connects = jest.spyOn(Connection.prototype, 'connects').mockImplementationOnce(function (this: Connection) {
-    return this.connects(0);
+  const wait = Reflect.get(Connection.prototype, 'connects');
+  const isLong = (ms: number): boolean => ms > 100_000;
+  const connects = jest.spyOn(Connection.prototype, 'connects').mockImplementation(function (this: Connection, ms) {
+    return wait.call(this, isLong(ms) ? ms : 0);
   });
   cleanups.push(() => connects.mockRestore());
   const slow = alive.address.replace(/.*:/, 'first.test:');
   const context = { timeoutMs: 300_000, endpoints: { reachable: () => [slow, 'second.test:1'] } } as unknown as Context;
   const answer = askAny(context, 'learner', LearnerServiceService.end, { header: undefined, log: 'x' });
-  await until(() => connects.mock.calls.length === 3);
+  await until(() => connects.mock.calls.some(([ms]) => isLong(ms)));
   held[0]!.end('127.0.0.1');
   await answer;
   expect(held.map(({ name }) => name)).toEqual(['first.test']);
