@@ -21,10 +21,13 @@ export function sinkOf(entry: LogEntry, buffer: RowBuffer, saver: Saver, listene
       listener.onResult(name, slot, command, result);
     },
     applied: (first, next, record) => {
+      // What can fail comes first: a batch that is saved without its progress looks like damage.
+      const bytes = entry.bytes + record.length;
+      const [stateKey, state] = [keys.state(number), writeState({ ...entry, next, bytes })];
       buffer.put(keys.batch(number, first), record);
-      entry.bytes += record.length;
+      buffer.put(stateKey, state);
+      entry.bytes = bytes;
       entry.next = next;
-      buffer.put(keys.state(number), writeState(entry));
       saver.touch(entry);
     },
   };

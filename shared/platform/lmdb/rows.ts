@@ -50,7 +50,8 @@ const SAMPLE_ROWS = 8;
 /** A check of keys pauses after so many, or after so many bytes of their values. */
 const KEYS_AT_ONCE = 1_000;
 const KEY_CHECK_BYTES = 1024 * 1024;
-const DAMAGED = new Uint8Array(0);
+/** Stands for a row whose checksum is wrong. */
+export const DAMAGED = new Uint8Array(0);
 /** MDB_PAGE_NOTFOUND, MDB_CORRUPTED and MDB_PROBLEM. */
 const DAMAGE_CODES = [-30_797, -30_796, -30_779];
 /** MDB_BAD_TXN: an earlier step of the transaction has failed, and LMDB does not say why. */

@@ -9,9 +9,8 @@ import { SynodError } from '../../base/errors.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../../replica/rows.ts';
 import type { RowSnapshot } from '../../replica/rows.ts';
-import { LmdbRows } from './rows.ts';
+import { DAMAGED, LmdbRows } from './rows.ts';
 
-const DAMAGED = new Uint8Array(0);
 /** No log has this number. To leave it out is to do without the scan. */
 export const UNSCANNED = '#0';
 

@@ -13,7 +13,10 @@ import type { ReadableRows, StateMachine, WritableRows } from '../../../shared/m
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { VALUE_MAX } from '../../../shared/replica/copies.ts';
+import { newEntry } from '../../../shared/replica/head.ts';
+import type { LogEntry } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
+import { sinkOf } from '../../../shared/replica/sink.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { ChosenBatch } from '../../../shared/replica/types.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
@@ -128,6 +131,22 @@ test.each<[string, (rows: WritableRows) => unknown]>([
   await applyAll(store, [commandAt(2), commandAt(0, 'other'), commandAt(1, 'other')]);
   expect([...store.stopped()]).toMatchObject([{ log: 'own', reason: expect.stringContaining('not a Uint8Array') }]);
   expect(store.progress('other')?.next).toBe(2);
+});
+
+test('a batch whose progress cannot be written leaves no row, and does not count', () => {
+  const put = jest.fn();
+  const applyTo = (entry: LogEntry): void => {
+    sinkOf(entry, { put } as never, { touch: () => undefined } as never, { onResult: () => undefined }).applied(
+      0,
+      1,
+      A,
+    );
+  };
+  const entry = { ...newEntry('own', 1), saved: NaN };
+  expect(() => applyTo(entry)).toThrow('has no varint');
+  expect([put.mock.calls.length, entry.next, entry.bytes]).toEqual([0, 0, 0]);
+  applyTo(newEntry('control', 2));
+  expect(put).toHaveBeenCalledTimes(2);
 });
 
 test('a length that is no number spoils no later array', () => {
