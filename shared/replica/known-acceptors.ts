@@ -10,6 +10,9 @@ export class KnownAcceptors {
   readonly #buffer: RowBuffer;
   readonly #assertSound: () => void;
   readonly #acceptors: Map<number, Remembered>;
+  /** Kept once they are known: a row that is damaged later would count as none, and the acceptors would refuse this learner. */
+  #roster: Disks | undefined;
+  #later: Configuration | undefined;
 
   /** `assertSound`: throws if the store has failed. */
   constructor(rows: Rows, buffer: RowBuffer, assertSound: () => void) {
@@ -32,17 +35,18 @@ export class KnownAcceptors {
 
   /** The roster that the logs were learned from (R5); undefined before the first welcome. */
   roster(): Disks | undefined {
-    return readRoster(this.#buffer);
+    return (this.#roster ??= readRoster(this.#buffer));
   }
 
   /** Durable no later than anything that is applied after this call. */
   keepRoster(disks: Disks): void {
     this.#buffer.put(keys.roster(), writeRoster(disks));
+    this.#roster = disks;
   }
 
   /** The newest configuration; undefined while that is the first (R17). */
   later(): Configuration | undefined {
-    return readLater(this.#buffer);
+    return (this.#later ??= readLater(this.#buffer));
   }
 
   /** Durable no later than anything that is applied after this call. Acceptors count their starts anew in each configuration. */
@@ -50,5 +54,6 @@ export class KnownAcceptors {
     for (const acceptor of this.#acceptors.keys()) this.#buffer.put(keys.acceptor(acceptor), undefined);
     this.#acceptors.clear();
     this.#buffer.put(keys.configuration(), writeLater(configuration));
+    this.#later = configuration;
   }
 }
