@@ -505,7 +505,10 @@ function localCommands(program: Command, add: Add, io: Io, done: (code: number) 
     .option('--acceptors <n>', 'number of acceptors of the new cluster, or their ids: 3, or 1,2,5 (default 3)')
     .option('--quorum <system>', 'its quorum system (default majority; see synodctl quorum)')
     .option('--learner <n>', 'the number of the restored learner (default: its old one)')
-    .option('--without <log...>', 'leave these logs out, because they are damaged')
+    .option(
+      '--without <log...>',
+      "leave these logs out, because they are damaged; '#0' skips the scan for logs, and may miss some",
+    )
     .option('--relist-stores', 'replace a damaged list of stores; they keep their keys')
     .option('--dry-run', 'only show what the learner holds, and which logs are damaged')
     .option('--yes', 'do not ask for confirmation')

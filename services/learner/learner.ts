@@ -329,6 +329,7 @@ class LearnerProcess implements RunningLearner {
           const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;
           const copying =
             logs === 0 ? [] : [`copying logs from other learners: ${String(logs)} to go${alone}${absent}`];
+          // The module comes last: see `WITHOUT_MODULE`.
           return [...copying, ...module].join('; ') || true;
         },
         disk: () => {

@@ -228,10 +228,10 @@ describe('on disk', () => {
     const first = await start({ data, proposers: 1, machines });
     await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
     await untilKnown(() => first.connect(PATIENT).execute('seats', '{"reserve":"12A","for":"Ada"}'));
-    // Otherwise the acceptors still have the command, and the empty learner need not wait for it.
+    // Without a floor, the empty learner can be ready before it hears of the other one.
     const acceptor = connectTo(/acceptor\w*=([^,]+)/.exec(first.endpoints)?.[1] ?? '');
     const look = { header: undefined, log: 'synod.machine.seats', after: '', limit: 0, all: true };
-    await eventually('the acceptors drop the command', async () => {
+    await eventually('an acceptor drops the command', async () => {
       const { logs } = await acceptor.unary(AcceptorServiceService.logs, look, PATIENT);
       return (logs[0]?.floor ?? 0) > 1;
     }).finally(() => acceptor.close());

@@ -13,7 +13,7 @@ export function spareNote({ spare }: Member): string {
 
 /** A spare's own words advise a change of the acceptors, but it does not know whether one is possible. */
 export const SPARE_WITHOUT_QUORUM =
-  'No acceptor can be replaced or added without a quorum. First bring the others back with their data. If that is gone, see "Losing a majority" in docs/operations.md.';
+  'No acceptor can be replaced or added until there is a quorum again. Only if too many have lost their data for good, see "Losing a majority" in docs/operations.md.';
 
 /** What to do, and the command, with the flags that lead to this cluster. */
 export function spareAdvice(

@@ -20,14 +20,23 @@ const db = open({ path: process.argv[2], readOnly: true, noSubdir: false, encodi
 for (const row of db.getRange({ start: Buffer.of(0) }));
 `;
 
-/** Throws DATA_LOSS unless another process can scan the file: LMDB ends whoever reads a damaged page, also one of a log that is left out. */
+/**
+ * Scans the file in another process: LMDB ends whoever reads a damaged page, also one of a log that is left out. Throws DATA_LOSS if that
+ * happens, and UNAVAILABLE if the process could not try.
+ */
 export function requireScannable(folder: string): void {
   const lmdb = createRequire(import.meta.url).resolve('lmdb');
   const { status, signal, error } = spawnSync(process.execPath, ['-e', SCAN, lmdb, folder], { stdio: 'ignore' });
   if (status === 0) return;
+  // LMDB does neither, so this says nothing about the store.
+  if (error !== undefined || signal === 'SIGKILL')
+    throw new SynodError(
+      'UNAVAILABLE',
+      `the process that scans the learner's store in ${folder} ${error === undefined ? 'was killed' : `could not start: ${error.message}`}. Nothing was changed. Check the memory and the limit on processes, and try again`,
+    );
   throw new SynodError(
     'DATA_LOSS',
-    `the learner's store in ${folder} cannot be read as a whole: the process that tried ended with ${error?.message ?? signal ?? `code ${String(status)}`}. ` +
+    `the learner's store in ${folder} cannot be read as a whole: the process that tried ended with ${signal ?? `code ${String(status)}`}. ` +
       `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
       'The log with the damaged page must be left out, too',
   );
