@@ -339,15 +339,19 @@ function missingValues(members: readonly Member[]): string | undefined {
     return undefined;
   const statuses = answers.map(({ status }) => status);
   // What one learner says of the others may be out of date, so each speaks for itself.
-  const unserved = answers.map(unservedBy);
-  const atAll = (logs: readonly string[]): string[] =>
-    [...new Set(logs)].filter((log) => unserved.every((each) => each.has(log)));
+  const atAll = (logs: readonly string[], byLearner: readonly ReadonlySet<string>[]): string[] =>
+    [...new Set(logs)].filter((log) => byLearner.every((each) => each.has(log)));
   const dropped = (logs: readonly string[]): string =>
     `what was dropped or damaged in ${logs.length === 1 ? `log ${logs.join()}` : `${String(logs.length)} logs`}, which can be neither read nor written`;
-  const lost = atAll(statuses.flatMap((each) => each.lost));
+  const lost = atAll(
+    statuses.flatMap((each) => each.lost),
+    answers.map(unservedBy),
+  );
   if (lost.length > 0 && away.length === 0)
     return `no learner has ${dropped(lost)}. Put back the data folder of a learner that had it`;
-  const lacking = atAll(statuses.flatMap((each) => [...each.lost, ...each.lacking]));
+  // A learner that has only stopped a log, in a dispute for example, may have all of it.
+  const lacked = statuses.map((each) => new Set([...each.lost, ...each.lacking]));
+  const lacking = atAll([...(lacked[0] ?? [])], lacked);
   if (lacking.length === 0) return undefined;
   const whom = away.map(({ id }) => `learner ${String(id)}`).join(' or ') || 'a learner that had it';
   return `no learner that answers has ${dropped(lacking)}. Start ${whom} with its data folder`;

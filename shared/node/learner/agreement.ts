@@ -37,6 +37,10 @@ interface Equal {
   readonly digest: Uint8Array;
 }
 
+function differsIn({ mine, theirs }: Dispute, learner: number): boolean {
+  return !bytesEqual(theirs.get(learner) ?? mine, mine);
+}
+
 export class Agreement {
   #learners: number;
   #isAlone: boolean;
@@ -82,7 +86,7 @@ export class Agreement {
       held.delete(learner);
     }
     for (const [log, dispute] of this.#disputes) {
-      const differs = !bytesEqual(dispute.theirs.get(learner) ?? dispute.mine, dispute.mine);
+      const differs = differsIn(dispute, learner);
       if (why === 'new disk' || (differs && this.#judge(log, dispute).kind === 'upheld')) this.withdraw(learner, log);
     }
   }
@@ -93,6 +97,16 @@ export class Agreement {
     const dispute = this.#disputes.get(log);
     if (dispute?.theirs.delete(learner) !== true) return;
     if ([...dispute.theirs.values()].every((other) => bytesEqual(other, dispute.mine))) this.#disputes.delete(log);
+  }
+
+  /**
+   * Another learner has applied the slots of a log below `next`. If it differed at a later slot, it no longer has that state: it runs on an
+   * older copy of its folder, for example. It is compared again when it gets there.
+   */
+  reached(learner: number, log: string, next: number): void {
+    const dispute = this.#disputes.get(log);
+    const wentBack = dispute !== undefined && next < dispute.slot && differsIn(dispute, learner);
+    if (next === 0 || wentBack) this.withdraw(learner, log);
   }
 
   /** The log has stopped here, or a copy has replaced it: who was equal to the state before says nothing about the state now. */

@@ -165,7 +165,7 @@ export class Comparison {
     const { store, agreement, stopped, onKnown, onAgreed, onDispute } = this.#ports;
     const wasDisputed = agreement.isDisputed();
     for (const { log, watermark, held } of learned) {
-      if (watermark === 0) agreement.withdraw(learner, log);
+      agreement.reached(learner, log, watermark);
       this.#stalled.get(log)?.set(learner, whole(watermark, 'learned.watermark'));
       // Only acceptors name logs that are not here.
       if (store.progress(logName(log)) === undefined && !stopped.isHalted(log)) continue;

@@ -229,6 +229,12 @@ describe('the first line of status', () => {
       'OK: values can be chosen, although no learner serves log y, and learner 1 does not serve log x',
     ],
     [
+      'one learner lacks a log that the other has, and has stopped',
+      { stopped: { l1: ['x'] }, lacking: { l2: ['x'] } },
+      true,
+      'OK: values can be chosen, although no learner serves log x',
+    ],
+    [
       'a log is stopped at one learner',
       { stopped: { l1: ['x'] } },
       true,

@@ -336,6 +336,18 @@ test('a learner that says it has nothing of a log ends the dispute about it', ()
   expect(disputes).toEqual([true, true, false]);
 });
 
+test('a learner that is back below the slot at which it differed ends the dispute, until it differs again', () => {
+  const { comparison, disputes } = comparing();
+  const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0 }];
+  const digests = [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }];
+  comparison.hear(2, { digests, learned: learned(3) });
+  // Control: another learner is merely behind.
+  comparison.hear(3, { digests: [], learned: learned(2) });
+  comparison.hear(2, { digests: [], learned: learned(2) });
+  comparison.hear(2, { digests, learned: learned(3) });
+  expect(disputes).toEqual([true, true, false, true]);
+});
+
 test('what a learner says of a log that is not here is no answer to any question, and is not believed', () => {
   const agreement = new Agreement(3);
   const known: string[] = [];
