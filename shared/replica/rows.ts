@@ -39,7 +39,7 @@ export interface Rows {
   close(): Promise<void>;
   /** Whether there is soon no space for more. What deletes needs space, too. Undefined where nobody counts it. */
   readonly isNearlyFull?: boolean;
-  /** The log with this number was ended. While commits wait for space, its rows may go before them, and what they write to it is left out. */
+  /** The log with this number was ended, or is a copy that was abandoned. While commits wait for space, its rows may go before them, and what they write to it is left out. */
   giveUp?(log: number): void;
   /**
    * Throws `StoreDamage` unless the keys of all rows are in order and a lookup finds each. Yields now and then; commits may come between.

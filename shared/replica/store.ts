@@ -36,7 +36,7 @@ import { keys, lastNumberIn } from './rows.ts';
 import type { Rows } from './rows.ts';
 import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
-import { discard, sweep } from './sweeping.ts';
+import { discard, leftoversIn, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
 import { CHECKPOINT_SLOTS } from './types.ts';
 import type { ChosenBatch, LogProgress, ReadLimits, Stopped, StoredEntry, StoreIdentity } from './types.ts';
@@ -141,6 +141,7 @@ export class LearnerStore {
     });
     this.#dropping = this.#makeDropping();
     this.#lastNumber = lastNumberIn(rows);
+    for (const number of leftoversIn(this.#buffer)) rows.giveUp?.(number);
   }
 
   #makeDropping(): Dropping {
@@ -474,6 +475,7 @@ export class LearnerStore {
       load: (entry) => this.#loaded.prepare(entry, () => !this.#saver.hasFailed),
       onClosed: (entry) => {
         this.#arriving.delete(number);
+        if (this.#logs.get(header.log)?.number !== number) this.#rows.giveUp?.(number);
         if (entry !== undefined && entry !== this.#logs.get(entry.name)) this.#loaded.drop(entry);
       },
     });

@@ -37,6 +37,16 @@ export function discard(rows: RowBuffer, number: number): void {
   for (const { key, value } of discarding(number)) rows.put(key, value);
 }
 
+/**
+ * The numbers of discarded logs and of unfinished copies. These have no progress. A mark with a longer key, or for a log with progress, has
+ * changed on disk: that log is still needed.
+ */
+export function leftoversIn(rows: RowBuffer): number[] {
+  return [...rows.range(...keys.leftovers())]
+    .flatMap(({ key }) => (key.length === PREFIX_BYTES ? logInKey(key) : []))
+    .filter((number) => rows.get(keys.state(number)) === undefined);
+}
+
 /** Removes up to `count` rows. Returns false when none are left. */
 export function sweep({ rows, dropped, arriving, block }: Sweeping, count: number): boolean {
   const budget = new Budget(count);
@@ -45,13 +55,11 @@ export function sweep({ rows, dropped, arriving, block }: Sweeping, count: numbe
     if (budget.isSpent()) return true;
     dropped.delete(entry);
   }
-  for (const { key } of [...rows.range(...keys.leftovers())]) {
-    // A longer key is that of another row, whose kind changed on disk: its log is still needed.
-    if (key.length !== PREFIX_BYTES || arriving.has(logInKey(key))) continue;
-    // Its progress is gone already.
-    for (const kind of CONTENT_KINDS) remove(rows, keys.ofLog(kind, logInKey(key)), budget);
+  for (const number of leftoversIn(rows)) {
+    if (arriving.has(number)) continue;
+    for (const kind of CONTENT_KINDS) remove(rows, keys.ofLog(kind, number), budget);
     if (budget.isSpent()) return true;
-    rows.put(key, undefined);
+    rows.put(keys.leftover(number), undefined);
   }
   return budget.rows < count;
 }

@@ -1,4 +1,4 @@
-/** Logs that were ended. On a full disk, their removal would wait behind the very transaction that needs their space. */
+/** Logs that were ended, and copies that were abandoned. On a full disk, their removal would wait behind the very transaction that needs their space. */
 import { CONTENT_KINDS, discarding, keys, KINDS, logInKey } from '../../replica/rows.ts';
 import type { Change, Rows } from '../../replica/rows.ts';
 

@@ -24,10 +24,22 @@ export function checkKeysAtStart(
   msMax = CHECK_MS_MAX,
 ): void {
   const file = join(folder, FILE);
-  const found = lstatSync(file, { throwIfNoEntry: false });
-  const hasKey = found?.isFile() === true && found.size > 0 && found.size <= KEY_BYTES_MAX;
   const until = performance.now() + msMax;
-  for (const _pause of checkKeys(hasKey ? readFileSync(file) : undefined)) if (performance.now() >= until) break;
-  // A sound copy of data.mdb was put back.
-  if (found?.isFile() === true) rmSync(file, { force: true });
+  for (const _pause of checkKeys(markIn(file))) if (performance.now() >= until) break;
+  try {
+    // A sound copy of data.mdb was put back.
+    rmSync(file, { force: true });
+  } catch {
+    // The next start begins there again.
+  }
+}
+
+/** It is only a hint, so one that cannot be read counts as none. */
+function markIn(file: string): Uint8Array | undefined {
+  try {
+    const found = lstatSync(file);
+    return found.isFile() && found.size > 0 && found.size <= KEY_BYTES_MAX ? readFileSync(file) : undefined;
+  } catch {
+    return undefined;
+  }
 }

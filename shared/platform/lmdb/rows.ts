@@ -5,7 +5,7 @@
  * - The pages of a transaction are synced before the head that names them is written (R4). With lmdb-js's default, `overlappingSync`, a
  *   restart after a failed sync would go on from pages that are only in the page cache, and that the kernel never writes again.
  * - A transaction begins only while the disk has space for it. LMDB cannot repeat a transaction that it could not write, so a full disk
- *   is waited out before the transaction begins. Meanwhile the rows of logs that were ended are removed.
+ *   is waited out before the transaction begins. Meanwhile the rows of ended logs and of abandoned copies are removed.
  */
 import { constants } from 'node:os';
 import { open } from 'lmdb';
@@ -20,6 +20,7 @@ import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { markMisplacedKey } from './misplaced.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
+import { CHANGE_BYTES, touchedBy } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { discarding, keys } from '../../replica/rows.ts';
@@ -34,12 +35,11 @@ export interface LmdbRowsOptions {
   readonly onFull?: (why: string | undefined) => void;
 }
 
-/** A transaction writes each page that it changes anew; a change touches two at most, apart from its own bytes. */
-const CHANGE_BYTES = 2 * 4_096;
 /** What a transaction with one small row needs: a page for each level of the tree, and for the list of free pages. */
 const SMALL_BYTES = 64 * 1024;
 /** Left to others: the files of the table of readers, of acceptors on the same disk, of logs. */
 const RESERVE_BYTES = 1024 * 1024;
+const ROOMY_BYTES = 8 * 1024 * 1024;
 /** A disk is nearly full with less than this, or less than this part of it: a queue of values that wait must fit, and what deletes them. */
 const LEFT_BYTES = 128 * 1024 * 1024;
 const LEFT_PART = 4;
@@ -73,8 +73,8 @@ export class LmdbRows implements Rows {
   readonly #givenUp = new GivenUp();
   /** Rows were removed for want of space, and the disk has not had its reserve since. */
   #hasMadeSpace = false;
-  /** While one is open, the pages that became free since it began cannot be used again. */
-  readonly #snapshots = new Set<unknown>();
+  /** While one is open, the pages that became free since it began cannot be used again. `spare`: what is left of those from before. */
+  readonly #snapshots = new Set<{ spare: number }>();
 
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
@@ -143,7 +143,7 @@ export class LmdbRows implements Rows {
     // The transaction that all reads share may have begun before the last commit.
     this.#db.resetReadTxn();
     const transaction = this.#db.useReadTransaction();
-    const mark = {};
+    const mark = { spare: this.#file([]).spare };
     this.#snapshots.add(mark);
     return {
       range: (from, below) => this.#read({ start: from, end: below, transaction }),
@@ -198,7 +198,7 @@ export class LmdbRows implements Rows {
     return { count, next: undefined };
   }
 
-  *#read(options: RangeOptions): Iterable<Row> {
+  *#read(options: RangeOptions): Generator<Row, void> {
     const rows = (this.#db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
     try {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows))
@@ -264,25 +264,28 @@ export class LmdbRows implements Rows {
     await before;
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
-    if (!this.#fits(changes)) {
+    // A closer look takes time, so only a transaction that seems too large gets it.
+    const touched = this.#fits(changes) ? Infinity : await touchedBy(changes, (start) => this.#read({ start }));
+    changes = this.#givenUp.without(all);
+    if (!this.#fits(changes, touched)) {
       if (onFull === undefined) throw new WriteFailure(fullText(folder));
       onFull(fullText(folder));
       do {
         if (!(await this.#makeSpace())) await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
         changes = this.#givenUp.without(all);
-      } while (!this.#fits(changes));
+      } while (!this.#fits(changes, touched));
       onFull(undefined);
     }
     await this.#write(changes);
   }
 
-  /** Removes some rows of a log that was ended. False if there are none, or there is no space even for that. */
+  /** Removes some rows that were given up. False if there are none, or there is no space even for that. */
   async #makeSpace(): Promise<boolean> {
     const next = this.#snapshots.size === 0 ? this.#givenUp.next(this) : undefined;
     if (next === undefined) return false;
     const { log, removals } = next;
     // This may use the reserve, and the tail of the file: nothing else gives space back.
-    while (removals.length > 0 && !this.#fits(removals, 0)) removals.length >>= 1;
+    while (removals.length > 0 && !this.#fits(removals, Infinity, 0)) removals.length >>= 1;
     if (removals.length === 0) return false;
     // LMDB uses pages again only after a later transaction is on disk, too.
     for (const changes of [removals, []]) {
@@ -295,17 +298,19 @@ export class LmdbRows implements Rows {
 
   /**
    * Whether a transaction and the reserve fit into the free bytes of the disk and the free pages of the file together. The file never
-   * shrinks, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too.
+   * shrinks, so these pages are all that a removal gives. Without a reserve, the tail of the file counts, too. `touched`: from `touchedBy`.
    */
-  #fits(changes: readonly Change[], reserve = RESERVE_BYTES): boolean {
+  #fits(changes: readonly Change[], touched = Infinity, reserve = RESERVE_BYTES): boolean {
     const { used, spare, end } = this.#file();
     const tail = reserve === 0 ? tailOf(this.#options.folder, end) : 0;
     // However many rows it changes, no page is written twice.
-    const needed = Math.min(changes.length * CHANGE_BYTES, used) + 2 * bytesOf(changes);
+    const needed = Math.min(changes.length * CHANGE_BYTES, used, touched) + 2 * bytesOf(changes);
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
     if (free >= RESERVE_BYTES) this.#hasMadeSpace = false;
-    // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free them.
-    if (free < reserve && (this.#snapshots.size > 0 || !this.#hasMadeSpace)) return false;
+    // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free
+    // them, or if they are most of a large file.
+    const isRoomy = this.#hasMadeSpace || spare > Math.max(used / 2, ROOMY_BYTES);
+    if (free < reserve && (this.#snapshots.size > 0 || !isRoomy)) return false;
     return free + spare + tail >= Math.max(SMALL_BYTES, needed) + reserve;
   }
 
@@ -314,13 +319,19 @@ export class LmdbRows implements Rows {
     return free + this.#file().spare < Math.min(LEFT_BYTES, total / LEFT_PART);
   }
 
-  /** Bytes of the pages that are in use, and of those that can be used again. Readers keep some of these from it. `end`: of the last page. */
-  #file(): { readonly used: number; readonly spare: number; readonly end: number } {
+  /** Bytes of the pages that are in use, and half of those that can be used again while `snapshots` are open. `end`: of the last page. */
+  #file(snapshots: Iterable<{ spare: number }> = this.#snapshots): {
+    readonly used: number;
+    readonly spare: number;
+    readonly end: number;
+  } {
     const { root, free, pageSize, lastPageNumber } = this.#db.getStats() as unknown as Stats;
     const used = pagesOf(root) + pagesOf(free);
+    let spare = (lastPageNumber - used) * (pageSize / 2);
+    for (const snapshot of snapshots) spare = Math.min(spare, snapshot.spare);
     return {
       used: used * pageSize,
-      spare: Math.max(0, lastPageNumber - used) * (pageSize / 2),
+      spare: Math.max(0, spare),
       end: (lastPageNumber + 1) * pageSize,
     };
   }
@@ -331,6 +342,8 @@ export class LmdbRows implements Rows {
 
   async #write(changes: readonly Change[]): Promise<void> {
     this.#hasWritten = true;
+    const bytes = this.#snapshots.size === 0 ? 0 : bytesOf(changes);
+    for (const snapshot of this.#snapshots) snapshot.spare -= bytes;
     try {
       await this.#db.batch(() => {
         let handled: Promise<unknown> | undefined;

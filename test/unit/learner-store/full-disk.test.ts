@@ -14,9 +14,11 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
+import { inParts } from '../../../shared/replica/copies.ts';
+import type { Change } from '../../../shared/replica/rows.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { applyAll } from '../../../services/embedded/memory-learner-store.ts';
+import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { BALLOT, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-full-'));
@@ -144,6 +146,81 @@ function fill(left = 256 * 1024): void {
     expect(rows.get(Buffer.from('row 4999'))).toEqual(Buffer.from('x'));
     await rows.close();
   });
+
+  test('counts a page that many changed rows share only once', async () => {
+    const rows = new LmdbRows({ folder: join(folder, 'shared') });
+    const keyOf = (kind: string, i: number): Buffer => Buffer.from(`${kind} ${String(100_000 + i)}`);
+    const many = (kind: string, count: number, value?: Buffer): Change[] =>
+      Array.from({ length: count }, (_, i) => ({ key: keyOf(kind, i), value }));
+    await rows.commit(many('large', 700, Buffer.alloc(1_800)));
+    await rows.commit(many('small', 2_000, Buffer.from('x')));
+    fill(2_200_000);
+    await expect(rows.commit(many('large', 700))).rejects.toThrow('the disk is full');
+    await rows.commit(many('small', 2_000));
+    await rows.commit(many('new', 2_000, Buffer.from('x')));
+    expect([rows.get(keyOf('small', 7)), rows.get(keyOf('new', 7))]).toEqual([undefined, Buffer.from('x')]);
+    await rows.close();
+    for (const each of [ballast, join(folder, 'shared')]) rmSync(each, { recursive: true });
+  });
+
+  test('is nearly full before it is full while a snapshot keeps the pages that become free, and not afterwards', async () => {
+    const rows = new LmdbRows({ folder: join(folder, 'kept') });
+    const write = (): Promise<void> => rows.commit([{ key: Buffer.from('k'), value: Buffer.alloc(100_000) }]);
+    await write();
+    const snapshot = rows.snapshot();
+    while (!rows.isNearlyFull) await write();
+    snapshot.close();
+    expect(rows.isNearlyFull).toBe(false);
+    await rows.close();
+    rmSync(join(folder, 'kept'), { recursive: true });
+  });
+
+  test('goes on with no byte free if most of its file is free, and waits otherwise', async () => {
+    execFileSync('mount', ['-o', 'remount,size=32m', folder]);
+    const rows = new LmdbRows({ folder: join(folder, 'roomy') });
+    const keys = Array.from({ length: 24 }, (_, i) => Buffer.from(`row ${String(i)}`));
+    const write = (key: Buffer): Promise<void> => rows.commit([{ key, value: Buffer.alloc(1_000_000) }]);
+    for (const key of keys) await write(key);
+    for (const [removed, isSaved] of [
+      [8, false],
+      [24, true],
+    ] as const) {
+      await rows.commit(keys.slice(0, removed).map((key) => ({ key, value: undefined })));
+      for (const key of 'ab') await rows.commit([{ key: Buffer.from(key), value: Buffer.from('x') }]);
+      fill(0);
+      if (isSaved) await write(Buffer.from('k'));
+      else await expect(write(Buffer.from('k'))).rejects.toThrow('the disk is full');
+      rmSync(ballast);
+    }
+    await rows.close();
+    rmSync(join(folder, 'roomy'), { recursive: true });
+    execFileSync('mount', ['-o', 'remount,size=8m', folder]);
+  });
+
+  test.each([false, true])(
+    'removes an abandoned copy when the next one needs its space (restart: %s)',
+    async (restarts) => {
+      const source = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
+      const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(100_000) })]);
+      for (let first = 0; first < 40; first++) await applyAll(source, [{ log: 'x', first, batch, ballot: BALLOT }]);
+      const { header, rows } = source.copyOut('x');
+      const parts = [...inParts(rows, 200_000)];
+      const options = { folder: join(folder, 'copy'), identity: IDENTITY, onFull: () => undefined };
+      let store = await openLearnerStore(options);
+      const abandoned = store.copyIn(header);
+      for (const part of parts.slice(0, -1)) await abandoned.add(part);
+      abandoned.close();
+      if (restarts) store = await store.close().then(() => openLearnerStore(options));
+      const copy = store.copyIn(header);
+      for (const part of parts) await copy.add(part);
+      await copy.finish();
+      copy.close();
+      for (const _pause of store.check());
+      expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'x', held: 40 }], []]);
+      await store.close();
+      rmSync(options.folder, { recursive: true });
+    },
+  );
 
   test('does not count on pages that a snapshot still reads', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'read') });
