@@ -100,8 +100,8 @@ export class Agreement {
   }
 
   /**
-   * Another learner has applied the slots of a log below `next`. If it differed at a later slot, it no longer has that state: it runs on an
-   * older copy of its folder, for example. It is compared again when it gets there.
+   * Another learner has applied the slots of a log below `next`. If it differed at a later slot, that no longer counts: it may run on a
+   * sound backup, and could not catch up while the log is disputed. It is compared again when it gets there.
    */
   reached(learner: number, log: string, next: number): void {
     const dispute = this.#disputes.get(log);

@@ -48,6 +48,8 @@ export interface CopyLimits {
 
 export const COPY_LIMITS: CopyLimits = { nearSlots: 10_000, aheadSlots: 10_000, partBytes: 1024 * 1024 };
 
+/** Rows that nobody needs any more are removed a few at a time. */
+export const SWEPT_ROWS = 1_000;
 const RUNNING_MAX = 4;
 const SERVED_MAX = 8;
 const STALL_MS = 30_000;
@@ -231,6 +233,8 @@ export class Copying {
     const copy = store.copyIn({ log, next: to, digest });
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
+        // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
+        while (store.isNearlyFull && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
         if (isBesideOwn && ++taken > SMALL_PARTS && store.isNearlyFull) throw noSpaceError(log);
         await copy.add(rows);

@@ -24,7 +24,7 @@ import { Applier } from './applier.ts';
 import { Barrier } from './barrier.ts';
 import { Comparison } from './comparison.ts';
 import type { Comparisons } from './comparison.ts';
-import { COPY_LIMITS, Copying, CopySource } from './copying.ts';
+import { COPY_LIMITS, Copying, CopySource, SWEPT_ROWS } from './copying.ts';
 import type { Copy, CopyLimits } from './copying.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
@@ -90,8 +90,6 @@ export interface LearnerNodePorts {
   readonly onFatal: (error: unknown) => void;
 }
 
-/** Rows that nobody needs any more are removed a few at a time. */
-const SWEPT_ROWS = 1_000;
 const SWEEP_MS = 100;
 const DROP_MS = 1_000;
 /** Acceptors name all their logs when a stream begins. After so many ticks of `DROP_MS`, they have done so. */

@@ -39,7 +39,6 @@ export interface LmdbRowsOptions {
 const SMALL_BYTES = 64 * 1024;
 /** Left to others: the files of the table of readers, of acceptors on the same disk, of logs. */
 const RESERVE_BYTES = 1024 * 1024;
-const ROOMY_BYTES = 8 * 1024 * 1024;
 /** A disk is nearly full with less than this, or less than this part of it: a queue of values that wait must fit, and what deletes them. */
 const LEFT_BYTES = 128 * 1024 * 1024;
 const LEFT_PART = 4;
@@ -73,8 +72,8 @@ export class LmdbRows implements Rows {
   readonly #givenUp = new GivenUp();
   /** Rows were removed for want of space, and the disk has not had its reserve since. */
   #hasMadeSpace = false;
-  /** While one is open, the pages that became free since it began cannot be used again. `spare`: what is left of those from before. */
-  readonly #snapshots = new Set<{ spare: number }>();
+  /** While one is open, the pages that became free since it began cannot be used again. */
+  readonly #snapshots = new Set<Pinned>();
 
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
@@ -143,7 +142,8 @@ export class LmdbRows implements Rows {
     // The transaction that all reads share may have begun before the last commit.
     this.#db.resetReadTxn();
     const transaction = this.#db.useReadTransaction();
-    const mark = { spare: this.#file([]).spare };
+    const { spare, end } = this.#file([]);
+    const mark = { spare, end };
     this.#snapshots.add(mark);
     return {
       range: (from, below) => this.#read({ start: from, end: below, transaction }),
@@ -307,10 +307,8 @@ export class LmdbRows implements Rows {
     const needed = Math.min(changes.length * CHANGE_BYTES, used, touched) + 2 * bytesOf(changes);
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
     if (free >= RESERVE_BYTES) this.#hasMadeSpace = false;
-    // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free
-    // them, or if they are most of a large file.
-    const isRoomy = this.#hasMadeSpace || spare > Math.max(used / 2, ROOMY_BYTES);
-    if (free < reserve && (this.#snapshots.size > 0 || !isRoomy)) return false;
+    // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free them.
+    if (free < reserve && (this.#snapshots.size > 0 || !this.#hasMadeSpace)) return false;
     return free + spare + tail >= Math.max(SMALL_BYTES, needed) + reserve;
   }
 
@@ -320,7 +318,7 @@ export class LmdbRows implements Rows {
   }
 
   /** Bytes of the pages that are in use, and half of those that can be used again while `snapshots` are open. `end`: of the last page. */
-  #file(snapshots: Iterable<{ spare: number }> = this.#snapshots): {
+  #file(snapshots: Iterable<Pinned> = this.#snapshots): {
     readonly used: number;
     readonly spare: number;
     readonly end: number;
@@ -328,11 +326,13 @@ export class LmdbRows implements Rows {
     const { root, free, pageSize, lastPageNumber } = this.#db.getStats() as unknown as Stats;
     const used = pagesOf(root) + pagesOf(free);
     let spare = (lastPageNumber - used) * (pageSize / 2);
-    for (const snapshot of snapshots) spare = Math.min(spare, snapshot.spare);
+    const end = (lastPageNumber + 1) * pageSize;
+    // A file that has grown had no pages to use again, whatever the estimate says.
+    for (const snapshot of snapshots) spare = Math.min(spare, end > snapshot.end ? 0 : snapshot.spare);
     return {
       used: used * pageSize,
       spare: Math.max(0, spare),
-      end: (lastPageNumber + 1) * pageSize,
+      end,
     };
   }
 
@@ -401,6 +401,13 @@ function syncOptions(rollsBack: boolean): { overlappingSync: boolean; safeRestor
 export function reasonOf(error: unknown): Promise<unknown> {
   const { commitError } = error as { readonly commitError?: Promise<never> };
   return commitError === undefined ? Promise.resolve(error) : commitError.catch((reason: unknown) => reason);
+}
+
+/** The file when a snapshot began. Bytes. */
+interface Pinned {
+  /** Less what was written since. */
+  spare: number;
+  readonly end: number;
 }
 
 /** What LMDB says of itself. Its types leave it open. */

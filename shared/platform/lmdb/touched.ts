@@ -11,8 +11,8 @@ export const CHANGE_BYTES = 2 * 4_096;
 const ROW_BYTES = 16;
 /** Pages are only partly full, and have inner pages above them. */
 const SPREAD = 4;
-/** Between two pauses. */
-const CHANGES_AT_ONCE = 500;
+/** Between two pauses. Each may read a large row. */
+const CHANGES_AT_ONCE = 100;
 
 /**
  * Estimates the bytes of the pages that these changes touch, apart from twice the bytes that they bring. A change costs the stored rows between

@@ -183,7 +183,8 @@ describe('damage', () => {
       batchesOf('x', someLog(100), () => 10),
     );
     const key = keys.content(KINDS.leftover, 1, Uint8Array.of(0));
-    await disk.rows().commit([{ key, value: Uint8Array.of(1) }]);
+    // The second is the mark of another log, whose number has changed.
+    await disk.rows().commit([key, keys.leftover(1)].map((each) => ({ key: each, value: Uint8Array.of(1) })));
     const store = await openMemoryStore(disk, { identity: IDENTITY });
     store.sweep(1_000);
     expect(store.read('x', 0, EVERYTHING)).toHaveLength(100);

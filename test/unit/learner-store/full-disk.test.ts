@@ -163,39 +163,24 @@ function fill(left = 256 * 1024): void {
     for (const each of [ballast, join(folder, 'shared')]) rmSync(each, { recursive: true });
   });
 
-  test('is nearly full before it is full while a snapshot keeps the pages that become free, and not afterwards', async () => {
-    const rows = new LmdbRows({ folder: join(folder, 'kept') });
-    const write = (): Promise<void> => rows.commit([{ key: Buffer.from('k'), value: Buffer.alloc(100_000) }]);
-    await write();
-    const snapshot = rows.snapshot();
-    while (!rows.isNearlyFull) await write();
-    snapshot.close();
-    expect(rows.isNearlyFull).toBe(false);
-    await rows.close();
-    rmSync(join(folder, 'kept'), { recursive: true });
-  });
-
-  test('goes on with no byte free if most of its file is free, and waits otherwise', async () => {
-    execFileSync('mount', ['-o', 'remount,size=32m', folder]);
-    const rows = new LmdbRows({ folder: join(folder, 'roomy') });
-    const keys = Array.from({ length: 24 }, (_, i) => Buffer.from(`row ${String(i)}`));
-    const write = (key: Buffer): Promise<void> => rows.commit([{ key, value: Buffer.alloc(1_000_000) }]);
-    for (const key of keys) await write(key);
-    for (const [removed, isSaved] of [
-      [8, false],
-      [24, true],
-    ] as const) {
-      await rows.commit(keys.slice(0, removed).map((key) => ({ key, value: undefined })));
-      for (const key of 'ab') await rows.commit([{ key: Buffer.from(key), value: Buffer.from('x') }]);
-      fill(0);
-      if (isSaved) await write(Buffer.from('k'));
-      else await expect(write(Buffer.from('k'))).rejects.toThrow('the disk is full');
-      rmSync(ballast);
-    }
-    await rows.close();
-    rmSync(join(folder, 'roomy'), { recursive: true });
-    execFileSync('mount', ['-o', 'remount,size=8m', folder]);
-  });
+  test.each([100_000, 50])(
+    'is nearly full in time while a snapshot keeps the pages that writes of %i bytes free, and not afterwards',
+    async (bytes) => {
+      const rows = new LmdbRows({ folder: join(folder, 'kept') });
+      const write = (value?: Buffer): Promise<void> => rows.commit([{ key: Buffer.from('k'), value }]);
+      // The file has free pages before the snapshot begins.
+      await write(Buffer.alloc(2_000_000));
+      await write();
+      fill(2_500_000);
+      const snapshot = rows.snapshot();
+      while (!rows.isNearlyFull) await write(Buffer.alloc(bytes));
+      const { bavail, bsize } = statfsSync(folder);
+      snapshot.close();
+      expect([bavail * bsize > 1_500_000, rows.isNearlyFull]).toEqual([true, false]);
+      await rows.close();
+      for (const each of [ballast, join(folder, 'kept')]) rmSync(each, { recursive: true });
+    },
+  );
 
   test.each([false, true])(
     'removes an abandoned copy when the next one needs its space (restart: %s)',

@@ -341,11 +341,19 @@ test('a learner that is back below the slot at which it differed ends the disput
   const learned = (watermark: number) => [{ log: 'x', watermark, held: watermark, first: 0 }];
   const digests = [{ log: 'x', slot: 3, digest: Buffer.alloc(32, 2) }];
   comparison.hear(2, { digests, learned: learned(3) });
-  // Control: another learner is merely behind.
-  comparison.hear(3, { digests: [], learned: learned(2) });
+  // Control: it is still at that slot.
+  comparison.hear(2, { digests: [], learned: learned(3) });
   comparison.hear(2, { digests: [], learned: learned(2) });
   comparison.hear(2, { digests, learned: learned(3) });
   expect(disputes).toEqual([true, true, false, true]);
+});
+
+test('a learner that agreed still counts for the majority when it is back below the disputed slot', () => {
+  const agreement = new Agreement(3);
+  agreement.compare(2, 'x', 256, A, B);
+  agreement.compare(3, 'x', 256, A, A);
+  agreement.reached(3, 'x', 255);
+  expect(agreement.verdicts().get('x')?.kind).toBe('upheld');
 });
 
 test('what a learner says of a log that is not here is no answer to any question, and is not believed', () => {

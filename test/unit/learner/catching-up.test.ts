@@ -597,6 +597,29 @@ describe('a learner that is far behind', () => {
     expect(rowsOf(second)).toBe(199);
   });
 
+  test.each([true, false])(
+    'removes an abandoned copy before it takes another if its disk is nearly full (%s)',
+    async (isNearlyFull) => {
+      const { learners, first } = await withOne();
+      const second = await learners.start(2);
+      const abandon = async (): Promise<void> => {
+        const { header, rows } = first.store.copyOut(LOG);
+        const copy = second.store.copyIn(header);
+        await copy.add([...rows]);
+        copy.close();
+      };
+      Object.defineProperty(second.store, 'isNearlyFull', { value: isNearlyFull });
+      const isLeft: boolean[] = [];
+      // No time passes between these parts, so the learner's regular sweep does not run.
+      learners.beforePart = (part) => {
+        if (part === 2) isLeft.push(second.store.sweep(1));
+        return part === 1 ? abandon() : undefined;
+      };
+      await learners.copy(second, 100);
+      expect(isLeft).toEqual([!isNearlyFull]);
+    },
+  );
+
   test('takes a log of which it has nothing although its disk gets nearly full: so are those of the others', async () => {
     const { learners } = await withOne();
     const second = await learners.start(2);
