@@ -1,5 +1,5 @@
 /** Reads a log as it is on disk, to find what changed there before somebody needs it (R16). */
-import { partOf } from '../base/bytes.ts';
+import { after, partOf } from '../base/bytes.ts';
 import { Contents } from './contents.ts';
 import { Damage } from './damage.ts';
 import { readState } from './head.ts';
@@ -14,14 +14,45 @@ const CHECKED_AT_ONCE = 256 * 1024;
  * Reads every row of the log with this number. Yields now and then, so that the caller can pause. Throws `Damage`, with the name of the
  * row, if one changed, and if entries, digests or rows of the state machine are missing. Damage to entries and digests is thrown only
  * at the end, when it is known whether all above it is sound. `block`: slots between two digests.
+ *
+ * Only a snapshot shows that a row is missing. But the file grows by all that is written while one is open. So on a disk that is short of
+ * space, the check goes on with the checksums alone, and takes a snapshot again only to judge a damaged row.
  */
 export function* checkLog(rows: Rows, log: string, number: number, block: number): Generator<void, void> {
-  const snapshot = rows.snapshot();
-  try {
-    yield* checkSnapshot(snapshot, log, number, block);
-  } finally {
-    snapshot.close();
+  function* checkWhole(givesWay: boolean): Generator<void, boolean> {
+    const snapshot = rows.snapshot();
+    try {
+      for (const _pause of checkSnapshot(snapshot, log, number, block)) {
+        yield;
+        if (givesWay && snapshot.isTooCostly?.() === true) return false;
+      }
+      return true;
+    } finally {
+      snapshot.close();
+    }
   }
+  if (yield* checkWhole(true)) return;
+  if (yield* hasDamagedRow(rows, number)) yield* checkWhole(false);
+}
+
+/** Keeps nothing open while it pauses. */
+function* hasDamagedRow(rows: Rows, number: number): Generator<void, boolean> {
+  for (const kind of [KINDS.state, ...CONTENT_KINDS]) {
+    const [first, below] = keys.ofLog(kind, number);
+    for (let from: Uint8Array | undefined = first; from !== undefined; yield) {
+      const some = rows.range(from, below);
+      let left = CHECKED_AT_ONCE;
+      from = undefined;
+      for (const { key, value } of some) {
+        if (value.length === 0) return true;
+        left -= key.length + value.length;
+        if (left > 0) continue;
+        from = after(key);
+        break;
+      }
+    }
+  }
+  return false;
 }
 
 /** Checks the keys of all logs: see `Rows.checkKeys`. It tells `onFailed` instead of throwing. */

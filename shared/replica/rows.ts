@@ -52,6 +52,8 @@ export interface RowSnapshot {
   /** Rows with from ≤ key < below, ascending. */
   range(from: Uint8Array, below: Uint8Array): Iterable<Row>;
   pass(from: Uint8Array, below: Uint8Array, most: number): Passed;
+  /** Whether it takes space that the disk cannot spare. Undefined where nobody counts it. */
+  isTooCostly?(): boolean;
   close(): void;
 }
 

@@ -36,7 +36,7 @@ import { keys, lastNumberIn } from './rows.ts';
 import type { Rows } from './rows.ts';
 import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
-import { discard, leftoversIn, sweep } from './sweeping.ts';
+import { discard, resumeSweeping, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
 import { CHECKPOINT_SLOTS } from './types.ts';
 import type { ChosenBatch, LogProgress, ReadLimits, Stopped, StoredEntry, StoreIdentity } from './types.ts';
@@ -96,7 +96,7 @@ export class LearnerStore {
   readonly #loaded: LoadedLogs;
   readonly #dropping: Dropping;
   /** Logs with entries below their first slot. */
-  readonly #unswept = new Set<LogEntry>();
+  readonly #unswept: Set<LogEntry>;
   /** The numbers of logs that are being copied from other learners. */
   readonly #arriving = new Set<number>();
   /** The numbers of logs whose names could not be read at the start. */
@@ -114,10 +114,8 @@ export class LearnerStore {
     this.#saveSlots = options.saveSlots ?? 4096;
     this.#sessionLimits = sessions;
     ({ logs: this.#logs, unnamed: this.#unnamed } = readLogs(rows, options.onUnnamed));
-    for (const entry of this.#logs.values()) {
-      if (entry.first > 0) this.#unswept.add(entry);
-      countBytes(this.#buffer, entry);
-    }
+    for (const entry of this.#logs.values()) countBytes(this.#buffer, entry);
+    this.#unswept = resumeSweeping(rows, this.#logs.values());
     this.known = new KnownAcceptors(rows, this.#buffer, () => {
       this.#saver.assertSound();
     });
@@ -141,7 +139,6 @@ export class LearnerStore {
     });
     this.#dropping = this.#makeDropping();
     this.#lastNumber = lastNumberIn(rows);
-    for (const number of leftoversIn(this.#buffer)) rows.giveUp?.(number);
   }
 
   #makeDropping(): Dropping {

@@ -4,6 +4,7 @@ import { batchAt } from './entries.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { CONTENT_KINDS, discarding, keys, logInKey, PREFIX_BYTES } from './rows.ts';
+import type { Rows } from './rows.ts';
 
 export interface Sweeping {
   readonly rows: RowBuffer;
@@ -41,10 +42,16 @@ export function discard(rows: RowBuffer, number: number): void {
  * The numbers of discarded logs and of unfinished copies. These have no progress. A mark with a longer key, or for a log with progress, has
  * changed on disk: that log is still needed.
  */
-export function leftoversIn(rows: RowBuffer): number[] {
+function leftoversIn(rows: Pick<Rows, 'get' | 'range'>): number[] {
   return [...rows.range(...keys.leftovers())]
     .flatMap(({ key }) => (key.length === PREFIX_BYTES ? logInKey(key) : []))
     .filter((number) => rows.get(keys.state(number)) === undefined);
+}
+
+/** Takes over from an earlier start: its leftovers are given up. Returns the logs that may have entries below their first slot. */
+export function resumeSweeping(rows: Rows, logs: Iterable<LogEntry>): Set<LogEntry> {
+  for (const number of leftoversIn(rows)) rows.giveUp?.(number);
+  return new Set([...logs].filter(({ first }) => first > 0));
 }
 
 /** Removes up to `count` rows. Returns false when none are left. */

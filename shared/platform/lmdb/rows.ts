@@ -148,6 +148,8 @@ export class LmdbRows implements Rows {
     return {
       range: (from, below) => this.#read({ start: from, end: below, transaction }),
       pass: (from, below, most) => this.#pass({ start: from, end: below, transaction }, most),
+      // Well before the disk is nearly full, because stores refuse writes from then on.
+      isTooCostly: () => this.#file().end > end && this.#isShort(2),
       close: () => {
         this.#snapshots.delete(mark);
         transaction.done();
@@ -313,8 +315,13 @@ export class LmdbRows implements Rows {
   }
 
   get isNearlyFull(): boolean {
+    return this.#isShort(1);
+  }
+
+  /** Whether less is left than so many times what a disk that is nearly full has. */
+  #isShort(times: number): boolean {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
-    return free + this.#file().spare < Math.min(LEFT_BYTES, total / LEFT_PART);
+    return free + this.#file().spare < times * Math.min(LEFT_BYTES, total / LEFT_PART);
   }
 
   /** Bytes of the pages that are in use, and half of those that can be used again while `snapshots` are open. `end`: of the last page. */

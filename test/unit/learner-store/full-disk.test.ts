@@ -3,7 +3,18 @@
  * its own, which takes root.
  */
 import { execFileSync, spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, statfsSync, statSync, writeFileSync } from 'node:fs';
+import {
+  closeSync,
+  mkdirSync,
+  mkdtempSync,
+  openSync,
+  readFileSync,
+  rmSync,
+  statfsSync,
+  statSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
@@ -202,6 +213,35 @@ function fill(left = 256 * 1024): void {
       copy.close();
       for (const _pause of store.check());
       expect([[...store.logs()], [...store.stopped()]]).toMatchObject([[{ log: 'x', held: 40 }], []]);
+      await store.close();
+      rmSync(options.folder, { recursive: true });
+    },
+  );
+
+  test.each([false, true])(
+    'a check of the disk does not fill it, and still finds a damaged row (there is one: %s)',
+    async (isDamaged) => {
+      const options = { folder: join(folder, 'checked'), identity: IDENTITY };
+      const store = await openLearnerStore(options);
+      const write = (log: string, first: number, payload: Uint8Array): Promise<void> => {
+        const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload })]);
+        return applyAll(store, [{ log, first, batch, ballot: BALLOT }]);
+      };
+      for (let slot = 0; slot < 12; slot++) await write('large', slot, Buffer.alloc(300_000, `value ${String(slot)};`));
+      if (isDamaged) {
+        const file = join(options.folder, 'data.mdb');
+        const fd = openSync(file, 'r+');
+        writeSync(fd, '!', readFileSync(file).indexOf('value 11;'));
+        closeSync(fd);
+      }
+      // Under one snapshot, these small writes would need more than is free. The second snapshot, for damage, is left alone.
+      let slot = 0;
+      for (const _pause of store.check('large'))
+        for (let i = 0; i < 25 && slot < (isDamaged ? 50 : 300); i++) await write('small', slot++, new Uint8Array(1));
+      expect([store.isNearlyFull, [...store.stopped()].map(({ log }) => log)]).toEqual([
+        false,
+        isDamaged ? ['large'] : [],
+      ]);
       await store.close();
       rmSync(options.folder, { recursive: true });
     },
