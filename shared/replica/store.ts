@@ -36,7 +36,7 @@ import { keys, lastNumberIn } from './rows.ts';
 import type { Rows } from './rows.ts';
 import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
-import { discard, resumeSweeping, sweep } from './sweeping.ts';
+import { discard, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
 import { CHECKPOINT_SLOTS } from './types.ts';
 import type { ChosenBatch, LogProgress, ReadLimits, Stopped, StoredEntry, StoreIdentity } from './types.ts';
@@ -97,8 +97,8 @@ export class LearnerStore {
   readonly #dropping: Dropping;
   /** Logs with entries below their first slot. */
   readonly #unswept: Set<LogEntry>;
-  /** The numbers of logs that are being copied from other learners. */
-  readonly #arriving = new Set<number>();
+  /** The names of logs that are being copied from other learners, by the numbers of the copies. */
+  readonly #arriving = new Map<number, string>();
   /** The numbers of logs whose names could not be read at the start. */
   readonly #unnamed: number[];
   #lastNumber: number;
@@ -215,7 +215,7 @@ export class LearnerStore {
     if (entry === undefined || !this.#logs.delete(log)) return;
     this.#discard(entry);
     // The end is chosen, so it holds even if a crash comes before its command is saved here: the next start learns it again.
-    this.#rows.giveUp?.(entry.number);
+    giveUpWithCopies(this.#rows, entry, this.#arriving);
   }
 
   #discard(entry: LogEntry): void {
@@ -462,7 +462,7 @@ export class LearnerStore {
         `the copy of log "${header.log}" ends before slot ${String(header.next)}; this learner has applied the slots below ${String(here.next)}`,
       );
     const number = ++this.#lastNumber;
-    this.#arriving.add(number);
+    this.#arriving.set(number, header.log);
     return new CopyIn(header, number, {
       rows: this.#rows,
       block: this.checkpointSlots,

@@ -10,8 +10,8 @@ export interface Sweeping {
   readonly rows: RowBuffer;
   /** Logs that may have entries below their first slot. */
   readonly dropped: Set<LogEntry>;
-  /** The numbers of logs that are being copied to this store. */
-  readonly arriving: ReadonlySet<number>;
+  /** The names of logs that are being copied to this store, by the numbers of the copies. */
+  readonly arriving: ReadonlyMap<number, string>;
   /** Slots between two digests. */
   readonly block: number;
 }
@@ -46,6 +46,12 @@ function leftoversIn(rows: Pick<Rows, 'get' | 'range'>): number[] {
   return [...rows.range(...keys.leftovers())]
     .flatMap(({ key }) => (key.length === PREFIX_BYTES ? logInKey(key) : []))
     .filter((number) => rows.get(keys.state(number)) === undefined);
+}
+
+/** For a log that was ended. A copy of it may be what has filled the disk, and waits for more space. */
+export function giveUpWithCopies(rows: Rows, entry: LogEntry, arriving: Sweeping['arriving']): void {
+  rows.giveUp?.(entry.number);
+  for (const [number, log] of arriving) if (log === entry.name) rows.giveUp?.(number);
 }
 
 /** Takes over from an earlier start: its leftovers are given up. Returns the logs that may have entries below their first slot. */

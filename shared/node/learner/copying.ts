@@ -14,7 +14,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import { COPY_LAYOUT, inParts } from '../../replica/copies.ts';
 import type { CopiedRow } from '../../replica/copies.ts';
 import type { Hash } from '../../replica/digest.ts';
-import { stoppedError } from '../../replica/damage.ts';
+import { endedError, stoppedError } from '../../replica/damage.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import { NOTHING, readBallot, readBatch, writeBallot } from '../../wire/codec/fields.ts';
 import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
@@ -233,6 +233,7 @@ export class Copying {
     const copy = store.copyIn({ log, next: to, digest });
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
+        if (store.isEnded(log)) throw endedError(log);
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
         while (store.isNearlyFull && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.

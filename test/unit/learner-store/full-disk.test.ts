@@ -247,6 +247,28 @@ function fill(left = 256 * 1024): void {
     },
   );
 
+  test('goes on when a log is ended whose first copy has filled the disk', async () => {
+    const source = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
+    const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(100_000) })]);
+    for (let first = 0; first < 90; first++) await applyAll(source, [{ log: 'x', first, batch, ballot: BALLOT }]);
+    const { header, rows } = source.copyOut('x');
+    let isFull = false;
+    const options = { folder: join(folder, 'unfit'), identity: IDENTITY };
+    const store = await openLearnerStore({ ...options, onFull: (why) => (isFull ||= why !== undefined) });
+    const copy = store.copyIn(header);
+    const copying = (async () => {
+      for (const part of inParts(rows, 200_000)) if (!isFull) await copy.add(part);
+    })();
+    await until(() => isFull);
+    store.end('x');
+    await copying;
+    await applyAll(store, [{ log: 'other', first: 0, batch, ballot: BALLOT }]);
+    expect([...store.logs()]).toMatchObject([{ log: 'other', held: 1 }]);
+    copy.close();
+    await store.close();
+    rmSync(options.folder, { recursive: true });
+  });
+
   test('does not count on pages that a snapshot still reads', async () => {
     const rows = new LmdbRows({ folder: join(folder, 'read') });
     const keys = Array.from({ length: 30 }, (_, i) => Buffer.from(`row ${String(i)}`));
