@@ -22,6 +22,8 @@ export interface ComparisonPorts {
   readonly stopped: StoppedLogs;
   /** Runs the callback once, after what is being handled. */
   readonly soon: (callback: () => void) => void;
+  /** Whether a log waits for space on this learner's disk. */
+  readonly lacksSpace: (log: string) => boolean;
   /** Another learner has all slots of the log below `next`. */
   readonly onKnown: (log: string, next: number) => void;
   /** Learners agree on more of the log. */
@@ -170,8 +172,8 @@ export class Comparison {
       // Only acceptors name logs that are not here.
       if (store.progress(logName(log)) === undefined && !stopped.isHalted(log)) continue;
       onKnown(log, whole(watermark, 'learned.watermark'));
-      // Also without its module, so that this learner knows what it lacks.
-      if (store.hasMachine(log) || store.missingMachine(log) !== undefined)
+      // Also without its module or without space, so that this learner knows what it lacks.
+      if (store.hasMachine(log) || store.missingMachine(log) !== undefined || this.#ports.lacksSpace(log))
         agreement.holds(learner, log, whole(held, 'learned.held'));
     }
     for (const { log, slot, digest } of digests) {

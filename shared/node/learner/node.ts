@@ -559,6 +559,7 @@ export class LearnerNode {
       agreement: this.agreement,
       stopped: this.stopped,
       send: this.#ports.toLearner,
+      lacksSpace: (log) => this.applier.lacksSpace(log),
       soon: this.#ports.soon,
       onKnown: (log, next) => {
         this.applier.post({ kind: 'known', log, next });

@@ -17,7 +17,7 @@ import { KINDS } from '../../../shared/replica/rows.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { BALLOT, IDENTITY, command, digests, open } from '../learner-store/support.ts';
+import { BALLOT, IDENTITY, clientOf, command, digests, open } from '../learner-store/support.ts';
 
 const LOG = machineLog('rows');
 
@@ -404,6 +404,21 @@ test('slots behind a long command are not missing, and the command is named as w
   expect(node.missing(node.heldUpEverywhere([2]))).toBe(200_007);
   expect(node.waitsFor(LOG)).toMatch(/^applying slot 1 has taken \d\.\d s so far/);
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
+});
+
+test('a plain log that waits for space counts as missing once another learner holds more of it', async () => {
+  const learners = new Learners();
+  const node = await learners.start(1);
+  const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(1_100_000) })]);
+  node.applier.post({ kind: 'chosen', log: 'plain', first: 0, batch, ballot: BALLOT });
+  await learners.pass(200);
+  Object.defineProperty(node.store, 'isNearlyFull', { value: true });
+  await learners.pass(2_000);
+  const excusedAt = (held: number): string[] => {
+    node.comparison.hear(2, { digests: [], learned: [{ log: 'plain', watermark: held, held, first: 0 }] });
+    return node.heldUpEverywhere([2]);
+  };
+  expect([excusedAt(1), excusedAt(2)]).toEqual([['plain'], []]);
 });
 
 test('rows are given between two long commands, and refused after a while in one that does not end', async () => {
