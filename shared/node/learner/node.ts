@@ -341,6 +341,7 @@ export class LearnerNode {
       this.ended.tick();
       this.#keeping.dropEntries();
       this.#discardUnnamed();
+      this.#askForFloors();
       for (const { log, isDamaged } of this.stopped.list()) {
         if (isDamaged === true) this.#copying.ask(log);
         // For `withoutModule`: the store may not have such a log, so it has no turn among the idle ones.
@@ -366,6 +367,14 @@ export class LearnerNode {
     const isWhole = isHeard && this.stopped.length === 0 && this.lacking().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
+  }
+
+  /** A log without space fetches no values. But the learner must not be ready once acceptors have dropped them, and an empty fetch tells that. */
+  #askForFloors(): void {
+    if (!this.applier.isNearlyFull) return;
+    for (const { log, next } of [...this.machine.unsettled()].filter((each) => this.applier.lacksSpace(each.log)))
+      for (const { position } of this.acceptors.all)
+        this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
   }
 
   /** Reads everything on disk, a little at a time: now, or after the check that is under way. */

@@ -406,7 +406,7 @@ test('slots behind a long command are not missing, and the command is named as w
   expect(node.waitsFor('other')).toBe('slot 0 has no vote that was heard here');
 });
 
-test('a plain log that waits for space counts as missing once another learner holds more of it', async () => {
+test('a plain log that waits for space counts as missing once another learner holds more of it, and its floor is asked for', async () => {
   const learners = new Learners();
   const node = await learners.start(1);
   const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(1_100_000) })]);
@@ -419,6 +419,15 @@ test('a plain log that waits for space counts as missing once another learner ho
     return node.heldUpEverywhere([2]);
   };
   expect([excusedAt(1), excusedAt(2)]).toEqual([['plain'], []]);
+
+  const send = jest.spyOn(node.acceptors, 'send');
+  reaches(node, 'plain', 5);
+  await learners.pass(1_000);
+  expect(send).toHaveBeenCalledWith(2, { kind: 'fetch', log: 'plain', from: 1, to: 1, values: false });
+  expect(node.lacking()).toEqual([]);
+  node.applier.heard(2, { kind: 'fetched', log: 'plain', from: 1, until: 5, highest: 4, watermark: 5, floor: 5 });
+  await learners.pass(100);
+  expect(node.lacking()).toEqual(['plain']);
 });
 
 test('rows are given between two long commands, and refused after a while in one that does not end', async () => {
