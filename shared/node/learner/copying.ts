@@ -76,6 +76,12 @@ export interface CopyingPorts {
   readonly onDone: (outcome: 'chosen' | 'snapshot' | 'failed') => void;
 }
 
+/** What a learner is asked for: a log from slot `next` on, or all of it, because it is damaged here. */
+interface Question {
+  readonly next: number;
+  readonly isWhole: boolean;
+}
+
 /** The asking side. */
 export class Copying {
   readonly #ports: CopyingPorts;
@@ -84,8 +90,8 @@ export class Copying {
   readonly #queued = new Set<string>();
   /** Copies that failed one after the other, and how often the log was asked for since. */
   readonly #failures = new Map<string, { readonly count: number; passed: number }>();
-  /** Learners that do not have more of a log than this one, by log. */
-  readonly #lacking = new Map<string, Set<number>>();
+  /** Learners that do not have more of a log than this one, by log, and what each was asked. */
+  readonly #lacking = new Map<string, Map<number, Question>>();
   /** The learner that is asked next for a log: it gave the last copy and keeps the entries that follow, or it has just connected. */
   readonly #givers = new Map<string, number>();
   #at = 0;
@@ -113,30 +119,31 @@ export class Copying {
 
   #start(log: string): void {
     this.#queued.delete(log);
-    const { learners, open, store, stopped, onDone } = this.#ports;
+    const { learners, open, onDone } = this.#ports;
     const among = learners();
     // Otherwise a different one each time.
     const learner = among.find((each) => each === this.#givers.get(log)) ?? among[this.#at++ % among.length];
     this.#givers.delete(log);
     if (learner === undefined) return;
-    const next = store.progress(log)?.next ?? 0;
+    const question = this.#questionAbout(log);
     const failed = (error: unknown, copy?: Copy): void => {
       const count = (this.#failures.get(log)?.count ?? 0) + 1;
       this.#failures.set(log, { count: Math.min(count, FAILURES_MAX), passed: 0 });
-      if (copy !== undefined && error instanceof SynodError && LACKING.has(error.code)) this.#lacks(log, learner, copy);
+      if (copy !== undefined && error instanceof SynodError && LACKING.has(error.code))
+        this.#lacks(log, learner, copy, question);
       onDone('failed');
       const fields = { log, learner, error: messageOf(error) };
       this.#ports.log.warn(fields, 'a log could not be copied from another learner');
     };
     let copy: Copy;
     try {
-      copy = open(learner, log, next, stopped.of(log)?.isDamaged === true);
+      copy = open(learner, log, question.next, question.isWhole);
     } catch (error) {
       failed(error);
       return;
     }
     this.#running.set(log, copy);
-    this.#take(log, next, copy, learner)
+    this.#take(log, question, copy, learner)
       .finally(() => {
         this.#end(log, copy);
       })
@@ -151,15 +158,25 @@ export class Copying {
       );
   }
 
-  #lacks(log: string, learner: number, copy: Copy): void {
+  #questionAbout(log: string): Question {
+    const { store, stopped } = this.#ports;
+    return { next: store.progress(log)?.next ?? 0, isWhole: stopped.of(log)?.isDamaged === true };
+  }
+
+  #lacks(log: string, learner: number, copy: Copy, question: Question): void {
     if (copy.isUnconfirmed === true) return;
-    const lacking = this.#lacking.get(log) ?? new Set();
-    this.#lacking.set(log, lacking.add(learner));
+    const lacking = this.#lacking.get(log) ?? new Map<number, Question>();
+    this.#lacking.set(log, lacking.set(learner, question));
   }
 
   /** Whether none of these learners can give what is missing of a log: nobody has it any more. */
   isLost(log: string, learners: readonly number[]): boolean {
-    return learners.every((learner) => this.#lacking.get(log)?.has(learner));
+    const { next, isWhole } = this.#questionAbout(log);
+    // An answer to another question says nothing: a learner that once had no more may have gone on, and may have what is damaged here.
+    return learners.every((learner) => {
+      const asked = this.#lacking.get(log)?.get(learner);
+      return asked?.next === next && asked.isWhole === isWhole;
+    });
   }
 
   /**
@@ -195,12 +212,13 @@ export class Copying {
     if (next !== undefined && !this.#isStopped) this.#start(next);
   }
 
-  async #take(log: string, next: number, copy: Copy, learner: number): Promise<'chosen' | 'snapshot'> {
+  async #take(log: string, question: Question, copy: Copy, learner: number): Promise<'chosen' | 'snapshot'> {
+    const { next } = question;
     const parts = new Parts(copy, this.#ports.newHash());
     const head = await parts.header(log, next);
     // Its own words decide: what it gives is applied here only later. Rows may mend a log that has the same end.
     if (head.to > next) this.#lacking.get(log)?.delete(learner);
-    else if (head.layout === 0) this.#lacks(log, learner, copy);
+    else if (head.layout === 0) this.#lacks(log, learner, copy, question);
     if (head.layout === 0) await this.#takeChosen(log, parts);
     else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
     if (head.to > next) this.#givers.set(log, learner);

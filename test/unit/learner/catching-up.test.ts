@@ -479,6 +479,20 @@ test('a log whose copy has a damaged row is not lost while the other learner ser
   expect([second.toCopy([1]), second.lost([1])]).toEqual([0, [LOG]]);
 });
 
+test('a learner that once had no more of a log does not count as lacking it after the log has gone on', async () => {
+  const learners = new Learners();
+  const [first, second] = [await learners.start(1), await learners.start(2)];
+  await learners.choose([first, second], 5, 'plain');
+  await learners.copy(second, 6, 'plain');
+  expect(second.lost([1])).toEqual(['plain']);
+  await learners.choose([first, second], 10, 'plain');
+  // It is away, and may have the rest.
+  learners.beforePart = () => new Promise(() => undefined);
+  dropped(second, 20, 'plain');
+  await learners.pass(200);
+  expect([second.lost([1]), second.toCopy([1])]).toEqual([[], 1]);
+});
+
 test('a log with a gap at both learners counts as lost, so that they serve the others', async () => {
   const learners = new Learners();
   const disks = [new MemoryDisk(), new MemoryDisk()];
