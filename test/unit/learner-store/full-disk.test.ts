@@ -252,14 +252,14 @@ function fill(left = 256 * 1024): void {
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(100_000) })]);
     for (let first = 0; first < 90; first++) await applyAll(source, [{ log: 'x', first, batch, ballot: BALLOT }]);
     const { header, rows } = source.copyOut('x');
-    let isFull = false;
+    const told: unknown[] = [];
     const options = { folder: join(folder, 'unfit'), identity: IDENTITY };
-    const store = await openLearnerStore({ ...options, onFull: (why) => (isFull ||= why !== undefined) });
+    const store = await openLearnerStore({ ...options, onFull: (why) => told.push(why) });
     const copy = store.copyIn(header);
     const copying = (async () => {
-      for (const part of inParts(rows, 200_000)) if (!isFull) await copy.add(part);
+      for (const part of inParts(rows, 200_000)) if (told.length === 0) await copy.add(part);
     })();
-    await until(() => isFull);
+    await until(() => told.length > 0);
     store.end('x');
     await copying;
     await applyAll(store, [{ log: 'other', first: 0, batch, ballot: BALLOT }]);
