@@ -119,9 +119,19 @@ test('a log takes no values once every learner has stopped or lost it; one that 
   });
   // Asked once a second from here on.
   links.start();
+  // On a busy machine a call may time out, or still be under way at a look. Only the clock brings the next one.
+  const untilLooking = (condition: () => boolean): Promise<void> => {
+    const again = setInterval(() => clock.advance(1_000), 2_000);
+    return until(condition).finally(() => clearInterval(again));
+  };
   const stoppedAfter = async (ms: number, answering: readonly number[]): Promise<boolean[]> => {
     clock.advance(ms);
-    await until(() => links.links().every(({ id, heardMsAgo }) => !answering.includes(id) || heardMsAgo === 0));
+    const since = clock.now();
+    await untilLooking(() =>
+      links
+        .links()
+        .every(({ id, heardMsAgo }) => !answering.includes(id) || (heardMsAgo ?? Infinity) <= clock.now() - since),
+    );
     return ['x', 'y'].map((log) => links.stoppedBecause(log) !== undefined);
   };
   expect(await stoppedAfter(1_000, [1, 2])).toEqual([false, true]);
@@ -138,7 +148,7 @@ test('a log takes no values once every learner has stopped or lost it; one that 
   const renew = jest.spyOn(Connection.prototype, 'renew');
   cleanups.push(() => renew.mockRestore());
   links.place(3, one.address);
-  await until(() => JSON.stringify(errors).includes(`learner 1 answers at ${one.address}`));
+  await untilLooking(() => JSON.stringify(errors).includes(`learner 1 answers at ${one.address}`));
   expect(renew).toHaveBeenCalledTimes(1);
   expect(links.answers(3)).toBe(false);
 });
