@@ -369,7 +369,7 @@ export class LearnerNode {
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
   }
 
-  /** A log without space fetches no values. But the learner must not be ready once acceptors have dropped them, and an empty fetch tells that. */
+  /** A log that waits for space fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
   #askForFloors(): void {
     if (!this.applier.isNearlyFull) return;
     for (const { log, next } of [...this.machine.unsettled()].filter((each) => this.applier.lacksSpace(each.log)))

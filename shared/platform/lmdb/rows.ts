@@ -334,7 +334,7 @@ export class LmdbRows implements Rows {
     const used = pagesOf(root) + pagesOf(free);
     let spare = (lastPageNumber - used) * (pageSize / 2);
     const end = (lastPageNumber + 1) * pageSize;
-    // A file that has grown had no pages to use again, whatever the estimate says.
+    // Once the file has grown, no free page counts: LMDB found none that it could use.
     for (const snapshot of snapshots) spare = Math.min(spare, end > snapshot.end ? 0 : snapshot.spare);
     return {
       used: used * pageSize,

@@ -5,7 +5,7 @@ import { after } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import type { Change } from '../../replica/rows.ts';
 
-/** A change touches two pages at most, apart from its own bytes. */
+/** What a change is taken to touch at most, apart from its own bytes: two pages. With very long keys it can touch more. */
 export const CHANGE_BYTES = 2 * 4_096;
 /** What a row takes in its page beside key and value. */
 const ROW_BYTES = 16;
