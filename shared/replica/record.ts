@@ -81,6 +81,8 @@ export function encodeRecord(ballot: Ballot, batch: Batch, exceptions: ReadonlyM
 /** Throws INVALID_ARGUMENT for a damaged record. */
 export function decodeRecord(first: number, bytes: Uint8Array): StoredBatch {
   const from = new ByteReader(bytes, `the record of slot ${String(first)}`);
+  // The disk's rows give an empty value for one that was changed.
+  if (bytes.length === 0) throw from.fault('has a wrong checksum');
   const round = from.varint();
   const proposer = from.varint();
   const incarnation = from.hex(8);

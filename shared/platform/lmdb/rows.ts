@@ -20,7 +20,7 @@ import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { markMisplacedKey } from './misplaced.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
-import { CHANGE_BYTES, touchedBy } from './touched.ts';
+import { mostTouchedAt, touchedBy } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { discarding, keys } from '../../replica/rows.ts';
@@ -67,6 +67,8 @@ export class LmdbRows implements Rows {
   readonly #covered: Covered;
   /** The last transaction that waits for space; those after it wait for their turn. */
   #waiting: Promise<void> | undefined;
+  /** Transactions that have begun and not ended, and the bytes that each may take. The disk does not show them yet. */
+  readonly #underWay = new Map<Promise<unknown>, number>();
   #hasWritten = false;
   #isClosed = false;
   readonly #givenUp = new GivenUp();
@@ -228,7 +230,7 @@ export class LmdbRows implements Rows {
   commit(changes: readonly Change[]): Promise<void> {
     // What an opening would tidy lies above the end of its log, where nothing is read.
     if (changes.length === 0 || this.#options.isReadOnly === true) return Promise.resolve();
-    if (this.#waiting === undefined && this.#fits(changes)) return this.#write(changes);
+    if (this.#waiting === undefined && this.#fits(changes)) return this.#writeBeside(changes);
     const written = this.#written(this.#waiting, changes);
     const waiting: Promise<void> = written
       .catch(() => undefined)
@@ -262,8 +264,17 @@ export class LmdbRows implements Rows {
     this.#givenUp.add(log);
   }
 
+  /** Writes a transaction while others may be under way: copies commit beside the saves. */
+  #writeBeside(changes: readonly Change[]): Promise<void> {
+    const written = this.#write(changes);
+    const ended: Promise<unknown> = written.catch(() => undefined).then(() => this.#underWay.delete(ended));
+    this.#underWay.set(ended, neededFor(changes, Infinity));
+    return written;
+  }
+
+  /** Writes a transaction alone, once there is space for it. */
   async #written(before: Promise<void> | undefined, all: readonly Change[]): Promise<void> {
-    await before;
+    await Promise.all([before, ...this.#underWay.keys()]);
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
     // A closer look takes time, so only a transaction that seems too large gets it.
@@ -306,7 +317,8 @@ export class LmdbRows implements Rows {
     const { used, spare, end } = this.#file();
     const tail = reserve === 0 ? tailOf(this.#options.folder, end) : 0;
     // However many rows it changes, no page is written twice.
-    const needed = Math.min(changes.length * CHANGE_BYTES, used, touched) + 2 * bytesOf(changes);
+    let needed = neededFor(changes, Math.min(used, touched));
+    for (const bytes of this.#underWay.values()) needed += bytes;
     const free = spaceIn(this.#options.folder)?.free ?? Infinity;
     if (free >= RESERVE_BYTES) this.#hasMadeSpace = false;
     // Free pages may lie too far apart for a large value. So they stand in for the reserve only after a log was removed to free them.
@@ -434,6 +446,13 @@ interface Tree {
 
 function pagesOf({ treeBranchPageCount, treeLeafPageCount, overflowPages }: Tree): number {
   return treeBranchPageCount + treeLeafPageCount + overflowPages;
+}
+
+/** The bytes that a transaction may take, if the pages that it writes anew are at most `touched`. */
+function neededFor(changes: readonly Change[], touched: number): number {
+  let pages = 0;
+  for (const { key } of changes) pages += mostTouchedAt(key);
+  return Math.min(pages, touched) + 2 * bytesOf(changes);
 }
 
 function bytesOf(changes: readonly Change[]): number {

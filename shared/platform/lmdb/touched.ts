@@ -5,8 +5,9 @@ import { after } from '../../base/bytes.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import type { Change } from '../../replica/rows.ts';
 
-/** What a change is taken to touch at most, apart from its own bytes: two pages. With very long keys it can touch more. */
-export const CHANGE_BYTES = 2 * 4_096;
+const TWO_PAGES = 2 * 4_096;
+/** With every so many bytes of its key, a change is taken to touch two more pages: few long keys fit into a page, so the tree is deep. */
+const KEY_STEP_BYTES = 256;
 /** What a row takes in its page beside key and value. */
 const ROW_BYTES = 16;
 /** Pages are only partly full, and have inner pages above them. */
@@ -14,9 +15,14 @@ const SPREAD = 4;
 /** Between two pauses. Each may read a large row. */
 const CHANGES_AT_ONCE = 100;
 
+/** What a change of this key is taken to touch at most, apart from its own bytes. */
+export function mostTouchedAt(key: Uint8Array): number {
+  return TWO_PAGES * (1 + Math.floor(key.length / KEY_STEP_BYTES));
+}
+
 /**
  * Estimates the bytes of the pages that these changes touch, apart from twice the bytes that they bring. A change costs the stored rows between
- * the change before it and itself, but at most `CHANGE_BYTES`. `rowsFrom`: the stored rows from a key on, ascending.
+ * the change before it and itself, but at most `mostTouchedAt`. `rowsFrom`: the stored rows from a key on, ascending.
  */
 export async function touchedBy(
   changes: readonly Change[],
@@ -26,7 +32,7 @@ export async function touchedBy(
   let bytes = 0;
   // Long keys make many inner pages, and a value of a third of a page may get one for itself.
   for (const { key, value } of changes)
-    bytes += SPREAD * (key.length + ROW_BYTES) + Math.min(value?.length ?? 0, CHANGE_BYTES);
+    bytes += SPREAD * (key.length + ROW_BYTES) + Math.min(value?.length ?? 0, TWO_PAGES);
   for (let at = 0; at < sorted.length; at += CHANGES_AT_ONCE) {
     await nextTurn();
     bytes += touchedAt(sorted.slice(at, at + CHANGES_AT_ONCE), rowsFrom);
@@ -40,13 +46,14 @@ function touchedAt(keys: readonly Uint8Array[], rowsFrom: (key: Uint8Array) => I
   let next: IteratorResult<Row, unknown> = { done: true, value: undefined };
   try {
     for (const key of keys) {
-      let bytes = rows === undefined ? CHANGE_BYTES : 0;
-      while (bytes < CHANGE_BYTES && next.done !== true && compareBytes(next.value.key, key) <= 0) {
+      const most = mostTouchedAt(key);
+      let bytes = rows === undefined ? most : 0;
+      while (bytes < most && next.done !== true && compareBytes(next.value.key, key) <= 0) {
         bytes += SPREAD * (next.value.key.length + next.value.value.length + ROW_BYTES);
         next = rows?.next() ?? next;
       }
-      total += Math.min(bytes, CHANGE_BYTES);
-      if (bytes < CHANGE_BYTES) continue;
+      total += Math.min(bytes, most);
+      if (bytes < most) continue;
       // The key is far from the one before it: the rows between them do not count.
       rows?.return?.();
       rows = rowsFrom(after(key));

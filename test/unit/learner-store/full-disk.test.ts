@@ -24,6 +24,7 @@ import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
+import { touchedBy } from '../../../shared/platform/lmdb/touched.ts';
 import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
@@ -156,6 +157,39 @@ function fill(left = 256 * 1024): void {
     await rows.commit(changes);
     expect(rows.get(Buffer.from('row 4999'))).toEqual(Buffer.from('x'));
     await rows.close();
+  });
+
+  test('counts transactions that are under way, so that copies side by side do not take the same space', async () => {
+    const rows = new LmdbRows({ folder: join(folder, 'together') });
+    fill(3_500_000);
+    const commits = ['a', 'b', 'c', 'd'].map((key) =>
+      rows.commit([{ key: Buffer.from(key), value: Buffer.alloc(1_000_000) }]),
+    );
+    await commits[0];
+    // Refused before it begins. An error of LMDB would be its cause.
+    await expect(commits[3]).rejects.not.toHaveProperty('cause');
+    await Promise.allSettled(commits);
+    await rows.close();
+    for (const each of [ballast, join(folder, 'together')]) rmSync(each, { recursive: true });
+  });
+
+  test('counts the inner pages above long keys that lie far apart', async () => {
+    const rows = new LmdbRows({ folder: join(folder, 'long') });
+    const every = (step: number, value: string): Change[] =>
+      Array.from({ length: 1_000 / step }, (_, i) => ({
+        key: Buffer.from(String(10_000 + i * step).padStart(1_300, 'k')),
+        value: Buffer.from(value),
+      }));
+    await rows.commit(every(1, 'old'));
+    const sizeOf = (): number => statSync(join(folder, 'long', 'data.mdb')).size;
+    const before = sizeOf();
+    const changes = every(50, 'new');
+    const estimate = await touchedBy(changes, (start) => rows.range(start, Uint8Array.of(255))[Symbol.iterator]());
+    await rows.commit(changes);
+    expect(sizeOf() - before).toBeLessThan(estimate);
+    expect(sizeOf() - before).toBeGreaterThan(changes.length * 2 * 4_096);
+    await rows.close();
+    rmSync(join(folder, 'long'), { recursive: true });
   });
 
   test('counts a page that many changed rows share only once', async () => {
