@@ -330,7 +330,7 @@ function notesOf(said: Said, all: boolean): string[] {
       return [`leads ${String(led)}, ${String(inFlight)} in flight`, ...unheard];
     }
     case 'learner': {
-      const { stopped, stoppedLogs, stalled, subscribers } = said.status;
+      const { stopped, stoppedLogs, stalled, stores, subscribers } = said.status;
       return [
         logsNote(
           'STOPPED',
@@ -338,11 +338,19 @@ function notesOf(said: Said, all: boolean): string[] {
           stoppedLogs,
         ),
         logsNote('STALLED', stalled, stalled.length),
+        alarmNote(stores.filter(({ isFull }) => isFull).length),
         subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
         ...unheard,
       ];
     }
   }
+}
+
+/** Empty if no store has the alarm. */
+function alarmNote(stores: number): string {
+  if (stores === 0) return '';
+  const which = stores === 1 ? '1 store refuses' : `${String(stores)} stores refuse`;
+  return `NOSPACE: ${which} new data (make room, then: synodctl kv alarm --off)`;
 }
 
 /** Names the first of `count` logs that are in this state at a learner; empty if there are none. */

@@ -65,10 +65,11 @@ export class Stores {
 
   get places(): StoreAddress[] {
     if (this.#config['etcd.listen'] === undefined) return [];
-    return [...this.#servers].map(([log, { entry, url = '' }]) => ({
+    return [...this.#servers].map(([log, { entry, node, url = '' }]) => ({
       number: entry.number,
       url,
       failure: this.#failed.get(log) ?? '',
+      isFull: (node.known?.full ?? 0) > 0,
     }));
   }
 

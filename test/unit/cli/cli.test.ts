@@ -707,15 +707,21 @@ describe('operating', () => {
     expect(JSON.parse(out.join())).toMatchObject({ members: [{ notes: ['event-loop: 900 ms late', 'a sync hangs'] }] });
   });
 
-  test('status names a store that does not go on, although it hides the logs of stores', async () => {
+  test('status tells of stores that do not go on or are full, although it hides the logs of stores', async () => {
     const { status, logs } = LearnerServiceService;
-    const said = { ...LearnerServiceStatusResponse.decode(new Uint8Array(0)), stalled: ['synod.machine.store.1'] };
+    const stores = [false, true].map((isFull, i) => ({ number: i + 1, url: '', failure: '', isFull }));
+    const said = {
+      ...LearnerServiceStatusResponse.decode(new Uint8Array(0)),
+      stalled: ['synod.machine.store.1'],
+      stores,
+    };
     const handlers = { status: () => said, logs: () => ({ logs: [], more: false }) };
     const services = [service({ status, logs }, handlers)];
     const server = await serve({ services, address: '127.0.0.1:0', facing: 'clients', log: silentLog });
     cleanups.push(() => void server.close(0));
     const { out } = await synodctl(['status', '--json', '--endpoints', `learner=${server.address}`]);
     expect(out.join()).toContain('STALLED here: synod.machine.store.1');
+    expect(out.join()).toContain('NOSPACE: 1 store refuses new data');
   });
 
   test('status says who is down, and works as long as anybody answers', async () => {

@@ -202,6 +202,8 @@ export interface StoreAddress {
   url: string;
   /** Why it is not served. */
   failure: string;
+  /** Whether it has the alarm NOSPACE, so that it refuses all that would make it grow. */
+  isFull: boolean;
 }
 
 export interface RememberedAcceptor {
@@ -1480,7 +1482,7 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
 };
 
 function createBaseStoreAddress(): StoreAddress {
-  return { number: 0, url: "", failure: "" };
+  return { number: 0, url: "", failure: "", isFull: false };
 }
 
 export const StoreAddress: MessageFns<StoreAddress> = {
@@ -1493,6 +1495,9 @@ export const StoreAddress: MessageFns<StoreAddress> = {
     }
     if (message.failure !== "") {
       writer.uint32(26).string(message.failure);
+    }
+    if (message.isFull !== false) {
+      writer.uint32(32).bool(message.isFull);
     }
     return writer;
   },
@@ -1532,6 +1537,14 @@ export const StoreAddress: MessageFns<StoreAddress> = {
             }
 
             message.failure = reader.string();
+            continue;
+          }
+          case 4: {
+            if (tag !== 32) {
+              break;
+            }
+
+            message.isFull = reader.bool();
             continue;
           }
         }
