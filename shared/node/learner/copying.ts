@@ -19,7 +19,7 @@ import type { LearnerStore } from '../../replica/store.ts';
 import { NOTHING, readBallot, readBatch, writeBallot } from '../../wire/codec/fields.ts';
 import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import type { CatchUpResponse } from '../../wire/gen/synod/v1/learner_service.ts';
-import { NO_SPACE } from './applier.ts';
+import { LARGE_LOG_BYTES, NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
 import type { StoppedLogs } from './stopped.ts';
 import type { Waiting } from './waiting.ts';
@@ -38,7 +38,7 @@ export interface Copy {
 }
 
 export interface CopyLimits {
-  /** A log with a state machine keeps so many of its latest entries. A learner that has nothing of a longer log gets rows. */
+  /** A log with a state machine keeps so many of its latest entries. A learner that has nothing of a longer log, or of a large one, gets rows. */
   readonly nearSlots: number;
   /** Chosen batches go to the machine up to this far above the applied slots. The machine's window must be larger. */
   readonly aheadSlots: number;
@@ -455,17 +455,18 @@ export class CopySource {
 
   /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
   #areRowsBetter({ log, from, layout, whole }: CopyRequest): boolean {
-    const { first = 0, next = 0 } = this.#store.progress(log) ?? {};
+    const { first = 0, next = 0, bytes = 0 } = this.#store.progress(log) ?? {};
     if (layout < COPY_LAYOUT || next === 0 || this.#stopped.isDisputed(log)) return false;
     const stopped = this.#stopped.of(log);
     // A log that stopped at its end has sound rows, which may be all that is left of its commands.
     if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next))
       return whole && stopped.isDamaged === true;
     if (whole || from < first) return true;
+    if (from > 0) return false;
     // The commands need not lead to these rows any more: a restored cluster has others.
-    return (
-      from === 0 && (log.startsWith(MACHINE_LOG_PREFIX) || this.#store.hasMachine(log) || next > this.#limits.nearSlots)
-    );
+    if (log.startsWith(MACHINE_LOG_PREFIX) || this.#store.hasMachine(log)) return true;
+    // Batches of a large log would stop once the other disk is nearly full, as this one may be. A first copy of rows goes on.
+    return next > this.#limits.nearSlots || bytes >= LARGE_LOG_BYTES;
   }
 
   *#rows(log: string, from: number): Generator<CopyPart, void> {

@@ -237,6 +237,13 @@ export class LearnerNode {
       );
   }
 
+  /** Logs that are held up here at a slot that acceptors have dropped: only the disks of other learners have it. */
+  overtaken(): string[] {
+    return [...this.machine.status(this.applier.heldUp())].flatMap(({ log, applied, floor }) =>
+      applied < floor ? log : [],
+    );
+  }
+
   /** Slots that are known to have votes and are not applied here, over all logs. */
   lag(): number {
     return lagOf(this.machine);
@@ -369,12 +376,12 @@ export class LearnerNode {
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
   }
 
-  /** A log that waits for space fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
+  /** A log that is held up fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
   #askForFloors(): void {
-    if (!this.applier.isNearlyFull) return;
-    for (const { log, next } of [...this.machine.unsettled()].filter((each) => this.applier.lacksSpace(each.log)))
-      for (const { position } of this.acceptors.all)
-        this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
+    for (const { log, next, applied, head } of this.machine.status(this.applier.heldUp()))
+      if (applied <= head)
+        for (const { position } of this.acceptors.all)
+          this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
   }
 
   /** Reads everything on disk, a little at a time: now, or after the check that is under way. */

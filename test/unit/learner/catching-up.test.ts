@@ -378,7 +378,8 @@ function turnByTurn(learners: Learners): (turns: number) => void {
   };
 }
 
-test('slots behind a long command are not missing, and the command is named as what the log waits for', async () => {
+/** A learner that has learned two slots. The second is a command that never ends. */
+async function inEndlessCommand(): Promise<{ learners: Learners; node: LearnerNode; run: (turns: number) => void }> {
   const learners: Learners = new Learners(-1, {
     ...rowsMachine(-1),
     *apply() {
@@ -390,9 +391,28 @@ test('slots behind a long command are not missing, and the command is named as w
   });
   const run = turnByTurn(learners);
   const node = await learners.start(1);
-  node.silence();
   const batch = Batch.of([open(1), command(1, 0, 1, 0)].map(encodeEntry));
   node.applier.post({ kind: 'chosen', log: LOG, first: 0, batch, ballot: BALLOT });
+  return { learners, node, run };
+}
+
+test('a learner in a long command asks for the floor, and finds out when acceptors have dropped that command', async () => {
+  const { learners, node, run } = await inEndlessCommand();
+  const send = jest.spyOn(node.acceptors, 'send');
+  run(100);
+  await learners.pass(1_000);
+  expect(send).toHaveBeenCalledWith(2, { kind: 'fetch', log: LOG, from: 2, to: 2, values: false });
+  const overtakenAt = (floor: number): string[] => {
+    node.applier.heard(2, { kind: 'fetched', log: LOG, from: 2, until: 2, highest: 1, watermark: 2, floor });
+    run(3);
+    return node.overtaken();
+  };
+  expect([overtakenAt(1), overtakenAt(2)]).toEqual([[], [LOG]]);
+});
+
+test('slots behind a long command are not missing, and the command is named as what the log waits for', async () => {
+  const { node, run } = await inEndlessCommand();
+  node.silence();
   reaches(node, LOG, 200_001);
   reaches(node, 'other', 7);
   run(3);
@@ -477,6 +497,32 @@ test('a log whose copy has a damaged row is not lost while the other learner ser
   await learners.pass(1_000);
   await learners.copy(second, 100);
   expect([second.toCopy([1]), second.lost([1])]).toEqual([0, [LOG]]);
+});
+
+test('a learner that once had no more of a log does not count as lacking it once that log is damaged here', async () => {
+  const learners = new Learners();
+  const [first, second] = [await learners.start(1), await learners.start(2)];
+  await learners.choose([first, second], 5, 'plain');
+  await learners.copy(second, 6, 'plain');
+  expect(second.lost([1])).toEqual(['plain']);
+  // It is away, and may have the only sound copy.
+  learners.beforePart = () => new Promise(() => undefined);
+  second.store.onStopped({ log: 'plain', slot: 3, reason: 'a wrong checksum', isDamaged: true });
+  await learners.pass(1_200);
+  expect([second.lost([1]), second.toCopy([1])]).toEqual([[], 1]);
+});
+
+test('a replaced learner takes a large log of few slots although its disk gets nearly full', async () => {
+  const learners = new Learners();
+  const [first, second] = [await learners.start(1), await learners.start(2)];
+  const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(600_000) })]);
+  for (let slot = 0; slot < 8; slot++)
+    first.applier.post({ kind: 'chosen', log: 'plain', first: slot, batch, ballot: BALLOT });
+  await learners.pass(200);
+  Object.defineProperty(second.store, 'isNearlyFull', { value: true });
+  learners.beforePart = (part) => (part < 8 ? learners.pass(200) : undefined);
+  await learners.copy(second, 8, 'plain');
+  expect([nextOf(second, 'plain'), second.toCopy([1])]).toEqual([8, 0]);
 });
 
 test('a learner that once had no more of a log does not count as lacking it after the log has gone on', async () => {
