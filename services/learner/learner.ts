@@ -313,14 +313,11 @@ class LearnerProcess implements RunningLearner {
           // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
           const others = this.#peers.links.map(({ id }) => id);
           const connected = others.filter((id) => this.#peers.isUp(id));
-          const lost = this.#node.lost(others);
-          const overtaken = this.#node.overtaken().find((log) => !lost.includes(log));
-          if (overtaken !== undefined)
-            return `only other learners have the next values of log "${overtaken}", which waits here: ${this.#node.waitsFor(overtaken)}`;
           const heldUp = this.#node.heldUpEverywhere(connected);
           const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
-          const lag = this.#node.missing([...lost, ...heldUp, ...noFurther]);
-          return lag <= LAG_SLOTS_MAX || `catching up: ${String(lag)} slots are missing`;
+          const lag = this.#node.missing([...this.#node.lost(others), ...heldUp, ...noFurther]);
+          if (lag > LAG_SLOTS_MAX) return `catching up: ${String(lag)} slots are missing`;
+          return this.#node.overtaken() ?? true;
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
         copies: () => {

@@ -39,6 +39,8 @@ export interface Rows {
   close(): Promise<void>;
   /** Whether there is soon no space for more. What deletes needs space, too. Undefined where nobody counts it. */
   readonly isNearlyFull?: boolean;
+  /** Bytes that can still be written, at a guess. Undefined where nobody counts them. */
+  readonly spaceLeft?: number;
   /** The log with this number was ended, or is a copy that was abandoned. While commits wait for space, its rows may go before them, and what they write to it is left out. */
   giveUp?(log: number): void;
   /**

@@ -287,6 +287,11 @@ export class LearnerStore {
     return this.#rows.isNearlyFull ?? false;
   }
 
+  /** Bytes that the disk can still take, at a guess. */
+  get spaceLeft(): number {
+    return this.#rows.spaceLeft ?? Infinity;
+  }
+
   /** Approximate memory of what is applied and not on disk yet, in bytes. */
   get unsavedBytes(): number {
     return this.#buffer.bytes;
@@ -517,10 +522,10 @@ export class LearnerStore {
   *saveSessions(log: string): Generator<void, void> {
     yield* this.load(log);
     const entry = this.#atRest(log);
-    if (entry === undefined) return;
-    this.#of(entry, () => {
-      this.#saveSessions(entry, this.#loaded.of(entry));
-    });
+    if (entry !== undefined)
+      this.#of(entry, () => {
+        this.#saveSessions(entry, this.#loaded.of(entry));
+      });
   }
 
   /** Undefined for a log that is unknown, stopped, or in the middle of a long command. */

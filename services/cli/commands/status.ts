@@ -338,7 +338,7 @@ function notesOf(said: Said, all: boolean): string[] {
           stoppedLogs,
         ),
         logsNote('STALLED', stalled, stalled.length),
-        alarmNote(stores.filter(({ isFull }) => isFull).length),
+        alarmNote(stores.filter(({ isFull }) => isFull).map(({ url }) => url)),
         subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
         ...unheard,
       ];
@@ -346,11 +346,12 @@ function notesOf(said: Said, all: boolean): string[] {
   }
 }
 
-/** Empty if no store has the alarm. */
-function alarmNote(stores: number): string {
-  if (stores === 0) return '';
-  const which = stores === 1 ? '1 store refuses' : `${String(stores)} stores refuse`;
-  return `NOSPACE: ${which} new data (make room, then: synodctl kv alarm --off)`;
+/** Names the first of the stores that have the alarm, by its address; empty if there are none. */
+function alarmNote([first, ...rest]: readonly string[]): string {
+  if (first === undefined) return '';
+  const where = first === '' ? 'a store' : `the store at ${showLine(first)}`;
+  const more = rest.length === 0 ? '' : ` and ${String(rest.length)} more`;
+  return `NOSPACE in ${where}${more}: new data is refused (make room, then switch it off with synodctl kv alarm --off)`;
 }
 
 /** Names the first of `count` logs that are in this state at a learner; empty if there are none. */

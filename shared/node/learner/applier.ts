@@ -53,7 +53,7 @@ const TURN_MS = 10;
 
 /** How often the space on the disk is looked at, and the size from which a plain log gets none of its last bytes. */
 const SPACE_MS = 100;
-export const LARGE_LOG_BYTES = 1024 * 1024;
+const LARGE_LOG_BYTES = 1024 * 1024;
 
 /** What the log that ends logs may queue beyond the limit. It is ample, because other logs overshoot that limit by their last batches. */
 const RELIEF_BYTES = 16 * 1024 * 1024;

@@ -7,19 +7,17 @@ import { bytesEqual } from '../../base/batch.ts';
 import type { Batch } from '../../base/batch.ts';
 import { joined } from '../../base/bytes.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import { MACHINE_LOG_PREFIX } from '../../machine/machines.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
-import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
-import { COPY_LAYOUT, inParts } from '../../replica/copies.ts';
+import { COPY_LAYOUT } from '../../replica/copies.ts';
 import type { CopiedRow } from '../../replica/copies.ts';
 import type { Hash } from '../../replica/digest.ts';
-import { endedError, stoppedError } from '../../replica/damage.ts';
+import { endedError } from '../../replica/damage.ts';
 import type { LearnerStore } from '../../replica/store.ts';
-import { NOTHING, readBallot, readBatch, writeBallot } from '../../wire/codec/fields.ts';
+import { readBallot, readBatch } from '../../wire/codec/fields.ts';
 import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import type { CatchUpResponse } from '../../wire/gen/synod/v1/learner_service.ts';
-import { LARGE_LOG_BYTES, NO_SPACE } from './applier.ts';
+import { NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
 import type { StoppedLogs } from './stopped.ts';
 import type { Waiting } from './waiting.ts';
@@ -38,7 +36,7 @@ export interface Copy {
 }
 
 export interface CopyLimits {
-  /** A log with a state machine keeps so many of its latest entries. A learner that has nothing of a longer log, or of a large one, gets rows. */
+  /** A log with a state machine keeps so many of its latest entries. A learner that has nothing of a longer log gets rows. */
   readonly nearSlots: number;
   /** Chosen batches go to the machine up to this far above the applied slots. The machine's window must be larger. */
   readonly aheadSlots: number;
@@ -51,11 +49,13 @@ export const COPY_LIMITS: CopyLimits = { nearSlots: 10_000, aheadSlots: 10_000, 
 /** Rows that nobody needs any more are removed a few at a time. */
 export const SWEPT_ROWS = 1_000;
 const RUNNING_MAX = 4;
-const SERVED_MAX = 8;
-const STALL_MS = 30_000;
+/** How long a copy may stand still. */
+export const STALL_MS = 30_000;
 const FAILURES_MAX = 20;
 /** A copy of so many parts is taken on a disk that is nearly full, too: it may hold the command that frees the disk. */
 const SMALL_PARTS = 4;
+/** What the batches of a first copy leave free on a disk that is nearly full, so that other logs are still saved. */
+const LAST_BYTES = 4 * 1024 * 1024;
 /** What a learner answers that has no more of the log, or only what is damaged. */
 const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
 
@@ -73,6 +73,8 @@ export interface CopyingPorts {
   readonly open: (learner: number, log: string, from: number, whole: boolean) => Copy;
   /** Runs the callback once, in a later turn. */
   readonly soon: (callback: () => void) => void;
+  /** Acceptors have dropped the slots of a log below this one. */
+  readonly floor: (log: string) => number;
   readonly onDone: (outcome: 'chosen' | 'snapshot' | 'failed') => void;
 }
 
@@ -219,13 +221,13 @@ export class Copying {
     // Its own words decide: what it gives is applied here only later. Rows may mend a log that has the same end.
     if (head.to > next) this.#lacking.get(log)?.delete(learner);
     else if (head.layout === 0) this.#lacks(log, learner, copy, question);
-    if (head.layout === 0) await this.#takeChosen(log, parts);
+    if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
     else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
     if (head.to > next) this.#givers.set(log, learner);
     return head.layout === 0 ? 'chosen' : 'snapshot';
   }
 
-  async #takeChosen(log: string, parts: Parts): Promise<void> {
+  async #takeChosen(log: string, parts: Parts, isFirst: boolean): Promise<void> {
     const { applier, waiting, store, limits } = this.#ports;
     for (let part = await parts.batch(); part !== undefined; part = await parts.batch()) {
       const { first, batch, ballot } = readChosen(part);
@@ -235,9 +237,20 @@ export class Copying {
       if (needed > applied && !(await waiting.until(log, needed, STALL_MS, false)))
         throw new SynodError('ABORTED', `slots below ${String(needed)} were not applied within ${String(STALL_MS)} ms`);
       await applier.hasRoom(log);
-      if (applier.lacksSpace(log)) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
+      if (applier.lacksSpace(log) && !(isFirst && (await this.#mayUseLastSpace(log, first, batch))))
+        throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
       applier.post({ kind: 'chosen', log, first, batch, ballot });
     }
+  }
+
+  /** A replaced learner needs all that acceptors have dropped, and the disks of the others may be nearly full with the same log. */
+  async #mayUseLastSpace(log: string, first: number, batch: Batch): Promise<boolean> {
+    const { waiting, store, floor } = this.#ports;
+    if (first >= floor(log)) return false;
+    // The disk shows only what is applied and saved.
+    if (first > (store.progress(log)?.next ?? 0) && !(await waiting.until(log, first, STALL_MS, false))) return false;
+    await store.save();
+    return store.spaceLeft >= LAST_BYTES + 2 * batch.bytes.length;
   }
 
   async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
@@ -341,179 +354,10 @@ class Parts {
   }
 }
 
-function addRows(sum: Hash, rows: readonly CopiedRow[]): void {
+/** Adds rows to the sum over all parts of a copy. */
+export function addRows(sum: Hash, rows: readonly CopiedRow[]): void {
   // At once: for a short row, the call costs more than the hashing.
   const pieces: Uint8Array[] = [];
   for (const { key, value } of rows) pieces.push(key, value);
   sum.update(joined(pieces));
-}
-
-// ── the answering side ───────────────────────────────────────────────────────────────────────────────────────────────
-
-export interface CopyRequest {
-  readonly log: string;
-  readonly from: number;
-  /** The newest layout of rows that the other learner reads; 0 for none. */
-  readonly layout: number;
-  /** The other learner's data is damaged: it wants rows, however few slots it is behind. */
-  readonly whole: boolean;
-}
-
-export class CopySource {
-  readonly #store: LearnerStore;
-  readonly #stopped: StoppedLogs;
-  readonly #newHash: () => Hash;
-  readonly #limits: CopyLimits;
-  readonly #clock: Clock;
-  readonly #soon: CopyingPorts['soon'];
-  /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
-  readonly #needed = new Map<{ readonly log: string; readonly slot: number }, number>();
-  #served = 0;
-
-  constructor(
-    store: LearnerStore,
-    stopped: StoppedLogs,
-    newHash: () => Hash,
-    limits: CopyLimits,
-    { clock, soon }: { readonly clock: Clock } & Pick<CopyingPorts, 'soon'>,
-  ) {
-    this.#soon = soon;
-    this.#clock = clock;
-    this.#store = store;
-    this.#stopped = stopped;
-    this.#newHash = newHash;
-    this.#limits = limits;
-  }
-
-  get isServing(): boolean {
-    return this.#served > 0;
-  }
-
-  /**
-   * The first slot of each log that a learner which copies it still needs. If what is chosen during a copy were dropped, that learner would
-   * need all rows again, and never catch up under load. Space for this learner's own logs comes first.
-   */
-  needed(): Map<string, number> {
-    const slots = new Map<string, number>();
-    for (const [need, until] of this.#needed)
-      if (until <= this.#clock.now()) this.#needed.delete(need);
-      else slots.set(need.log, Math.min(need.slot, slots.get(need.log) ?? Infinity));
-    if (slots.size > 0 && this.#store.isNearlyFull) slots.clear();
-    return slots;
-  }
-
-  /**
-   * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made, FAILED_PRECONDITION for
-   * a log that is stopped here at `from` or below, UNAVAILABLE if there is more of it that cannot be given now, and the errors of
-   * `LearnerStore.copyOut` and `readBatches`.
-   */
-  *parts(request: CopyRequest): Generator<CopyPart, void, undefined> {
-    const { log, from } = request;
-    // R11: a state that other learners do not share must not spread. What is damaged here may be sound there.
-    const stopped = this.#stopped.of(log);
-    // The learner that asks has not heard of the end yet, and lacks nothing.
-    if (stopped?.isEnded === true) throw new SynodError('UNAVAILABLE', stoppedError(stopped).message);
-    const areRows = this.#areRowsBetter(request);
-    const { next = 0 } = this.#store.progress(log) ?? {};
-    // A dispute may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
-    if (stopped !== undefined && from >= stopped.slot && !areRows)
-      throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message);
-    if (this.#served >= SERVED_MAX)
-      throw new SynodError(
-        'RESOURCE_EXHAUSTED',
-        `${String(this.#served)} logs are being copied from here; the limit is ${String(SERVED_MAX)}`,
-      );
-    const need = { log, slot: areRows ? next : from };
-    this.#served++;
-    try {
-      for (const part of areRows ? this.#rows(log, from) : this.#batches(log, from)) {
-        if (this.#store.hasMachine(log)) this.#needed.set(need, this.#clock.now() + STALL_MS);
-        yield part;
-      }
-    } finally {
-      this.#served--;
-    }
-  }
-
-  /** The same, but rows wait for the end of a long command: in the middle of one, there is no state to give. A large session table is loaded in steps. */
-  async *partsInTurn(request: CopyRequest, applier: Applier): AsyncGenerator<CopyPart, void, undefined> {
-    const parts = this.parts(request);
-    const begin = (): IteratorResult<CopyPart, void> => parts.next();
-    try {
-      if (this.#areRowsBetter(request))
-        for (const steps = this.#store.load(request.log); steps.next().done !== true;)
-          await new Promise<void>(this.#soon);
-      const first = this.#areRowsBetter(request)
-        ? await applier.betweenCommands(request.log, STALL_MS, begin)
-        : begin();
-      if (first.done !== true) yield first.value;
-      yield* parts;
-    } finally {
-      parts.return();
-    }
-  }
-
-  /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
-  #areRowsBetter({ log, from, layout, whole }: CopyRequest): boolean {
-    const { first = 0, next = 0, bytes = 0 } = this.#store.progress(log) ?? {};
-    if (layout < COPY_LAYOUT || next === 0 || this.#stopped.isDisputed(log)) return false;
-    const stopped = this.#stopped.of(log);
-    // A log that stopped at its end has sound rows, which may be all that is left of its commands.
-    if (stopped !== undefined && (stopped.isDamaged === true || stopped.slot < next))
-      return whole && stopped.isDamaged === true;
-    if (whole || from < first) return true;
-    if (from > 0) return false;
-    // The commands need not lead to these rows any more: a restored cluster has others.
-    if (log.startsWith(MACHINE_LOG_PREFIX) || this.#store.hasMachine(log)) return true;
-    // Batches of a large log would stop once the other disk is nearly full, as this one may be. A first copy of rows goes on.
-    return next > this.#limits.nearSlots || bytes >= LARGE_LOG_BYTES;
-  }
-
-  *#rows(log: string, from: number): Generator<CopyPart, void> {
-    const copy = this.#store.copyOut(log);
-    const { next } = copy.header;
-    // Without the module, the digest leaves out the rows. Their fingerprint is checked in any case.
-    const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;
-    const sum = this.#newHash();
-    try {
-      yield { $case: 'header', value: { log, from, to: next, layout: COPY_LAYOUT, digest } };
-      for (const rows of inParts(copy.rows, this.#limits.partBytes)) {
-        addRows(sum, rows);
-        yield { $case: 'rows', value: { rows } };
-      }
-      yield { $case: 'end', value: { sum: sum.digest() } };
-    } finally {
-      copy.close();
-    }
-  }
-
-  *#batches(log: string, from: number): Generator<CopyPart, void> {
-    const progress = this.#store.progress(log);
-    if (progress === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
-    const to = Math.min(progress.next, this.#stopped.of(log)?.slot ?? Infinity);
-    if (from > to)
-      throw new SynodError(
-        'OUT_OF_RANGE',
-        `log "${log}" ends before slot ${String(to)} here; a copy from slot ${String(from)} was asked for`,
-      );
-    const sum = this.#newHash();
-    yield { $case: 'header', value: { log, from, to, layout: 0, digest: NOTHING } };
-    for (let at = from; at < to;) {
-      // Rows can take their place, now or when a dispute has ended: the log is not lost.
-      if (at < (this.#store.progress(log)?.first ?? 0) && this.#stopped.of(log)?.isDamaged !== true)
-        throw new SynodError('UNAVAILABLE', `slot ${String(at)} of log "${log}" is gone here; ask again for its rows`);
-      const batches = this.#store.readBatches(log, at, to, this.#limits.partBytes);
-      for (const { first, batch, ballot } of batches) {
-        sum.update(batch.bytes);
-        at = first + batch.count;
-        yield {
-          $case: 'batch',
-          value: { first, count: batch.count, values: batch.bytes, ballot: writeBallot(ballot) },
-        };
-      }
-      if (batches.length === 0)
-        throw new SynodError('INTERNAL', `slot ${String(at)} of log "${log}" cannot be read here`);
-    }
-    yield { $case: 'end', value: { sum: sum.digest() } };
-  }
 }

@@ -7,7 +7,7 @@ import type { Retention, RetentionList } from '../../machine/retention.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { Agreement } from './agreement.ts';
 import type { Barrier } from './barrier.ts';
-import type { CopySource } from './copying.ts';
+import type { CopySource } from './copy-source.ts';
 import type { EndedLogs } from './ended.ts';
 import type { StoppedLogs } from './stopped.ts';
 

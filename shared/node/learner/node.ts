@@ -24,7 +24,8 @@ import { Applier } from './applier.ts';
 import { Barrier } from './barrier.ts';
 import { Comparison } from './comparison.ts';
 import type { Comparisons } from './comparison.ts';
-import { COPY_LIMITS, Copying, CopySource, SWEPT_ROWS } from './copying.ts';
+import { CopySource } from './copy-source.ts';
+import { COPY_LIMITS, Copying, SWEPT_ROWS } from './copying.ts';
 import type { Copy, CopyLimits } from './copying.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
@@ -94,6 +95,8 @@ const SWEEP_MS = 100;
 const DROP_MS = 1_000;
 /** Acceptors name all their logs when a stream begins. After so many ticks of `DROP_MS`, they have done so. */
 const WHOLE_TICKS = 60;
+/** An acceptor serves only some dozen fetches of a learner at a time. */
+const FLOORS_AT_ONCE = 16;
 const CHECK_STEP_MS = 10;
 const TICK_MS = 20;
 const WANTED_MS = 50;
@@ -131,6 +134,8 @@ export class LearnerNode {
   #maySweep = true;
   /** Ticks in a row at which no log was known to lack anything. */
   #wholeTicks = 0;
+  /** How many of the logs that are held up have had their turn in `#askForFloors`. */
+  #floorsAsked = 0;
   /** Ends the check of the disk that is under way. */
   #stopCheck: (() => void) | undefined;
   /** Another check was asked for since that one began. It may have passed the log that has damage. */
@@ -161,7 +166,12 @@ export class LearnerNode {
     this.applier = this.#makeApplier();
     this.comparison = this.#makeComparison();
     this.#held = new HeldReports(store, this.agreement, this.acceptors, this.stopped);
-    this.copies = new CopySource(store, this.stopped, newHash, this.#limits, ports);
+    this.copies = new CopySource(store, this.stopped, newHash, this.#limits, {
+      ...ports,
+      onDamage: () => {
+        this.#check();
+      },
+    });
     this.#copying = new Copying({
       store,
       newHash,
@@ -173,6 +183,7 @@ export class LearnerNode {
       open: ports.copy,
       stopped: this.stopped,
       soon: ports.soon,
+      floor: (name) => this.machine.floor(name),
       onDone: ports.onCopied,
     });
     this.barrier = new Barrier({
@@ -237,11 +248,12 @@ export class LearnerNode {
       );
   }
 
-  /** Logs that are held up here at a slot that acceptors have dropped: only the disks of other learners have it. */
-  overtaken(): string[] {
-    return [...this.machine.status(this.applier.heldUp())].flatMap(({ log, applied, floor }) =>
-      applied < floor ? log : [],
-    );
+  /** Says for people that acceptors have dropped values which this learner has only in its queue; undefined if there are none. */
+  overtaken(): string | undefined {
+    for (const { log, applied, floor, next } of this.machine.unsettled())
+      if (applied < floor && floor <= next)
+        return `acceptors have dropped values of log "${log}" that are not applied here: ${this.waitsFor(log) || 'they wait for their turn'}`;
+    return undefined;
   }
 
   /** Slots that are known to have votes and are not applied here, over all logs. */
@@ -378,10 +390,12 @@ export class LearnerNode {
 
   /** A log that is held up fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
   #askForFloors(): void {
-    for (const { log, next, applied, head } of this.machine.status(this.applier.heldUp()))
-      if (applied <= head)
-        for (const { position } of this.acceptors.all)
-          this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
+    const logs = [...this.machine.status(this.applier.heldUp())].filter(({ applied, head }) => applied <= head);
+    const from = this.#floorsAsked < logs.length ? this.#floorsAsked : 0;
+    this.#floorsAsked = from + FLOORS_AT_ONCE;
+    for (const { log, next } of logs.slice(from, this.#floorsAsked))
+      for (const { position } of this.acceptors.all)
+        this.acceptors.send(position, { kind: 'fetch', log, from: next, to: next, values: false });
   }
 
   /** Reads everything on disk, a little at a time: now, or after the check that is under way. */

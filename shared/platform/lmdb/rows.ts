@@ -330,7 +330,11 @@ export class LmdbRows implements Rows {
     return this.#isShort(1);
   }
 
-  /** Whether less is left than so many times what a disk that is nearly full has. */
+  get spaceLeft(): number {
+    return (spaceIn(this.#options.folder)?.free ?? Infinity) + this.#file().spare;
+  }
+
+  /** Whether less is left than `times` times the margin below which a disk is nearly full. */
   #isShort(times: number): boolean {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
     return free + this.#file().spare < times * Math.min(LEFT_BYTES, total / LEFT_PART);

@@ -709,7 +709,7 @@ describe('operating', () => {
 
   test('status tells of stores that do not go on or are full, although it hides the logs of stores', async () => {
     const { status, logs } = LearnerServiceService;
-    const stores = [false, true].map((isFull, i) => ({ number: i + 1, url: '', failure: '', isFull }));
+    const stores = [false, true].map((isFull, i) => ({ number: i + 1, url: `http://s${i}`, failure: '', isFull }));
     const said = {
       ...LearnerServiceStatusResponse.decode(new Uint8Array(0)),
       stalled: ['synod.machine.store.1'],
@@ -721,7 +721,7 @@ describe('operating', () => {
     cleanups.push(() => void server.close(0));
     const { out } = await synodctl(['status', '--json', '--endpoints', `learner=${server.address}`]);
     expect(out.join()).toContain('STALLED here: synod.machine.store.1');
-    expect(out.join()).toContain('NOSPACE: 1 store refuses new data');
+    expect(out.join()).toContain('NOSPACE in the store at http://s1: new data is refused');
   });
 
   test('status says who is down, and works as long as anybody answers', async () => {

@@ -238,3 +238,11 @@ test.each<[string, (rows: ReadableRows) => unknown]>([
   await applyAll(store, [commandAt(2)]);
   expect([...store.stopped()]).toMatchObject([{ log: 'own', slot: 2, isDamaged: true }]);
 });
+
+test('a read of an entry that changed on disk names the checksum', async () => {
+  const disk = new MemoryDisk();
+  const store = await openMemoryStore(disk, { identity: IDENTITY });
+  await applyAll(store, [{ log: 'x', first: 0, batch: Batch.of([encodeEntry(open(1))]), ballot: BALLOT }]);
+  disk.damage((key, value) => (key[0] === KINDS.batch ? new Uint8Array(0) : value));
+  expect(() => store.readBatches('x', 0, 1, 1_000)).toThrow('the record of slot 0 has a wrong checksum');
+});

@@ -167,6 +167,7 @@ function fill(left = 256 * 1024): void {
     );
     await commits[0];
     // Refused before it begins. An error of LMDB would be its cause.
+    await expect(commits[3]).rejects.toThrow('the disk is full');
     await expect(commits[3]).rejects.not.toHaveProperty('cause');
     await Promise.allSettled(commits);
     await rows.close();
@@ -253,7 +254,7 @@ function fill(left = 256 * 1024): void {
   );
 
   test.each([false, true])(
-    'a check of the disk does not fill it, and still finds a damaged row (there is one: %s)',
+    'the first pass of a check does not fill the disk, and a damaged row is still found (there is one: %s)',
     async (isDamaged) => {
       const options = { folder: join(folder, 'checked'), identity: IDENTITY };
       const store = await openLearnerStore(options);

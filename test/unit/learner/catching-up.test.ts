@@ -402,12 +402,13 @@ test('a learner in a long command asks for the floor, and finds out when accepto
   run(100);
   await learners.pass(1_000);
   expect(send).toHaveBeenCalledWith(2, { kind: 'fetch', log: LOG, from: 2, to: 2, values: false });
-  const overtakenAt = (floor: number): string[] => {
+  const overtakenAt = (floor: number): string | undefined => {
     node.applier.heard(2, { kind: 'fetched', log: LOG, from: 2, until: 2, highest: 1, watermark: 2, floor });
     run(3);
     return node.overtaken();
   };
-  expect([overtakenAt(1), overtakenAt(2)]).toEqual([[], [LOG]]);
+  expect(overtakenAt(1)).toBeUndefined();
+  expect(overtakenAt(2)).toContain(`values of log "${LOG}" that are not applied here: applying slot 1 has taken`);
 });
 
 test('slots behind a long command are not missing, and the command is named as what the log waits for', async () => {
@@ -512,17 +513,34 @@ test('a learner that once had no more of a log does not count as lacking it once
   expect([second.lost([1]), second.toCopy([1])]).toEqual([[], 1]);
 });
 
-test('a replaced learner takes a large log of few slots although its disk gets nearly full', async () => {
+test.each([
+  ['takes all that acceptors have dropped', 10_000_000, 8, 8],
+  ['takes nothing that they still have', 10_000_000, 5, 5],
+  ['leaves the last bytes to other logs', 4_000_000, 8, 2],
+])('on a disk that is nearly full, a first copy of batches %s', async (_, spaceLeft, floor, taken) => {
   const learners = new Learners();
   const [first, second] = [await learners.start(1), await learners.start(2)];
   const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(600_000) })]);
   for (let slot = 0; slot < 8; slot++)
     first.applier.post({ kind: 'chosen', log: 'plain', first: slot, batch, ballot: BALLOT });
   await learners.pass(200);
-  Object.defineProperty(second.store, 'isNearlyFull', { value: true });
-  learners.beforePart = (part) => (part < 8 ? learners.pass(200) : undefined);
-  await learners.copy(second, 8, 'plain');
-  expect([nextOf(second, 'plain'), second.toCopy([1])]).toEqual([8, 0]);
+  Object.defineProperties(second.store, { isNearlyFull: { value: true }, spaceLeft: { value: spaceLeft } });
+  learners.beforePart = () => learners.pass(200);
+  await learners.copy(second, floor, 'plain');
+  expect(nextOf(second, 'plain')).toBe(taken);
+});
+
+test('a learner that meets a damaged row while it gives a plain log stops that log, and gives the slots below it', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const first = await learners.start(1, disk);
+  await learners.choose([first], 100, 'plain');
+  disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 50 ? new Uint8Array(0) : value));
+  const second = await learners.start(2);
+  dropped(second, 100, 'plain');
+  await learners.pass(10_000);
+  expect(first.stopped.of('plain')?.isDamaged).toBe(true);
+  expect([nextOf(second, 'plain'), second.toCopy([1]), second.lost([1])]).toEqual([50, 0, ['plain']]);
 });
 
 test('a learner that once had no more of a log does not count as lacking it after the log has gone on', async () => {
