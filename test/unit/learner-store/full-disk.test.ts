@@ -331,6 +331,24 @@ function fill(left = 256 * 1024): void {
     await rows.close();
   });
 
+  test('does not take a file system that tells no sizes for a full one', async () => {
+    const sizeless = mkdtempSync(join(tmpdir(), 'synod-sizeless-'));
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=0', 'none', sizeless]);
+    try {
+      expect(statfsSync(sizeless).blocks).toBe(0);
+      const store = await openLearnerStore({ folder: join(sizeless, 'a'), identity: IDENTITY });
+      await applyAll(
+        store,
+        batchesOf('x', someLog(20), () => 20),
+      );
+      expect([store.isNearlyFull, store.progress('x')?.held]).toEqual([false, 20]);
+      await store.close();
+    } finally {
+      execFileSync('umount', ['-l', sizeless]);
+      rmSync(sizeless, { recursive: true });
+    }
+  });
+
   test('is not begun where there is no room for its files, which LMDB does not survive', async () => {
     const small = mkdtempSync(join(tmpdir(), 'synod-files-'));
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64m,nr_inodes=3', 'none', small]);
