@@ -138,6 +138,11 @@ export class CopyIn {
     this.#ports = ports;
   }
 
+  /** Checks rows as `add` does, and writes none. After this, the copy can only be closed. */
+  skip(rows: readonly CopiedRow[]): void {
+    for (const _row of this.#checked(rows));
+  }
+
   /**
    * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log. The code is
    * FAILED_PRECONDITION instead if the other learner knows that its log is damaged.
@@ -145,13 +150,7 @@ export class CopyIn {
   async add(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
     let bytes = 0;
-    for (const piece of rows) {
-      if (piece.key.length > KEY_BYTES_MAX)
-        throw this.#fault(`has a key of ${String(piece.key.length)} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
-      const sent = piece.more || this.#pieces.length > 0 ? this.#join(piece) : piece;
-      if (sent === undefined) continue;
-      const row = sent.value.length === 0 ? this.#fill(sent) : sent;
-      this.#check(row);
+    for (const row of this.#checked(rows)) {
       if (row.kind === KINDS.state) this.#state = row.value;
       else changes.push({ key: keys.content(row.kind, this.#number, row.key), value: row.value });
       bytes += row.value.length;
@@ -160,6 +159,19 @@ export class CopyIn {
       await this.#ports.rows.commit(changes.splice(0));
     }
     await this.#ports.rows.commit(changes);
+  }
+
+  /** The whole rows that these pieces complete, mended where they are damaged. */
+  *#checked(pieces: readonly CopiedRow[]): Generator<CopiedRow, void> {
+    for (const piece of pieces) {
+      if (piece.key.length > KEY_BYTES_MAX)
+        throw this.#fault(`has a key of ${String(piece.key.length)} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
+      const sent = piece.more || this.#pieces.length > 0 ? this.#join(piece) : piece;
+      if (sent === undefined) continue;
+      const row = sent.value.length === 0 ? this.#fill(sent) : sent;
+      this.#check(row);
+      yield row;
+    }
   }
 
   /** The whole row, if this is its last piece. */

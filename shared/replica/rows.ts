@@ -21,6 +21,14 @@ export interface Change {
   readonly value: Uint8Array | undefined;
 }
 
+/** Bytes. */
+export interface SpaceLeft {
+  /** What can still be written, at a guess. */
+  readonly left: number;
+  /** With less than this left, the disk is nearly full. */
+  readonly margin: number;
+}
+
 /** Sorted rows. They are never written empty, so an empty value stands for a row that was damaged. */
 export interface Rows {
   get(key: Uint8Array): Uint8Array | undefined;
@@ -39,8 +47,8 @@ export interface Rows {
   close(): Promise<void>;
   /** Whether there is soon no space for more. What deletes needs space, too. Undefined where nobody counts it. */
   readonly isNearlyFull?: boolean;
-  /** Bytes that can still be written, at a guess. Undefined where nobody counts them. */
-  readonly spaceLeft?: number;
+  /** Undefined where nobody counts it. */
+  readonly space?: SpaceLeft;
   /** The log with this number was ended, or is a copy that was abandoned. While commits wait for space, its rows may go before them, and what they write to it is left out. */
   giveUp?(log: number): void;
   /**

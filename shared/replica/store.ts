@@ -33,7 +33,7 @@ import type { LogState } from './log-state.ts';
 import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
 import { keys, lastNumberIn } from './rows.ts';
-import type { Rows } from './rows.ts';
+import type { Rows, SpaceLeft } from './rows.ts';
 import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
 import { discard, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
@@ -287,9 +287,8 @@ export class LearnerStore {
     return this.#rows.isNearlyFull ?? false;
   }
 
-  /** Bytes that the disk can still take, at a guess. */
-  get spaceLeft(): number {
-    return this.#rows.spaceLeft ?? Infinity;
+  get space(): SpaceLeft {
+    return this.#rows.space ?? { left: Infinity, margin: 0 };
   }
 
   /** Approximate memory of what is applied and not on disk yet, in bytes. */

@@ -5,6 +5,7 @@
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import { openSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { Socket } from 'node:net';
@@ -268,7 +269,7 @@ test('an acceptor that comes back at another address is found there, though its 
   // As a host that is gone: whoever connects hears nothing.
   const sockets = new Set<Socket>();
   const silent = createServer((socket) => void sockets.add(socket.on('error', () => undefined)));
-  await new Promise<void>((resolve) => silent.listen(Number(port), '127.0.0.1', resolve));
+  await once(silent.listen(Number(port), '127.0.0.1'), 'listening');
   start('acceptor', 1, '127.0.0.2');
   try {
     // Who waits for a first try for ever makes no second one: there are seven processes with a connection or two each.

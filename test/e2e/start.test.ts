@@ -4,6 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
+import { once } from 'node:events';
 import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
@@ -158,7 +159,7 @@ describe('a start that cannot work says why in one sentence and changes nothing:
   test('a port in use', async () => {
     const port = portBase + 1_202;
     const taken = createServer();
-    await new Promise<void>((resolve) => taken.listen({ host: '127.0.0.1', port }, resolve));
+    await once(taken.listen({ host: '127.0.0.1', port }), 'listening');
     try {
       const fresh = join(folder, 'never-made');
       const ended = await runToEnd([SCRIPT, '--data', fresh, '--port-base', String(portBase)]);

@@ -109,7 +109,7 @@ test('a learner starts although another program has the port of its store, and s
   const address = harness.member('learner', 2).etcd ?? '';
   await harness.end('learner', 2);
   const other = createServer();
-  await new Promise<void>((resolve) => other.listen(Number(address.split(':')[1]), '127.0.0.1', resolve));
+  await once(other.listen(Number(address.split(':')[1]), '127.0.0.1'), 'listening');
   await harness.back('learner', 2);
   await new Promise((resolve) => other.close(resolve));
   expect(await get(address, 'none')).toMatchObject({ count: '0' });

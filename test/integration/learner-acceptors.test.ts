@@ -2,6 +2,7 @@
  * Goal: learners and the real acceptors understand one another, from the roster to the trim floor.
  * Method: real gRPC in one process; the test proposes by unary Accepts.
  */
+import { once } from 'node:events';
 import { afterEach, expect, test } from '@jest/globals';
 import { mkdtempSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
@@ -100,7 +101,7 @@ test('what acceptors vote for is learned, read, reported as held, and trimmed on
 test('a port in use gets one clear sentence, and the folder is let go', async () => {
   const [port, other] = await freePorts(2);
   const server = createServer();
-  await new Promise<void>((resolve) => server.listen(port, '127.0.0.1', resolve));
+  await once(server.listen(port, '127.0.0.1'), 'listening');
   const folder = mkdtempSync(join(tmpdir(), 'synod-learner-'));
   const given = {
     cluster: CLUSTER,

@@ -2,6 +2,7 @@
  * Goal: the supervisor of a local cluster starts, watches, restarts and stops roles, and refuses what it must not touch.
  * Method: real processes of a fake role; free ports; every wait is for a condition.
  */
+import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
@@ -221,7 +222,7 @@ describe('what a start refuses, writing nothing', () => {
   ])('a %s port in use', async (_, offset) => {
     const { base: portBase, release } = await claimPortBase();
     const other = createServer();
-    await new Promise<void>((resolve) => other.listen(portBase + offset, '127.0.0.1', resolve));
+    await once(other.listen(portBase + offset, '127.0.0.1'), 'listening');
     await expect(start({ portBase })).rejects.toThrow(
       new RegExp(`127\\.0\\.0\\.1:${String(portBase + offset)},.* --port-base`),
     );

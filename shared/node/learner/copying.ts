@@ -54,6 +54,8 @@ export const STALL_MS = 30_000;
 const FAILURES_MAX = 20;
 /** A copy of so many parts is taken on a disk that is nearly full, too: it may hold the command that frees the disk. */
 const SMALL_PARTS = 4;
+/** A copy beside the old log ends with so many margins of space left. At one margin, stores would refuse writes at all learners. */
+const BESIDE_MARGINS = 1.25;
 /** What the batches of a first copy leave free on a disk that is nearly full, so that other logs are still saved. */
 const LAST_BYTES = 4 * 1024 * 1024;
 /** What a learner answers that has no more of the log, or only what is damaged. */
@@ -218,11 +220,20 @@ export class Copying {
     const { next } = question;
     const parts = new Parts(copy, this.#ports.newHash());
     const head = await parts.header(log, next);
+    // What is damaged here may be sound there, unless that learner has exactly the slots that can still be read here.
+    const mayMend = question.isWhole && head.digest.length > 0 && head.to !== next;
     // Its own words decide: what it gives is applied here only later. Rows may mend a log that has the same end.
-    if (head.to > next) this.#lacking.get(log)?.delete(learner);
+    if (head.to > next || mayMend) this.#lacking.get(log)?.delete(learner);
     else if (head.layout === 0) this.#lacks(log, learner, copy, question);
-    if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
-    else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
+    try {
+      if (head.to < next)
+        throw new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${String(head.to)} at ${copy.from}`);
+      if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
+      else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
+    } catch (error) {
+      const isShorter = error instanceof SynodError && error.code === 'OUT_OF_RANGE';
+      throw mayMend && isShorter ? behindError(head, copy) : error;
+    }
     if (head.to > next) this.#givers.set(log, learner);
     return head.layout === 0 ? 'chosen' : 'snapshot';
   }
@@ -250,7 +261,7 @@ export class Copying {
     // The disk shows only what is applied and saved.
     if (first > (store.progress(log)?.next ?? 0) && !(await waiting.until(log, first, STALL_MS, false))) return false;
     await store.save();
-    return store.spaceLeft >= LAST_BYTES + 2 * batch.bytes.length;
+    return store.space.left >= LAST_BYTES + 2 * batch.bytes.length;
   }
 
   async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
@@ -261,14 +272,19 @@ export class Copying {
     };
     // A first copy may use all the space: the disks of the others may be nearly full with the same log.
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
+    const isShort = (): boolean => store.space.left < BESIDE_MARGINS * store.space.margin;
     const copy = store.copyIn({ log, next: to, digest });
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
         if (store.isEnded(log)) throw endedError(log);
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
-        while (store.isNearlyFull && store.sweep(SWEPT_ROWS)) await store.save();
+        while (isShort() && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
-        if (isBesideOwn && ++taken > SMALL_PARTS && store.isNearlyFull) throw noSpaceError(log);
+        if (isBesideOwn && ++taken > SMALL_PARTS && isShort()) {
+          // Space is worth waiting for only if a copy that is damaged, too, can be mended from here.
+          for (; digest.length === 0 && rows !== undefined; rows = await parts.rows()) copy.skip(rows);
+          throw noSpaceError(log);
+        }
         await copy.add(rows);
       }
       for (const steps = copy.load(); steps.next().done !== true;) await new Promise<void>(this.#ports.soon);
@@ -282,10 +298,17 @@ export class Copying {
   }
 }
 
+function behindError({ log, to }: CatchUpHeader, copy: Copy): SynodError {
+  return new SynodError(
+    'UNAVAILABLE',
+    `${copy.from} has log "${log}" without damage, but only below slot ${String(to)}. It is copied once that learner has caught up: keep its disk, and give it space if it lacks that`,
+  );
+}
+
 function noSpaceError(log: string): SynodError {
   return new SynodError(
     'RESOURCE_EXHAUSTED',
-    `this learner's disk is nearly full, and a copy of log "${log}" does not fit beside the old one. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`,
+    `a copy of log "${log}" does not fit beside the old one on this learner's disk. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`,
   );
 }
 
@@ -308,8 +331,6 @@ class Parts {
     const part = await this.#read();
     if (part?.$case !== 'header') throw this.#fault('did not begin with a header');
     const { value } = part;
-    if (value.log === log && value.to < from)
-      throw new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${String(value.to)} at ${this.#copy.from}`);
     if (value.log !== log || value.from !== from)
       throw this.#fault(`is about slots ${String(value.from)} to ${String(value.to)} of log "${value.log}"`);
     if (value.layout > COPY_LAYOUT) throw this.#fault(`has layout ${String(value.layout)}, which was not asked for`);

@@ -24,7 +24,7 @@ import { mostTouchedAt, touchedBy } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { discarding, keys } from '../../replica/rows.ts';
-import type { Change, Rows, RowSnapshot } from '../../replica/rows.ts';
+import type { Change, Rows, RowSnapshot, SpaceLeft } from '../../replica/rows.ts';
 
 export interface LmdbRowsOptions {
   readonly folder: string;
@@ -330,14 +330,15 @@ export class LmdbRows implements Rows {
     return this.#isShort(1);
   }
 
-  get spaceLeft(): number {
-    return (spaceIn(this.#options.folder)?.free ?? Infinity) + this.#file().spare;
+  get space(): SpaceLeft {
+    const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
+    return { left: free + this.#file().spare, margin: Math.min(LEFT_BYTES, total / LEFT_PART) };
   }
 
-  /** Whether less is left than `times` times the margin below which a disk is nearly full. */
+  /** Whether less is left than `times` times the margin. */
   #isShort(times: number): boolean {
-    const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
-    return free + this.#file().spare < times * Math.min(LEFT_BYTES, total / LEFT_PART);
+    const { left, margin } = this.space;
+    return left < times * margin;
   }
 
   /** Bytes of the pages that are in use, and half of those that can be used again while `snapshots` are open. `end`: of the last page. */

@@ -142,6 +142,10 @@ function dropped(node: LearnerNode, floor: number, log = LOG): void {
   node.applier.heard(0, { kind: 'head', log, highest: floor - 1, watermark: floor, floor });
 }
 
+function damageSlot(disk: MemoryDisk, slot: number): void {
+  disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === slot ? new Uint8Array(0) : value));
+}
+
 const nextOf = ({ store }: LearnerNode, log = LOG): number | undefined => store.progress(log)?.next;
 const firstOf = ({ store }: LearnerNode): number | undefined => store.progress(LOG)?.first;
 const rowsOf = ({ store }: LearnerNode): number => store.view(LOG, (rows) => [...rows.range(Uint8Array.of())].length);
@@ -517,14 +521,14 @@ test.each([
   ['takes all that acceptors have dropped', 10_000_000, 8, 8],
   ['takes nothing that they still have', 10_000_000, 5, 5],
   ['leaves the last bytes to other logs', 4_000_000, 8, 2],
-])('on a disk that is nearly full, a first copy of batches %s', async (_, spaceLeft, floor, taken) => {
+])('on a disk that is nearly full, a first copy of batches %s', async (_, left, floor, taken) => {
   const learners = new Learners();
   const [first, second] = [await learners.start(1), await learners.start(2)];
   const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(600_000) })]);
   for (let slot = 0; slot < 8; slot++)
     first.applier.post({ kind: 'chosen', log: 'plain', first: slot, batch, ballot: BALLOT });
   await learners.pass(200);
-  Object.defineProperties(second.store, { isNearlyFull: { value: true }, spaceLeft: { value: spaceLeft } });
+  Object.defineProperties(second.store, { isNearlyFull: { value: true }, space: { value: { left, margin: 2e7 } } });
   learners.beforePart = () => learners.pass(200);
   await learners.copy(second, floor, 'plain');
   expect(nextOf(second, 'plain')).toBe(taken);
@@ -535,7 +539,7 @@ test('a learner that meets a damaged row while it gives a plain log stops that l
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
   await learners.choose([first], 100, 'plain');
-  disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 50 ? new Uint8Array(0) : value));
+  damageSlot(disk, 50);
   const second = await learners.start(2);
   dropped(second, 100, 'plain');
   await learners.pass(10_000);
@@ -567,6 +571,39 @@ test('a log with a gap at both learners counts as lost, so that they serve the o
   const second = await learners.start(2, disks[1]);
   await learners.pass(10_000);
   expect([second.toCopy([1]), second.lost([1])]).toEqual([0, ['plain']]);
+});
+
+test.each([
+  ['is behind', 60, []],
+  ['control: has nothing of it', 0, ['plain']],
+])('a damaged log is not lost while a learner with a sound copy %s', async (_, reached, lost) => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  await learners.choose([await learners.start(1, disk)], 100, 'plain');
+  const behind = await learners.start(2);
+  await learners.choose([behind], reached, 'plain');
+  damageSlot(disk, 50);
+  const damaged = await learners.start(1, disk);
+  await learners.pass(5_000);
+  expect([damaged.lacking(), damaged.lost([2])]).toEqual([['plain'], lost]);
+  await learners.choose([behind], 100, 'plain');
+  await learners.pass(20_000);
+  expect(damaged.lacking()).toEqual([]);
+});
+
+test.each([
+  ['is lost if it is the same row', 50, ['plain']],
+  ['waits for space if they can mend one another', 70, []],
+])('a log that is damaged at both learners and does not fit twice %s', async (_, slot, lost) => {
+  const learners = new Learners();
+  const disks = [new MemoryDisk(), new MemoryDisk()] as const;
+  await learners.choose([await learners.start(1, disks[0]), await learners.start(2, disks[1])], 100, 'plain');
+  damageSlot(disks[0], 50);
+  damageSlot(disks[1], slot);
+  const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
+  for (const { store } of nodes) Object.defineProperty(store, 'space', { value: { left: 1, margin: 2 } });
+  await learners.pass(10_000);
+  expect([nodes[1].lacking(), nodes[1].lost([1])]).toEqual([['plain'], lost]);
 });
 
 test('a learner has a place for every log that acceptors take, also if those of Synod come first', async () => {
@@ -685,16 +722,17 @@ describe('a learner that is far behind', () => {
     expect([nextOf(second, log), learners.copies]).toEqual([200, ['chosen']]);
   });
 
-  test('gives up a copy beside its own log before the disk is full, says why, and goes on once there is space', async () => {
+  test('gives up a copy beside its own log before the disk is nearly full, says why, and goes on once there is space', async () => {
     const { learners, first } = await withOne();
     const second = await learners.start(2);
     await learners.choose([second], 100);
     await learners.choose([first], 200);
-    Object.defineProperty(second.store, 'isNearlyFull', { value: true, configurable: true });
+    const space = { left: 110, margin: 100 };
+    Object.defineProperty(second.store, 'space', { value: space });
     await learners.copy(second, 200);
     expect([rowsOf(second), second.toCopy([1]), second.lost([1])]).toEqual([99, 1, []]);
-    expect(learners.warnings[0]).toMatchObject({ error: expect.stringContaining('disk is nearly full') as unknown });
-    Object.defineProperty(second.store, 'isNearlyFull', { value: false });
+    expect(learners.warnings[0]).toMatchObject({ error: expect.stringContaining('does not fit beside') as unknown });
+    space.left = 200;
     await learners.copy(second, 200);
     expect(rowsOf(second)).toBe(199);
   });
@@ -710,7 +748,7 @@ describe('a learner that is far behind', () => {
         await copy.add([...rows]);
         copy.close();
       };
-      Object.defineProperty(second.store, 'isNearlyFull', { value: isNearlyFull });
+      Object.defineProperty(second.store, 'space', { value: { left: isNearlyFull ? 1 : 9, margin: 2 } });
       const isLeft: boolean[] = [];
       // No time passes between these parts, so the learner's regular sweep does not run.
       learners.beforePart = (part) => {
