@@ -242,7 +242,7 @@ describe('a process killed while it writes', () => {
 async function writeUntilKilled(folder: string): Promise<number> {
   const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const child = spawn(process.execPath, ['--import', here('typescript.mjs'), here('writer.ts'), folder], {
-    stdio: ['ignore', 'pipe', 'inherit'],
+    stdio: ['pipe', 'pipe', 'inherit'],
   });
   const ended = once(child, 'exit');
   let reported = 0;
@@ -252,7 +252,7 @@ async function writeUntilKilled(folder: string): Promise<number> {
     if (++lines === 20) child.kill('SIGKILL');
   }
   const [, signal] = (await ended) as [number | null, string | null];
-  expect(signal).toBe('SIGKILL'); // control: it was in the middle of its work
+  expect(signal).toBe('SIGKILL'); // control: it did not end by itself
   return reported;
 }
 
