@@ -4,11 +4,12 @@ import { Contents } from './contents.ts';
 import { Damage } from './damage.ts';
 import { readState } from './head.ts';
 import { describeKey } from './machine-state.ts';
-import { CONTENT_KINDS, keys, KINDS, nameOfKind, PREFIX_BYTES } from './rows.ts';
+import { CONTENT_KINDS, keys, KINDS, nameOfKind, numberInKey, PREFIX_BYTES } from './rows.ts';
 import type { Rows, RowSnapshot } from './rows.ts';
 
 /** Bytes that are read between two pauses. */
 const CHECKED_AT_ONCE = 256 * 1024;
+const PROGRESS_DAMAGED = 'has a damaged row: its progress';
 
 /**
  * Reads every row of the log with this number. Yields now and then, so that the caller can pause. Throws `Damage`, with the name of the
@@ -16,43 +17,65 @@ const CHECKED_AT_ONCE = 256 * 1024;
  * at the end, when it is known whether all above it is sound. `block`: slots between two digests.
  *
  * Only a snapshot shows that a row is missing. But the file grows by all that is written while one is open. So on a disk that is short of
- * space, the check goes on with the checksums alone, and takes a snapshot again only to judge a damaged row.
+ * space, the check goes on with the checksums alone.
  */
 export function* checkLog(rows: Rows, log: string, number: number, block: number): Generator<void, void> {
-  function* checkWhole(givesWay: boolean): Generator<void, boolean> {
-    const snapshot = rows.snapshot();
-    try {
-      for (const _pause of checkSnapshot(snapshot, log, number, block)) {
-        yield;
-        if (givesWay && snapshot.isTooCostly?.() === true) return false;
-      }
-      return true;
-    } finally {
-      snapshot.close();
+  const snapshot = rows.snapshot();
+  let isTooCostly = false;
+  try {
+    for (const _pause of checkSnapshot(snapshot, log, number, block)) {
+      yield;
+      isTooCostly = snapshot.isTooCostly?.() === true;
+      if (isTooCostly) break;
     }
+  } finally {
+    snapshot.close();
   }
-  if (yield* checkWhole(true)) return;
-  if (yield* hasDamagedRow(rows, number)) yield* checkWhole(false);
+  if (isTooCostly) yield* checkSums(rows, log, number, block);
 }
 
-/** Keeps nothing open while it pauses. */
-function* hasDamagedRow(rows: Rows, number: number): Generator<void, boolean> {
+/** The same without a snapshot: it finds rows that changed, but not those that are missing. */
+export function* checkSums(rows: Rows, log: string, number: number, block: number): Generator<void, void> {
+  let what: string | undefined;
+  let below = 0;
   for (const kind of [KINDS.state, ...CONTENT_KINDS]) {
-    const [first, below] = keys.ofLog(kind, number);
-    for (let from: Uint8Array | undefined = first; from !== undefined; yield) {
-      const some = rows.range(from, below);
-      let left = CHECKED_AT_ONCE;
-      from = undefined;
-      for (const { key, value } of some) {
-        if (value.length === 0) return true;
-        left -= key.length + value.length;
-        if (left > 0) continue;
-        from = after(key);
-        break;
-      }
+    const { damaged, next } = yield* lastDamage(rows, kind, number);
+    if (damaged === undefined) continue;
+    what = kind === KINDS.state ? PROGRESS_DAMAGED : damagedRow(kind, damaged);
+    if (kind !== KINDS.batch && kind !== KINDS.checkpoint)
+      throw new Damage(log, what, kind === KINDS.state ? 0 : undefined);
+    // The key of the damaged row may be what changed, so the next one says where the sound rows begin.
+    below = Math.max(below, next === undefined ? Infinity : numberInKey(next) * (kind === KINDS.batch ? 1 : block));
+  }
+  if (what !== undefined) throw new Damage(log, what, undefined, below);
+}
+
+/** The keys of the last damaged row of a kind, and of the row after it. Keeps nothing open while it pauses. */
+function* lastDamage(
+  rows: Rows,
+  kind: number,
+  number: number,
+): Generator<void, { damaged?: Uint8Array; next?: Uint8Array }> {
+  const [first, below] = keys.ofLog(kind, number);
+  let found: { damaged?: Uint8Array; next?: Uint8Array } = {};
+  for (let from: Uint8Array | undefined = first; from !== undefined; yield) {
+    const some = rows.range(from, below);
+    let left = CHECKED_AT_ONCE;
+    from = undefined;
+    for (const { key, value } of some) {
+      if (value.length === 0) found = { damaged: key };
+      else found.next ??= key;
+      left -= key.length + value.length;
+      if (left > 0) continue;
+      from = after(key);
+      break;
     }
   }
-  return false;
+  return found;
+}
+
+function damagedRow(kind: number, key: Uint8Array): string {
+  return `has a damaged row: ${nameOfKind(kind)} ${describeKey(partOf(key, PREFIX_BYTES))}`;
 }
 
 /** Checks the keys of all logs: see `Rows.checkKeys`. It tells `onFailed` instead of throwing. */
@@ -70,10 +93,9 @@ function* checkSnapshot(rows: RowSnapshot, log: string, number: number, block: n
   let gap: string | undefined;
   for (const kind of CONTENT_KINDS)
     for (const { key, value } of rows.range(...keys.ofLog(kind, number))) {
-      const rest = partOf(key, PREFIX_BYTES);
-      if (value.length > 0) gap = contents.add(kind, { key: rest, value }) ?? gap;
+      if (value.length > 0) gap = contents.add(kind, { key: partOf(key, PREFIX_BYTES), value }) ?? gap;
       else {
-        gap = `has a damaged row: ${nameOfKind(kind)} ${describeKey(rest)}`;
+        gap = damagedRow(kind, key);
         if (kind !== KINDS.batch && kind !== KINDS.checkpoint) throw new Damage(log, gap);
         contents.skip(kind);
       }
@@ -84,7 +106,7 @@ function* checkSnapshot(rows: RowSnapshot, log: string, number: number, block: n
     }
   for (const { value } of rows.range(...keys.ofLog(KINDS.state, number))) {
     const state = readState(number, value);
-    if (state === undefined || state.stopped !== undefined) throw new Damage(log, 'has a damaged row: its progress', 0);
+    if (state === undefined || state.stopped !== undefined) throw new Damage(log, PROGRESS_DAMAGED, 0);
     const missing = contents.missing(state, block);
     if (missing === undefined) return;
     const first = Math.max(state.first, contents.wholeFrom(block));

@@ -67,7 +67,10 @@ export function readEntries(rows: RowBuffer, entry: LogEntry, from: number, limi
   return out;
 }
 
-/** Batches that cover [from, upTo), as far as the log goes. The first is cut to begin at `from`. Errors as `readEntries`. */
+/**
+ * Batches that cover [from, upTo), as far as the log goes. The first is cut to begin at `from`. Errors as `readEntries`. Above the damage
+ * that has stopped a log, they go as far as they are sound: another learner may lack only these.
+ */
 export function readBatches(
   rows: RowBuffer,
   entry: LogEntry,
@@ -76,13 +79,18 @@ export function readBatches(
   bytesMax: number,
 ): ChosenBatch[] {
   const out: ChosenBatch[] = [];
-  const end = Math.min(upTo, progressOf(entry).next);
+  const isAboveDamage = entry.stopped?.isDamaged === true && from > entry.stopped.slot;
+  const end = Math.min(upTo, isAboveDamage ? entry.next : progressOf(entry).next);
   let bytes = 0;
-  for (const { first, ballot, batch } of storedBatches(rows, entry, from, end)) {
-    if (bytes > 0 && bytes + batch.bytes.length > bytesMax) break;
-    const cut = batch.slice(Math.max(0, from - first), Math.min(batch.count, end - first));
-    out.push({ log: entry.name, first: Math.max(first, from), ballot, batch: cut });
-    bytes += batch.bytes.length;
+  try {
+    for (const { first, ballot, batch } of storedBatches(rows, entry, from, end)) {
+      if (bytes > 0 && bytes + batch.bytes.length > bytesMax) break;
+      const cut = batch.slice(Math.max(0, from - first), Math.min(batch.count, end - first));
+      out.push({ log: entry.name, first: Math.max(first, from), ballot, batch: cut });
+      bytes += batch.bytes.length;
+    }
+  } catch (error) {
+    if (!(isAboveDamage && error instanceof Damage)) throw error;
   }
   return out;
 }

@@ -77,7 +77,7 @@ export class CopySource {
 
   /**
    * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made, FAILED_PRECONDITION for
-   * a log that is stopped here at `from` or below, UNAVAILABLE if there is more of it that cannot be given now, and the errors of
+   * a log that is stopped here at `from` or below and has no sound batch there, UNAVAILABLE if there is more of it that cannot be given now, and the errors of
    * `LearnerStore.copyOut` and `readBatches`.
    */
   *parts(request: CopyRequest): Generator<CopyPart, void, undefined> {
@@ -88,8 +88,10 @@ export class CopySource {
     if (stopped?.isEnded === true) throw new SynodError('UNAVAILABLE', stoppedError(stopped).message);
     const areRows = this.#areRowsBetter(request);
     const { next = 0 } = this.#store.progress(log) ?? {};
+    const isBeyondStop = stopped !== undefined && from >= stopped.slot && !areRows;
+    const to = isBeyondStop ? this.#soundAboveDamage(request) : Math.min(next, stopped?.slot ?? Infinity);
     // A dispute may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
-    if (stopped !== undefined && from >= stopped.slot && !areRows)
+    if (isBeyondStop && to === from)
       throw new SynodError(from < next ? 'UNAVAILABLE' : 'FAILED_PRECONDITION', stoppedError(stopped).message);
     if (this.#served >= SERVED_MAX)
       throw new SynodError(
@@ -99,7 +101,7 @@ export class CopySource {
     const need = { log, slot: areRows ? next : from };
     this.#served++;
     try {
-      for (const part of areRows ? this.#rows(log, from) : this.#batches(log, from)) {
+      for (const part of areRows ? this.#rows(log, from) : this.#batches(log, from, to)) {
         if (this.#store.hasMachine(log)) this.#needed.set(need, this.#clock.now() + STALL_MS);
         yield part;
       }
@@ -162,10 +164,15 @@ export class CopySource {
     }
   }
 
-  *#batches(log: string, from: number): Generator<CopyPart, void> {
-    const progress = this.#store.progress(log);
-    if (progress === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
-    const to = Math.min(progress.next, this.#stopped.of(log)?.slot ?? Infinity);
+  /** The end of the next few sound batches of a damaged log, for a learner that has the damaged slot. `from` if there are none. */
+  #soundAboveDamage({ log, from, whole }: CopyRequest): number {
+    if (whole || this.#stopped.of(log)?.isDamaged !== true || this.#stopped.isDisputed(log)) return from;
+    const last = this.#store.readBatches(log, from, Infinity, this.#limits.partBytes).at(-1);
+    return last === undefined ? from : last.first + last.batch.count;
+  }
+
+  *#batches(log: string, from: number, to: number): Generator<CopyPart, void> {
+    if (this.#store.progress(log) === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
     if (from > to)
       throw new SynodError(
         'OUT_OF_RANGE',

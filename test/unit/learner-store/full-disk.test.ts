@@ -254,7 +254,7 @@ function fill(left = 256 * 1024): void {
   );
 
   test.each([false, true])(
-    'the first pass of a check does not fill the disk, and a damaged row is still found (there is one: %s)',
+    'a check of the disk does not fill it, and still finds a damaged row (there is one: %s)',
     async (isDamaged) => {
       const options = { folder: join(folder, 'checked'), identity: IDENTITY };
       const store = await openLearnerStore(options);
@@ -269,10 +269,10 @@ function fill(left = 256 * 1024): void {
         writeSync(fd, '!', readFileSync(file).indexOf('value 11;'));
         closeSync(fd);
       }
-      // Under one snapshot, these small writes would need more than is free. The second snapshot, for damage, is left alone.
+      // Under one snapshot, these small writes would need more than is free.
       let slot = 0;
       for (const _pause of store.check('large'))
-        for (let i = 0; i < 25 && slot < (isDamaged ? 50 : 300); i++) await write('small', slot++, new Uint8Array(1));
+        for (let i = 0; i < 25 && slot < 600; i++) await write('small', slot++, new Uint8Array(1));
       expect([store.isNearlyFull, [...store.stopped()].map(({ log }) => log)]).toEqual([
         false,
         isDamaged ? ['large'] : [],

@@ -5,6 +5,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { counters } from '../../../shared/machine/counters.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
+import { checkSums } from '../../../shared/replica/disk-check.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
@@ -97,6 +98,22 @@ describe('the old entries of a state machine', () => {
     const store = await damaged(isHit);
     expect(() => find(store)).toThrow(expect.objectContaining({ code: 'UNAVAILABLE' }));
     await expectSound(store, first);
+  });
+
+  test.each([
+    ['two damaged entries', row(KINDS.batch, 0, 70), 80],
+    ['a damaged digest', row(KINDS.checkpoint, 2), 48],
+    ['the last entry', row(KINDS.batch, 110), Infinity],
+  ])('are judged alike by a check of the checksums alone: %s', async (_, isHit, below) => {
+    const disk = new MemoryDisk();
+    await applyAll(
+      await openOn(disk),
+      batchesOf(LOG, entries.slice(0, SLOTS), () => 10),
+    );
+    const check = (): unknown => [...checkSums(disk.rows(), LOG, 1, 16)];
+    expect(check).not.toThrow();
+    disk.damage((key, value) => (isHit(key) ? Buffer.alloc(0) : value));
+    expect(check).toThrow(expect.objectContaining({ name: 'Damage', below }));
   });
 
   test('are dropped up to a damaged digest that another learner asks for', async () => {

@@ -592,6 +592,23 @@ test.each([
 });
 
 test.each([
+  ['all of them, and is mended by it', [10], 100, []],
+  ['those below the next damage', [10, 70], 70, ['plain']],
+])('a learner with damage gives one on a backup the slots above it: %s', async (_, slots, reached, lost) => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const first = await learners.start(1, disk);
+  await learners.choose([first], 100, 'plain');
+  for (const slot of slots) damageSlot(disk, slot);
+  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('stopped at slot 10');
+  const second = await learners.start(2);
+  await learners.choose([second], 50, 'plain');
+  dropped(second, 100, 'plain');
+  await learners.pass(30_000);
+  expect([nextOf(second, 'plain'), second.lost([1]), first.lacking()]).toEqual([reached, lost, lost]);
+});
+
+test.each([
   ['is lost if it is the same row', 50, ['plain']],
   ['waits for space if they can mend one another', 70, []],
 ])('a log that is damaged at both learners and does not fit twice %s', async (_, slot, lost) => {
