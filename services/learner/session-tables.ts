@@ -54,8 +54,10 @@ export class SessionTables {
   ): Promise<void> {
     const log = logName(request.log);
     const atLeast = whole(request.atLeast, 'at_least');
-    const { barrier, stopped } = this.#node;
+    const { applier, barrier, stopped } = this.#node;
     stopped.require(log);
+    // A proposer loads only some tables at a time, and the logs that free the disk may need one, too.
+    applier.requireSpace(log, atLeast);
     await barrier.applied(log, atLeast, Math.min(timeoutMs, this.#deadlineMs));
     await this.#inTurn(log, async () => {
       stopped.require(log);

@@ -39,7 +39,7 @@ const SLOW_LOGS_MAX = 1_000;
 const ENDED = 'ended';
 /** No learner can apply anything more of such a log, so it is as good as stopped. */
 const LOST = 'acceptors have dropped values that no learner has any more. Continue in another log';
-/** Session tables that are loaded at once. */
+/** Session tables that are loaded at once. Logs whose table did not come in time get only half of the places: it may never come. */
 const LOADS_MAX = 64;
 /** Slots that are read at once, half of them for one caller. Learners do not limit a member, and a request of one byte may ask for a large value (R14). */
 const READS_MAX = 8;
@@ -64,6 +64,8 @@ interface LearnerLink {
 
 interface Load {
   readonly slot: number;
+  /** The attempt before it ran out of time. */
+  readonly isSlow: boolean;
   readonly abort: AbortController;
   /** One for each learner that was asked. */
   readonly readers: TableReader[];
@@ -133,13 +135,13 @@ export class LearnerLinks {
     const running = this.#loads.get(log);
     if (running !== undefined && (running.slot === slot || slot === ANY_TABLE)) return;
     // A new leader of very many logs needs a table for each, and asks for them again and again.
-    if (running === undefined && this.#loads.size >= LOADS_MAX) {
+    if (running === undefined && !this.#hasPlace(log)) {
       this.#laterLoads.set(log, slot);
       return;
     }
     this.#laterLoads.delete(log);
     running?.abort.abort();
-    const load: Load = { slot, abort: new AbortController(), readers: [] };
+    const load: Load = { slot, isSlow: this.#loadMs.has(log), abort: new AbortController(), readers: [] };
     this.#loads.set(log, load);
     const timeoutMs = this.#loadMs.get(log) ?? LOAD_MS;
     // Logs that were given up would stay for ever.
@@ -166,11 +168,22 @@ export class LearnerLinks {
         for (const reader of load.readers) reader.close();
         if (this.#loads.get(log) !== load) return;
         this.#loads.delete(log);
-        const [next] = this.#laterLoads;
-        if (next === undefined) return;
-        this.#laterLoads.delete(next[0]);
-        this.loadSessions(...next);
+        this.#loadNext();
       });
+  }
+
+  #hasPlace(log: string): boolean {
+    if (this.#loads.size >= LOADS_MAX) return false;
+    return !this.#loadMs.has(log) || [...this.#loads.values()].filter(({ isSlow }) => isSlow).length < LOADS_MAX / 2;
+  }
+
+  #loadNext(): void {
+    for (const [log, slot] of this.#laterLoads) {
+      if (!this.#hasPlace(log)) continue;
+      this.#laterLoads.delete(log);
+      this.loadSessions(log, slot);
+      return;
+    }
   }
 
   #importInTurn(log: string, load: Load, table: Table): Promise<void> {

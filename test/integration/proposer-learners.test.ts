@@ -2,6 +2,7 @@
  * Goal: what a proposer asks of learners is answered by one that has it, or that gets it.
  * Method: a real learner on acceptors with faults to plant, real gRPC in one process; every wait is for a condition.
  */
+import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { LearnerLinks } from '../../services/proposer/learners.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
@@ -72,6 +73,30 @@ test('a session table that did not come in time gets twice as long: every attemp
     return timeouts().length === 2;
   });
   expect(timeouts()).toEqual([2_000, 4_000]);
+  asking.mockRestore();
+});
+
+test('logs whose session tables never come leave places for other logs', async () => {
+  // eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with its `this`
+  const { serverStream } = Connection.prototype;
+  const asking = jest.spyOn(Connection.prototype, 'serverStream');
+  // Second attempts never end, so that no timing decides.
+  asking.mockImplementation(function (this: Connection, method, request, call) {
+    if (call?.timeoutMs === 2_000) return serverStream.call(this, method, request, call);
+    return Object.assign(new PassThrough(), { cancel: () => undefined }) as never;
+  });
+  const timeouts = (): unknown[] => asking.mock.calls.map(([, , call]) => call?.timeoutMs);
+  const hopeless = Array.from({ length: 64 }, (_, i) => `hopeless${String(i)}`);
+  for (const log of hopeless) links.loadSessions(log, 1);
+  await until(() => {
+    for (const log of hopeless) links.loadSessions(log, 1);
+    return timeouts().length >= 64 + 32;
+  });
+  await until(() => {
+    for (const log of [...hopeless, 'x']) links.loadSessions(log, 1);
+    return asking.mock.calls.some(([, request]) => (request as { log: string }).log === 'x');
+  });
+  expect(timeouts().filter((ms) => ms !== 2_000).length).toBe(32);
   asking.mockRestore();
 });
 

@@ -3,7 +3,7 @@
  * long holds up its own log only. The queue is bounded in bytes, and no log takes all of it: when a log has no room, the learner drops
  * the values of its new votes, remembers that the slots exist, and fetches them later (R14).
  */
-import { messageOf } from '../../base/errors.ts';
+import { messageOf, SynodError } from '../../base/errors.ts';
 import { Fifo } from '../../base/fifo.ts';
 import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../machine/machines.ts';
@@ -187,6 +187,12 @@ export class Applier {
   /** Whether the disk was nearly full when it was last looked at. */
   get isNearlyFull(): boolean {
     return this.#isNearlyFull;
+  }
+
+  /** Throws RESOURCE_EXHAUSTED if the slots below `next` cannot be applied before the disk has more space. */
+  requireSpace(log: string, next: number): void {
+    if (this.lacksSpace(log) && !this.#work.has(log) && this.#applied(log) < next)
+      throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
   }
 
   /** Whether this log waits for space on the disk. */

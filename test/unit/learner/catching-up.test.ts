@@ -4,6 +4,7 @@
  */
 import { createHash } from 'node:crypto';
 import { describe, expect, jest, test } from '@jest/globals';
+import { SessionTables } from '../../../services/learner/session-tables.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
@@ -444,6 +445,10 @@ test('a plain log that waits for space counts as missing once another learner ho
     return node.heldUpEverywhere([2]);
   };
   expect([excusedAt(1), excusedAt(2)]).toEqual([['plain'], []]);
+  // A new leader is refused at once, unless the table is here already.
+  const request = { header: undefined, log: 'plain', atLeast: 2, sums: false };
+  await expect(new SessionTables(node, 1_000).send(request, {} as never, 1_000)).rejects.toThrow('disk is nearly full');
+  node.applier.requireSpace('plain', 1);
 
   const send = jest.spyOn(node.acceptors, 'send');
   reaches(node, 'plain', 5);

@@ -30,6 +30,7 @@ function caller(reads: boolean) {
 
 test('a table that is not read gives its place back, and the next caller gets its own', async () => {
   const node = {
+    applier: { requireSpace: () => undefined },
     barrier: { applied: () => Promise.resolve() },
     stopped: { require: () => undefined },
     store: {
@@ -53,6 +54,7 @@ test('a table that is not read gives its place back, and the next caller gets it
 /** Asks for the tables of these logs and reads none. Returns the positions of those that are on their way. */
 async function servedAmong(logs: readonly string[]): Promise<number[]> {
   const node = {
+    applier: { requireSpace: () => undefined },
     barrier: { applied: () => Promise.resolve() },
     stopped: { require: () => undefined },
     store: {
@@ -93,6 +95,7 @@ test.each([
     return { next: 7, bytes };
   }
   const node = {
+    applier: { requireSpace: () => undefined },
     barrier: { applied: () => Promise.resolve() },
     stopped: { require: () => undefined },
     store: { sessionsAtLeast, hasSmallSessions: () => true },
