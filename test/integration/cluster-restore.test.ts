@@ -384,6 +384,10 @@ describe('a restore', () => {
     });
     const kept = JSON.parse(Buffer.from(restored.ask(machineLog('retention'), Buffer.from('{}'))).toString()) as object;
     expect(kept).toEqual({ logs: [{ log: 'orders', below: SLOTS }], more: false, ended: 1, changes: 0 });
+    // No learner can apply the old command again.
+    expect(restored.progress(machineLog('retention'))).toMatchObject({ first: 256, held: 256 });
+    for (const _pause of restored.check());
+    expect([...restored.stopped()]).toEqual([]);
     // The name of an ended log stays taken in the new cluster.
     expect([...restored.tombstones()]).toEqual([tombstoneOf('old')]);
     await restored.close();

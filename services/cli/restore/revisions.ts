@@ -9,6 +9,7 @@ import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { isStoreLog } from '../../../shared/machine/stores.ts';
 import { CLASSIC } from '../../../shared/paxos/ballot.ts';
+import type { Ballot } from '../../../shared/paxos/ballot.ts';
 import { newId } from '../../../shared/platform/clock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { readHead, revisionOfTime } from '../../../shared/store/head.ts';
@@ -42,9 +43,14 @@ export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, num
   }
 }
 
+/** For entries that a restore adds. No proposer ever uses it. */
+export function restoreBallot(): Ballot {
+  return { round: 1, proposer: 1, incarnation: randomBytes(8).toString('hex'), kind: CLASSIC };
+}
+
 /** Opens a session in slot `first`, and applies one command in each slot after it. */
 export function appendCommands(store: LearnerStore, log: string, first: number, payloads: readonly Uint8Array[]): void {
-  const ballot = { round: 1, proposer: 1, incarnation: randomBytes(8).toString('hex'), kind: CLASSIC } as const;
+  const ballot = restoreBallot();
   const client = newId();
   const entries = [
     encodeEntry({ kind: 'open-session', client }),

@@ -11,11 +11,16 @@ import { decodeText } from '../../../shared/base/text.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
 import { writeRestored } from '../../../shared/journal/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
+import {
+  MACHINE_LOG_PREFIX,
+  MACHINES,
+  machinesByLog,
+  RETENTION_LOG,
+  STORES_LOG,
+} from '../../../shared/machine/machines.ts';
 import { isLimit } from '../../../shared/machine/retention.ts';
 import type { Retention } from '../../../shared/machine/retention.ts';
 import { RowSum } from '../../../shared/machine/row-sum.ts';
-import { stores } from '../../../shared/machine/stores.ts';
 import type { Disks, Remembered } from '../../../shared/paxos/membership/introduction.ts';
 import { newId } from '../../../shared/platform/clock.ts';
 import { diskErrorText } from '../../../shared/platform/disk-error.ts';
@@ -34,6 +39,7 @@ import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { withStores } from '../../../shared/store/log.ts';
+import { dropLimitCommands, endsAfterDropping } from './limits.ts';
 import { foldersOf, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
 import { endsWithList, RELIST, writeList } from './relist.ts';
@@ -79,7 +85,7 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   const disks = new Map(plan.acceptors.map((id) => [id, newId()] as const));
   const incarnation = randomBytes(8).toString('hex');
   const remembered = new Map<number, Remembered>();
-  const ends = endsWithList(endsAfterSkipping(source.ends), source.relisted);
+  const ends = endsWithList(endsAfterDropping(endsAfterSkipping(source.ends)), source.relisted);
   for (const [id, folder] of folders.acceptors) {
     const owner = { cluster: plan.cluster, configuration: plan.configuration, role: 'acceptor', id };
     const disk = await openFolder(folder);
@@ -128,10 +134,11 @@ async function writeLearner(
     await openLearnerStore({
       folder,
       identity,
-      machineOf: withStores((log) => (log === STORES_LOG ? stores : undefined)),
+      machineOf: withStores(machinesByLog(MACHINES)),
     }),
     async (store) => {
       skipRevisions(store, source.ends);
+      dropLimitCommands(store, source.ends);
       writeList(store, source.relisted);
       await store.save();
     },
