@@ -77,7 +77,6 @@ test('a session table that did not come in time gets twice as long: every attemp
 });
 
 test('logs whose session tables never come leave places for other logs', async () => {
-  // eslint-disable-next-line @typescript-eslint/unbound-method -- it is called with its `this`
   const { serverStream } = Connection.prototype;
   const asking = jest.spyOn(Connection.prototype, 'serverStream');
   // Second attempts never end, so that no timing decides.
