@@ -87,6 +87,8 @@ export class LearnerLinks {
   readonly #laterLoads = new Map<string, number>();
   /** The time for the next load of each log whose table did not come in time. Milliseconds. */
   readonly #loadMs = new Map<string, number>();
+  /** When the tables of logs were refused for want of space, the earliest first. */
+  readonly #refusedAt = new Map<string, number>();
   /** Reads that wait or are under way, by slot and log. */
   readonly #reads = new Map<string, Read>();
   readonly #readTurns = new Turns(READS_MAX);
@@ -131,7 +133,7 @@ export class LearnerLinks {
       return;
     }
     // No learner has the table. The machine asks again, and gets it once a learner continues the log.
-    if (this.#stopped.has(log)) return;
+    if (this.#stopped.has(log) || this.#wasRefused(log)) return;
     const running = this.#loads.get(log);
     if (running !== undefined && (running.slot === slot || slot === ANY_TABLE)) return;
     // A new leader of very many logs needs a table for each, and asks for them again and again.
@@ -145,7 +147,8 @@ export class LearnerLinks {
     this.#loads.set(log, load);
     const timeoutMs = this.#loadMs.get(log) ?? LOAD_MS;
     // Logs that were given up would stay for ever.
-    if (this.#loadMs.size > SLOW_LOGS_MAX) this.#loadMs.clear();
+    const [oldest = ''] = this.#loadMs.keys();
+    if (this.#loadMs.size > SLOW_LOGS_MAX) this.#loadMs.delete(oldest);
     this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, load, { timeoutMs, signal }))
       .then(
         async (table) => {
@@ -156,6 +159,8 @@ export class LearnerLinks {
         (error: unknown) => {
           if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED')
             this.#loadMs.set(log, Math.min(LOAD_MS_MAX, 2 * timeoutMs));
+          if (error instanceof SynodError && error.code === 'RESOURCE_EXHAUSTED')
+            this.#refusedAt.set(log, this.#ports.clock.now());
           this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the session table of a log');
         },
       )
@@ -172,6 +177,15 @@ export class LearnerLinks {
       });
   }
 
+  /** A refusal comes at once, and the machine asks several times a second. So it holds for as long as a load may take. */
+  #wasRefused(log: string): boolean {
+    for (const [each, at] of this.#refusedAt) {
+      if (this.#ports.clock.now() - at < LOAD_MS) break;
+      this.#refusedAt.delete(each);
+    }
+    return this.#refusedAt.has(log);
+  }
+
   #hasPlace(log: string): boolean {
     if (this.#loads.size >= LOADS_MAX) return false;
     return !this.#loadMs.has(log) || [...this.#loads.values()].filter(({ isSlow }) => isSlow).length < LOADS_MAX / 2;
@@ -179,10 +193,10 @@ export class LearnerLinks {
 
   #loadNext(): void {
     for (const [log, slot] of this.#laterLoads) {
+      if (this.#loads.size >= LOADS_MAX) return;
       if (!this.#hasPlace(log)) continue;
       this.#laterLoads.delete(log);
       this.loadSessions(log, slot);
-      return;
     }
   }
 

@@ -27,6 +27,7 @@ export interface Space {
 export function spaceIn(folder: string): Space | undefined {
   try {
     const { bavail, blocks, bsize, files, ffree } = statfsSync(folder);
+    // As on ramfs, and with some FUSE drivers: it is not full, it just does not count.
     if (blocks === 0) return undefined;
     return { free: bavail * bsize, total: blocks * bsize, files: files === 0 ? Infinity : ffree };
   } catch {

@@ -138,9 +138,14 @@ export class CopyIn {
     this.#ports = ports;
   }
 
-  /** Checks rows as `add` does, and writes none. After this, the copy can only be closed. */
+  /** Checks rows as `add` does, and writes none. After this, the copy cannot be finished. */
   skip(rows: readonly CopiedRow[]): void {
     for (const _row of this.#checked(rows));
+  }
+
+  /** Call it after the last rows. Throws as `add` if some are missing at the end. */
+  requireWhole(): void {
+    this.#whole();
   }
 
   /**
@@ -151,8 +156,8 @@ export class CopyIn {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
     let bytes = 0;
     for (const row of this.#checked(rows)) {
-      if (row.kind === KINDS.state) this.#state = row.value;
-      else changes.push({ key: keys.content(row.kind, this.#number, row.key), value: row.value });
+      if (row.kind !== KINDS.state)
+        changes.push({ key: keys.content(row.kind, this.#number, row.key), value: row.value });
       bytes += row.value.length;
       if (bytes < COMMIT_BYTES) continue;
       bytes = 0;
@@ -170,6 +175,7 @@ export class CopyIn {
       if (sent === undefined) continue;
       const row = sent.value.length === 0 ? this.#fill(sent) : sent;
       this.#check(row);
+      if (row.kind === KINDS.state) this.#state = row.value;
       yield row;
     }
   }

@@ -25,6 +25,8 @@ export interface Change {
 export interface SpaceLeft {
   /** What can still be written, at a guess. */
   readonly left: number;
+  /** What will be added to that when the open snapshots are closed. */
+  readonly pinned: number;
   /** With less than this left, the disk is nearly full. */
   readonly margin: number;
 }

@@ -583,7 +583,9 @@ describe('a full store', () => {
 
 test('a store on a disk that is nearly full takes no more, and still deletes', async () => {
   await put('a');
-  Object.defineProperty(store.node, 'isNearlyFull', { value: true });
+  Object.defineProperty(store.node, 'disk', { value: 'short for now', configurable: true });
+  expect([await put('b'), store.node.head.full]).toMatchObject([{ code: 8 }, 0]);
+  Object.defineProperty(store.node, 'disk', { value: 'nearly full' });
   expect(await put('b')).toEqual({ code: 8, text: 'etcdserver: mvcc: database space exceeded' });
   expect(await client.call(KVService.deleteRange, DeleteRangeRequest.fromPartial({ key: utf8('a') }))).toMatchObject({
     deleted: '1',

@@ -6,6 +6,7 @@ import { PassThrough } from 'node:stream';
 import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { LearnerLinks } from '../../services/proposer/learners.ts';
 import { decodeEntry } from '../../shared/machine/entry.ts';
+import { SynodError } from '../../shared/base/errors.ts';
 import { Sessions } from '../../shared/machine/sessions.ts';
 import type { ProposerEvent } from '../../shared/paxos/proposer/proposer.ts';
 import { realClock } from '../../shared/platform/clock.ts';
@@ -97,6 +98,21 @@ test('logs whose session tables never come leave places for other logs', async (
   });
   expect(timeouts().filter((ms) => ms !== 2_000).length).toBe(32);
   asking.mockRestore();
+});
+
+test('a session table that was refused for want of space is not asked for again at once', async () => {
+  const asking = jest.spyOn(Connection.prototype, 'serverStream').mockImplementation(() => {
+    throw new SynodError('RESOURCE_EXHAUSTED', 'the disk is nearly full');
+  });
+  const now = jest.spyOn(realClock, 'now').mockReturnValue(0);
+  for (const ms of [0, 200, 1_900, 2_000]) {
+    now.mockReturnValue(ms);
+    links.loadSessions('x', 1);
+    await new Promise(setImmediate);
+  }
+  const calls = asking.mock.calls.length;
+  for (const spy of [asking, now]) spy.mockRestore();
+  expect(calls).toBe(2);
 });
 
 test('a session table that is not at the slot that its learner names is not used: the next value would end the proposer', async () => {

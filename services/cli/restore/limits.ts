@@ -3,6 +3,7 @@
  * applied them again would drop new values. So they are dropped; that is possible only up to a digest, to which no-ops fill the log.
  */
 import { Batch } from '../../../shared/base/batch.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
@@ -24,6 +25,8 @@ export function dropLimitCommands(store: LearnerStore, ends: ReadonlyMap<string,
   for (const _pause of store.apply({ log, first, ballot: restoreBallot(), batch }));
   for (const _pause of store.saveSessions(log));
   store.keep(log, { below });
+  if (store.progress(log)?.first !== below)
+    throw new SynodError('INTERNAL', `log "${log}" does not begin at slot ${String(below)}, as it should`, 'none');
 }
 
 function nextDigest(slot: number): number {

@@ -214,6 +214,8 @@ export class ServedStore {
     const growth = this.node.view((rows) => growthBy(rows, request));
     if (growth > 0 && this.#needsAlarm(growth)) await this.#raiseAlarm(growth);
     if (this.node.head.full > 0) await this.#admit(call, request);
+    // As while this learner gives a copy. An alarm would outlast that, at all learners.
+    else if (growth > 0 && this.node.disk === 'short for now') throw new Refusal('mvcc: database space exceeded');
     const { user, revision } = this.node.view((rows) => askerOf(rows, call));
     const hasLogin = user !== '' && !ADMITTED_LOCALLY.has(request.$case) && tokenOf(call) !== undefined;
     const login = hasLogin ? this.node.view((rows) => loginOf(rows, user)) : undefined;
@@ -250,7 +252,7 @@ export class ServedStore {
   /** Whether the store would reach its quota with so many more bytes, or the disk has room for little more than deletions. */
   #needsAlarm(growth: number, quota = this.settings.quotaBytes): boolean {
     const { bytes, full } = this.node.head;
-    return full === 0 && (bytes + growth >= quota || this.node.isNearlyFull);
+    return full === 0 && (bytes + growth >= quota || this.node.disk === 'nearly full');
   }
 
   /** Raises the alarm that ends all growth, if it is still needed. */

@@ -28,6 +28,8 @@ interface CopySourcePorts extends Pick<CopyingPorts, 'soon'> {
   readonly clock: Clock;
   /** A copy has met a damaged row in a plain log that was taken for sound. */
   readonly onDamage: () => void;
+  /** Whether this learner lacks values of a log that nobody can give. */
+  readonly isLost: (log: string) => boolean;
 }
 
 export class CopySource {
@@ -35,9 +37,7 @@ export class CopySource {
   readonly #stopped: StoppedLogs;
   readonly #newHash: () => Hash;
   readonly #limits: CopyLimits;
-  readonly #clock: Clock;
-  readonly #soon: CopyingPorts['soon'];
-  readonly #onDamage: CopySourcePorts['onDamage'];
+  readonly #ports: CopySourcePorts;
   /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
   readonly #needed = new Map<{ readonly log: string; readonly slot: number }, number>();
   #served = 0;
@@ -47,11 +47,9 @@ export class CopySource {
     stopped: StoppedLogs,
     newHash: () => Hash,
     limits: CopyLimits,
-    { clock, soon, onDamage }: CopySourcePorts,
+    ports: CopySourcePorts,
   ) {
-    this.#onDamage = onDamage;
-    this.#soon = soon;
-    this.#clock = clock;
+    this.#ports = ports;
     this.#store = store;
     this.#stopped = stopped;
     this.#newHash = newHash;
@@ -69,7 +67,7 @@ export class CopySource {
   needed(): Map<string, number> {
     const slots = new Map<string, number>();
     for (const [need, until] of this.#needed)
-      if (until <= this.#clock.now()) this.#needed.delete(need);
+      if (until <= this.#ports.clock.now()) this.#needed.delete(need);
       else slots.set(need.log, Math.min(need.slot, slots.get(need.log) ?? Infinity));
     if (slots.size > 0 && this.#store.isNearlyFull) slots.clear();
     return slots;
@@ -77,8 +75,8 @@ export class CopySource {
 
   /**
    * The parts of a copy, read as they are asked for. Throws RESOURCE_EXHAUSTED when too many copies are being made, FAILED_PRECONDITION for
-   * a log that is stopped here at `from` or below and has no sound batch there, UNAVAILABLE if there is more of it that cannot be given now, and the errors of
-   * `LearnerStore.copyOut` and `readBatches`.
+   * a log that is stopped here at `from` or below and has no sound batch there, UNAVAILABLE if there is more of it that cannot be given
+   * now, OUT_OF_RANGE if it ends below `from`, and the errors of `LearnerStore.copyOut` and `readBatches`.
    */
   *parts(request: CopyRequest): Generator<CopyPart, void, undefined> {
     const { log, from } = request;
@@ -88,6 +86,12 @@ export class CopySource {
     if (stopped?.isEnded === true) throw new SynodError('UNAVAILABLE', stoppedError(stopped).message);
     const areRows = this.#areRowsBetter(request);
     const { next = 0 } = this.#store.progress(log) ?? {};
+    // It would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
+    if (request.whole && next < from && this.#isPlain(log) && this.#ports.isLost(log))
+      throw new SynodError(
+        'OUT_OF_RANGE',
+        `log "${log}" ends before slot ${String(next)} here, and no learner has what follows`,
+      );
     const isBeyondStop = stopped !== undefined && from >= stopped.slot && !areRows;
     const to = isBeyondStop ? this.#soundAboveDamage(request) : Math.min(next, stopped?.slot ?? Infinity);
     // A dispute may end. Until then, the learner that asks must not take the log for lost, and be ready without it.
@@ -102,7 +106,7 @@ export class CopySource {
     this.#served++;
     try {
       for (const part of areRows ? this.#rows(log, from) : this.#batches(log, from, to)) {
-        if (this.#store.hasMachine(log)) this.#needed.set(need, this.#clock.now() + STALL_MS);
+        if (this.#store.hasMachine(log)) this.#needed.set(need, this.#ports.clock.now() + STALL_MS);
         yield part;
       }
     } finally {
@@ -117,7 +121,7 @@ export class CopySource {
     try {
       if (this.#areRowsBetter(request))
         for (const steps = this.#store.load(request.log); steps.next().done !== true;)
-          await new Promise<void>(this.#soon);
+          await new Promise<void>(this.#ports.soon);
       const first = this.#areRowsBetter(request)
         ? await applier.betweenCommands(request.log, STALL_MS, begin)
         : begin();
@@ -126,6 +130,10 @@ export class CopySource {
     } finally {
       parts.return();
     }
+  }
+
+  #isPlain(log: string): boolean {
+    return !log.startsWith(MACHINE_LOG_PREFIX) && !this.#store.hasMachine(log);
   }
 
   /** Rows need space beside the log that they replace. So a learner that has a sound log gets them only if the entries are gone. */
@@ -148,13 +156,13 @@ export class CopySource {
     const { next } = copy.header;
     // Without the module, the digest leaves out the rows. Their fingerprint is checked in any case.
     const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;
-    const isPlain = !log.startsWith(MACHINE_LOG_PREFIX) && !this.#store.hasMachine(log);
+    const isPlain = this.#isPlain(log);
     const sum = this.#newHash();
     try {
       yield { $case: 'header', value: { log, from, to: next, layout: COPY_LAYOUT, digest } };
       for (const rows of inParts(copy.rows, this.#limits.partBytes)) {
         // No copy of these rows will succeed. Once the log has stopped here, the slots below the damage are given as batches.
-        if (isPlain && rows.some(isDamaged) && this.#stopped.of(log)?.isDamaged !== true) this.#onDamage();
+        if (isPlain && rows.some(isDamaged) && this.#stopped.of(log)?.isDamaged !== true) this.#ports.onDamage();
         addRows(sum, rows);
         yield { $case: 'rows', value: { rows } };
       }

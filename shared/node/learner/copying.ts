@@ -222,8 +222,9 @@ export class Copying {
     const head = await parts.header(log, next);
     // What is damaged here may be sound there, unless that learner has exactly the slots that can still be read here.
     const mayMend = question.isWhole && head.digest.length > 0 && head.to !== next;
-    // Its own words decide: what it gives is applied here only later. Rows may mend a log that has the same end.
-    if (head.to > next || mayMend) this.#lacking.get(log)?.delete(learner);
+    // Its own words decide: what it gives is applied here only later. But rows without a digest may have the same damage as these.
+    const hasMore = head.to > next && (head.layout === 0 || head.digest.length > 0);
+    if (hasMore || mayMend) this.#lacking.get(log)?.delete(learner);
     else if (head.layout === 0) this.#lacks(log, learner, copy, question);
     try {
       if (head.to < next)
@@ -231,8 +232,10 @@ export class Copying {
       if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
       else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
     } catch (error) {
-      const isShorter = error instanceof SynodError && error.code === 'OUT_OF_RANGE';
-      throw mayMend && isShorter ? behindError(head, copy) : error;
+      const code = error instanceof SynodError ? error.code : undefined;
+      // Only space is lacking.
+      if (code === 'RESOURCE_EXHAUSTED') this.#lacking.get(log)?.delete(learner);
+      throw mayMend && code === 'OUT_OF_RANGE' ? behindError(head, copy) : error;
     }
     if (head.to > next) this.#givers.set(log, learner);
     return head.layout === 0 ? 'chosen' : 'snapshot';
@@ -274,18 +277,22 @@ export class Copying {
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     const isShort = (): boolean => store.space.left < BESIDE_MARGINS * store.space.margin;
     const copy = store.copyIn({ log, next: to, digest });
+    let fits = true;
     try {
       for (let rows = await parts.rows(), taken = 0; rows !== undefined; rows = await parts.rows()) {
         if (store.isEnded(log)) throw endedError(log);
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
         while (isShort() && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
-        if (isBesideOwn && ++taken > SMALL_PARTS && isShort()) {
-          // Space is worth waiting for only if a copy that is damaged, too, can be mended from here.
-          for (; digest.length === 0 && rows !== undefined; rows = await parts.rows()) copy.skip(rows);
-          throw noSpaceError(log);
-        }
-        await copy.add(rows);
+        if (isBesideOwn && ++taken > SMALL_PARTS && isShort()) fits = false;
+        if (fits) await copy.add(rows);
+        // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.
+        else if (digest.length === 0) copy.skip(rows);
+        else throw noSpaceError(log);
+      }
+      if (!fits) {
+        copy.requireWhole();
+        throw noSpaceError(log);
       }
       for (const steps = copy.load(); steps.next().done !== true;) await new Promise<void>(this.#ports.soon);
       requireMendable();
@@ -301,7 +308,7 @@ export class Copying {
 function behindError({ log, to }: CatchUpHeader, copy: Copy): SynodError {
   return new SynodError(
     'UNAVAILABLE',
-    `${copy.from} has log "${log}" without damage, but only below slot ${String(to)}. It is copied once that learner has caught up: keep its disk, and give it space if it lacks that`,
+    `${copy.from} has log "${log}" without damage, but only below slot ${String(to)}. It is copied once that learner has caught up: keep its disk, and give it space if it needs more. If it cannot catch up, see docs/runbooks/log-stopped.md`,
   );
 }
 

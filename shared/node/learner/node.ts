@@ -171,6 +171,7 @@ export class LearnerNode {
       onDamage: () => {
         this.#check();
       },
+      isLost: (name) => this.lost(ports.learners()).includes(name),
     });
     this.#copying = new Copying({
       store,

@@ -22,6 +22,9 @@ import { Proposals } from './proposals.ts';
 import { Timekeeper } from './timekeeper.ts';
 import { Watches } from './watches.ts';
 
+/** `short for now`: nearly full only until the learner's snapshots are closed. */
+export type DiskState = 'enough' | 'short for now' | 'nearly full';
+
 export interface StoreNodePorts {
   readonly learner: {
     readonly store: LearnerStore;
@@ -105,7 +108,7 @@ export class StoreNode {
   #isWorking = false;
   /** Below this slot are commands of this learner that were chosen, and given up before they were applied. */
   #givenUp = 0;
-  #disk = { at: -Infinity, isNearlyFull: false };
+  #disk = { at: -Infinity, state: 'enough' as DiskState };
   /** Where sweeping was when it last moved, and when. */
   #swept = { place: '', at: 0 };
   /** The compaction that this learner sweeps, the revisions that were left when it came, and the events of a sweep. Undefined once all is swept. */
@@ -167,12 +170,15 @@ export class StoreNode {
     return this.#head;
   }
 
-  /** Whether the disk of this learner has soon no space for more. The system is asked now and then, and only while somebody writes. */
-  get isNearlyFull(): boolean {
-    const { clock, learner } = this.#ports;
-    const now = clock.now();
-    if (now - this.#disk.at >= TICK_MS) this.#disk = { at: now, isNearlyFull: learner.store.isNearlyFull };
-    return this.#disk.isNearlyFull;
+  /** The space on the disk of this learner. The system is asked now and then, and only while somebody writes. */
+  get disk(): DiskState {
+    const at = this.#ports.clock.now();
+    if (at - this.#disk.at >= TICK_MS) {
+      const { left, pinned, margin } = this.#ports.learner.store.space;
+      const short = left + pinned >= margin ? 'short for now' : 'nearly full';
+      this.#disk = { at, state: left >= margin ? 'enough' : short };
+    }
+    return this.#disk.state;
   }
 
   /** Milliseconds on the clock of the store, with what it has not counted yet. */

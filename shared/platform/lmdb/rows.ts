@@ -332,7 +332,9 @@ export class LmdbRows implements Rows {
 
   get space(): SpaceLeft {
     const { free, total } = spaceIn(this.#options.folder) ?? { free: Infinity, total: Infinity };
-    return { left: free + this.#file().spare, margin: Math.min(LEFT_BYTES, total / LEFT_PART) };
+    const { spare } = this.#file();
+    const pinned = this.#snapshots.size === 0 ? 0 : this.#file([]).spare - spare;
+    return { left: free + spare, pinned, margin: Math.min(LEFT_BYTES, total / LEFT_PART) };
   }
 
   /** Whether less is left than `times` times the margin. */

@@ -221,6 +221,8 @@ function fill(left = 256 * 1024): void {
       const snapshot = rows.snapshot();
       while (!rows.isNearlyFull) await write(Buffer.alloc(bytes));
       const { bavail, bsize } = statfsSync(folder);
+      const { left, pinned, margin } = rows.space;
+      expect(left + pinned).toBeGreaterThanOrEqual(margin);
       snapshot.close();
       expect([bavail * bsize > 1_500_000, rows.isNearlyFull]).toEqual([true, false]);
       await rows.close();

@@ -613,15 +613,52 @@ test.each([
   expect([nextOf(second, 'plain'), second.lost([1]), first.lacking()]).toEqual([reached, lost, lost]);
 });
 
+test('a damaged plain log is lost if the learner with a sound copy can never catch up', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const first = await learners.start(1, disk);
+  await learners.choose([first], 100, 'plain');
+  first.store.keep('plain', { below: 64 });
+  await learners.pass(500);
+  damageSlot(disk, 80);
+  expect(() => first.store.readBatches('plain', 64, 100, Infinity)).toThrow('stopped at slot 80');
+  const second = await learners.start(2);
+  await learners.choose([second], 30, 'plain');
+  expect(first.lost([2])).toEqual([]);
+  dropped(second, 100, 'plain');
+  await learners.pass(30_000);
+  expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
+});
+
+test('a log with the same damage at both learners stays lost while they ask one another again', async () => {
+  const learners = new Learners();
+  const disks = [new MemoryDisk(), new MemoryDisk()] as const;
+  const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
+  await learners.choose(nodes, 100, 'plain');
+  for (const disk of disks) damageSlot(disk, 50);
+  for (const { store } of nodes) expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  await learners.pass(3_000);
+  const toCopy = new Set<number>();
+  learners.beforePart = () => void toCopy.add(nodes[0].toCopy([2]));
+  await learners.pass(30_000);
+  expect([...toCopy]).toEqual([0]);
+});
+
 test.each([
   ['is lost if it is the same row', 50, ['plain']],
+  ['is lost if both lack the last row', undefined, ['plain']],
   ['waits for space if they can mend one another', 70, []],
 ])('a log that is damaged at both learners and does not fit twice %s', async (_, slot, lost) => {
   const learners = new Learners();
   const disks = [new MemoryDisk(), new MemoryDisk()] as const;
   await learners.choose([await learners.start(1, disks[0]), await learners.start(2, disks[1])], 100, 'plain');
-  damageSlot(disks[0], 50);
-  damageSlot(disks[1], slot);
+  if (slot === undefined)
+    for (const disk of disks)
+      disk.damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 99 ? undefined : value));
+  else {
+    damageSlot(disks[0], 50);
+    damageSlot(disks[1], slot);
+  }
   const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
   for (const { store } of nodes) Object.defineProperty(store, 'space', { value: { left: 1, margin: 2 } });
   await learners.pass(10_000);
