@@ -87,7 +87,7 @@ export class LearnerLinks {
   readonly #laterLoads = new Map<string, number>();
   /** The time for the next load of each log whose table did not come in time. Milliseconds. */
   readonly #loadMs = new Map<string, number>();
-  /** When the tables of logs were refused for want of space, the earliest first. */
+  /** When the tables of logs were refused, for want of space or because too many callers wait, the earliest first. */
   readonly #refusedAt = new Map<string, number>();
   /** Reads that wait or are under way, by slot and log. */
   readonly #reads = new Map<string, Read>();
@@ -149,7 +149,13 @@ export class LearnerLinks {
     // Logs that were given up would stay for ever.
     const [oldest = ''] = this.#loadMs.keys();
     if (this.#loadMs.size > SLOW_LOGS_MAX) this.#loadMs.delete(oldest);
-    this.#fromAny(load.abort, (link, signal) => this.#fetchTable(link, log, load, { timeoutMs, signal }))
+    let wasRefused = false;
+    this.#fromAny(load.abort, (link, signal) =>
+      this.#fetchTable(link, log, load, { timeoutMs, signal }).catch((error: unknown) => {
+        wasRefused ||= error instanceof SynodError && error.code === 'RESOURCE_EXHAUSTED';
+        throw error;
+      }),
+    )
       .then(
         async (table) => {
           this.#loadMs.delete(log);
@@ -159,8 +165,7 @@ export class LearnerLinks {
         (error: unknown) => {
           if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED')
             this.#loadMs.set(log, Math.min(LOAD_MS_MAX, 2 * timeoutMs));
-          if (error instanceof SynodError && error.code === 'RESOURCE_EXHAUSTED')
-            this.#refusedAt.set(log, this.#ports.clock.now());
+          if (wasRefused) this.#refusedAt.set(log, this.#ports.clock.now());
           this.#ports.log.warn({ log, slot, error: messageOf(error) }, 'no learner sent the session table of a log');
         },
       )

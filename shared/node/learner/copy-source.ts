@@ -87,7 +87,7 @@ export class CopySource {
     const areRows = this.#areRowsBetter(request);
     const { next = 0 } = this.#store.progress(log) ?? {};
     // It would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
-    if (request.whole && next < from && this.#isPlain(log) && this.#ports.isLost(log))
+    if (request.whole && stopped === undefined && next < from && this.#isPlain(log) && this.#ports.isLost(log))
       throw new SynodError(
         'OUT_OF_RANGE',
         `log "${log}" ends before slot ${String(next)} here, and no learner has what follows`,

@@ -630,6 +630,20 @@ test('a damaged plain log is lost if the learner with a sound copy can never cat
   expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
 });
 
+test('a learner that counts a damaged log as lost still gives the rows that mend the other one', async () => {
+  const learners = new Learners();
+  const disks = [new MemoryDisk(), new MemoryDisk()] as const;
+  const [first, second] = [await learners.start(1, disks[0]), await learners.start(2, disks[1])];
+  await learners.choose([first, second], 100, 'plain');
+  disks[0].damage((key, value) => (key[0] === KINDS.batch && key.at(-1) === 80 ? undefined : value));
+  damageSlot(disks[1], 50);
+  jest.spyOn(second, 'lost').mockReturnValue(['plain']);
+  expect(() => second.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  expect(() => first.store.readBatches('plain', 80, 100, Infinity)).toThrow('slot 80');
+  await learners.pass(30_000);
+  expect([first.lacking(), second.lacking()]).toEqual([[], []]);
+});
+
 test('a log with the same damage at both learners stays lost while they ask one another again', async () => {
   const learners = new Learners();
   const disks = [new MemoryDisk(), new MemoryDisk()] as const;
