@@ -1,7 +1,7 @@
 /** Copies of logs between learners, as gRPC streams. */
 import type { ServerWritableStream, ServiceError } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
-import type { Copy, CopyPart } from '../../shared/node/learner/copying.ts';
+import type { Copy, CopyPart } from '../../shared/node/learner/copy-parts.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { realClock, within } from '../../shared/platform/clock.ts';

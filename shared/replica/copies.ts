@@ -3,16 +3,17 @@
  * their own, where nobody reads them, until all are there and their digest is right. Then they become the log at once.
  */
 import { bytesEqual } from '../base/batch.ts';
-import { copyOf, joined, partOf } from '../base/bytes.ts';
+import { partOf } from '../base/bytes.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { LIMITS } from '../base/limits.ts';
 import { toHex } from '../machine/bytes.ts';
-import { KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
-import type { Row } from '../machine/state-machine.ts';
+import { KEY_BYTES_MAX } from '../machine/state-machine.ts';
 import { checkSteeringRow } from '../machine/steering-rows.ts';
 import { Contents } from './contents.ts';
 import { readState } from './head.ts';
 import type { LogEntry } from './head.ts';
+import { Pieces } from './pieces.ts';
+import type { CopiedRow } from './pieces.ts';
 import { CONTENT_KINDS, keys, KINDS, nameOfKind, PREFIX_BYTES } from './rows.ts';
 import type { Change, Rows, RowSnapshot } from './rows.ts';
 
@@ -22,8 +23,6 @@ import type { Change, Rows, RowSnapshot } from './rows.ts';
  */
 export const COPY_LAYOUT = 1;
 
-/** Limits for a value that comes in pieces, all of which wait in memory. */
-export const VALUE_MAX = { bytes: ROW_VALUE_BYTES_MAX, pieces: 65_536 } as const;
 /** Rows of these kinds are read many at a time. A session with a full window has about 14 KiB, and entries come in one message. */
 const ROW_BYTES_MAX: Readonly<Record<number, number>> = {
   [KINDS.state]: 4 * 1024,
@@ -45,13 +44,6 @@ export interface CopyHeader {
    * the learner from computing them.
    */
   readonly digest: Uint8Array;
-}
-
-/** A row of a log. Its key lacks the number that the log has in its store. An empty value stands for a row that was damaged. */
-export interface CopiedRow extends Row {
-  readonly kind: number;
-  /** The value goes on in the next row. */
-  readonly more: boolean;
 }
 
 /** A copy that is being read. */
@@ -127,15 +119,14 @@ export class CopyIn {
   #state: Uint8Array | undefined;
   #entry: LogEntry | undefined;
   readonly #contents = new Contents();
-  /** Of the value that is arriving. */
-  #pieces: Uint8Array[] = [];
-  #piecesBytes = 0;
+  readonly #pieces: Pieces;
 
   /** `number`: the number that the log gets in this store. */
   constructor(header: CopyHeader, number: number, ports: CopyInPorts) {
     this.#header = header;
     this.#number = number;
     this.#ports = ports;
+    this.#pieces = new Pieces(header.log);
   }
 
   /** Checks rows as `add` does, and writes none. After this, the copy cannot be finished. */
@@ -171,27 +162,13 @@ export class CopyIn {
     for (const piece of pieces) {
       if (piece.key.length > KEY_BYTES_MAX)
         throw this.#fault(`has a key of ${String(piece.key.length)} bytes; the limit is ${String(KEY_BYTES_MAX)}`);
-      const sent = piece.more || this.#pieces.length > 0 ? this.#join(piece) : piece;
+      const sent = this.#pieces.join(piece);
       if (sent === undefined) continue;
       const row = sent.value.length === 0 ? this.#fill(sent) : sent;
       this.#check(row);
       if (row.kind === KINDS.state) this.#state = row.value;
       yield row;
     }
-  }
-
-  /** The whole row, if this is its last piece. */
-  #join(piece: CopiedRow): CopiedRow | undefined {
-    this.#piecesBytes += piece.value.length;
-    if (this.#piecesBytes > VALUE_MAX.bytes || this.#pieces.length >= VALUE_MAX.pieces)
-      throw this.#fault(
-        `has a row above the limit of ${String(VALUE_MAX.bytes)} bytes or ${String(VALUE_MAX.pieces)} pieces`,
-      );
-    // A view would keep its whole message.
-    this.#pieces.push(copyOf(piece.value));
-    if (piece.more) return undefined;
-    this.#piecesBytes = 0;
-    return { ...piece, value: joined(this.#pieces.splice(0)) };
   }
 
   /** Call it after the last rows. It pauses while the keys on a damaged disk are checked, and while a large session table is loaded. Errors as `finish`. */

@@ -3,6 +3,8 @@ import { after, partOf } from '../base/bytes.ts';
 import { Contents } from './contents.ts';
 import { Damage } from './damage.ts';
 import { readState } from './head.ts';
+import type { LogEntry } from './head.ts';
+import type { LoadedLogs } from './loaded.ts';
 import { describeKey } from './machine-state.ts';
 import { CONTENT_KINDS, keys, KINDS, nameOfKind, numberInKey, PREFIX_BYTES } from './rows.ts';
 import type { Rows, RowSnapshot } from './rows.ts';
@@ -34,7 +36,20 @@ export function* checkLog(rows: Rows, log: string, number: number, block: number
   if (isTooCostly) yield* checkSums(rows, log, number, block);
 }
 
-/** The same without a snapshot: it finds rows that changed, but not those that are missing. */
+/** Checks a log that was mended, and loads it anew: a command that met the damage may have changed the session table in memory. */
+export function* checkAnew(rows: Rows, loaded: LoadedLogs, entry: LogEntry, block: number): Generator<void, void> {
+  try {
+    yield* checkLog(rows, entry.name, entry.number, block);
+  } catch (error) {
+    // Entries that are dropped may stay damaged.
+    if (!(error instanceof Damage) || error.below > entry.first) throw error;
+  }
+  loaded.drop(entry);
+  yield* loaded.prepare(entry, () => true);
+  loaded.of(entry);
+}
+
+/** As `checkLog` without a snapshot: it finds rows that changed, but not those that are missing. */
 export function* checkSums(rows: Rows, log: string, number: number, block: number): Generator<void, void> {
   let what: string | undefined;
   let below = 0;

@@ -3,7 +3,7 @@ import { numberAt } from '../base/bytes.ts';
 import { SynodError } from '../base/errors.ts';
 import type { Retention } from '../machine/retention.ts';
 import type { RowBuffer } from './buffer.ts';
-import type { CopiedRow } from './copies.ts';
+import type { CopiedRow } from './pieces.ts';
 import { Damage } from './damage.ts';
 import { batchAfter, batchAt, slotAfter } from './entries.ts';
 import { writeState } from './head.ts';

@@ -8,6 +8,7 @@ import { Damage } from './damage.ts';
 import { DIGEST_OF_NOTHING } from './digest.ts';
 import type { Hash } from './digest.ts';
 import { storedBatches } from './entries.ts';
+import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { LogState } from './log-state.ts';
 import { MachineState } from './machine-state.ts';
@@ -141,6 +142,14 @@ export class LoadedLogs {
     return state;
   }
 
+  /** The digest at an applied checkpoint or at the end of a log; undefined elsewhere. Throws `Damage`. */
+  digestAt(entry: LogEntry, slot: number): Uint8Array | undefined {
+    const { rows, checkpointSlots: block } = this.#options;
+    if (slot % block === 0) return readDigest(rows, entry, slot / block, block);
+    const state = slot === entry.next ? this.of(entry) : undefined;
+    return state?.next === slot ? state.digest() : undefined;
+  }
+
   /** The state of a log if it is in memory. */
   peek(entry: LogEntry): LogState | undefined {
     return this.#logs.get(entry)?.state;
@@ -249,7 +258,7 @@ function* sessionRows(rows: RowBuffer, log: number): Iterable<Uint8Array> {
 }
 
 /** The digest over all slots below `k` blocks. Throws `Damage` if it is missing. */
-export function readDigest(rows: RowBuffer, { name, number, next }: LogEntry, k: number, block: number): Uint8Array {
+function readDigest(rows: RowBuffer, { name, number, next }: LogEntry, k: number, block: number): Uint8Array {
   const digest = k === 0 ? DIGEST_OF_NOTHING : rows.get(keys.checkpoint(number, k));
   if (digest?.length === DIGEST_OF_NOTHING.length) return digest;
   throw new Damage(name, `has no digest of its first ${String(k)} blocks, below its end`, next, (k + 1) * block);
@@ -264,4 +273,5 @@ export function saveSessions(rows: RowBuffer, entry: LogEntry, state: LogState):
   state.saved = state.next;
   entry.saved = state.saved;
   entry.expired = state.sessions.expired;
+  rows.put(keys.state(entry.number), writeState(entry));
 }

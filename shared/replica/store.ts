@@ -22,16 +22,16 @@ import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
-import { checkKeys, checkLog } from './disk-check.ts';
+import { checkAnew, checkKeys, checkLog } from './disk-check.ts';
 import { Dropping } from './dropping.ts';
 import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
-import { LoadedLogs, readDigest, saveSessions } from './loaded.ts';
-import type { LogState } from './log-state.ts';
+import { LoadedLogs, saveSessions } from './loaded.ts';
 import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
+import { Mending } from './mending.ts';
 import { keys, lastNumberIn } from './rows.ts';
 import type { Rows, SpaceLeft } from './rows.ts';
 import { sinkOf } from './sink.ts';
@@ -80,7 +80,7 @@ export class LearnerStore {
   onStopped: (stopped: Stopped) => void = () => undefined;
   /** Called when damage has cost a state machine its entries below a slot. The log goes on. One listener. */
   onDropped: (log: string, below: number) => void = () => undefined;
-  /** Called as soon as a copy can be read in the place of a log, which is before it is saved. One listener. */
+  /** Called as soon as a copy can be read in the place of a log, which is before it is saved, and when a log is mended. One listener. */
   onAdopted: (log: string) => void = () => undefined;
   /** Called with the result of every command of a state machine, once it can be read. One listener. */
   onResult: (log: string, slot: number, command: Command, result: Uint8Array) => void = () => undefined;
@@ -147,7 +147,7 @@ export class LearnerStore {
       block: this.checkpointSlots,
       unswept: this.#unswept,
       saveSessions: (entry) => {
-        this.#saveSessions(entry, this.#loaded.of(entry));
+        saveSessions(this.#buffer, entry, this.#loaded.of(entry));
       },
       isAtHand: (entry) => this.#loaded.isAtHand(entry),
       // A restore knows no state machines.
@@ -254,7 +254,7 @@ export class LearnerStore {
       const state = this.#loaded.of(entry);
       const halt = yield* state.apply(chosen, sinkOf(entry, this.#buffer, this.#saver, this));
       if (halt !== undefined) this.#stop(entry, halt);
-      else if (state.next - state.saved >= this.#saveSlots) this.#saveSessions(entry, state);
+      else if (state.next - state.saved >= this.#saveSlots) saveSessions(this.#buffer, entry, state);
     } catch (error) {
       this.#stopBy(entry, error);
     } finally {
@@ -422,12 +422,7 @@ export class LearnerStore {
     // Without the rows of the state machine it would be another one, and say nothing against the others.
     if (this.missingMachine(log) !== undefined) return undefined;
     try {
-      return this.#of(entry, () => {
-        if (slot % this.checkpointSlots === 0)
-          return readDigest(this.#buffer, entry, slot / this.checkpointSlots, this.checkpointSlots);
-        const state = slot === entry.next ? this.#loaded.of(entry) : undefined;
-        return state?.next === slot ? state.digest() : undefined;
-      });
+      return this.#of(entry, () => this.#loaded.digestAt(entry, slot));
     } catch {
       // Damage was found just now.
       return undefined;
@@ -482,6 +477,21 @@ export class LearnerStore {
     });
   }
 
+  /** Begins to mend the entries of a damaged log in place. */
+  mending(log: string): Mending {
+    const entry = this.#logs.get(log) ?? newEntry(log, 0);
+    return new Mending(entry, {
+      rows: this.#buffer,
+      isInStore: () => this.#logs.get(log) === entry && !this.isEnded(log),
+      checkKeys: () => this.checkKeys(),
+      check: () => checkAnew(this.#rows, this.#loaded, entry, this.checkpointSlots),
+      onSound: () => {
+        this.onAdopted(log);
+        this.onHeld(log, entry.held);
+      },
+    });
+  }
+
   /** Puts a log that was copied in the place of the one that was here. */
   async #adopt(header: CopyHeader, old: LogEntry, entry: LogEntry): Promise<void> {
     this.#saver.assertSound();
@@ -523,7 +533,7 @@ export class LearnerStore {
     const entry = this.#atRest(log);
     if (entry !== undefined)
       this.#of(entry, () => {
-        this.#saveSessions(entry, this.#loaded.of(entry));
+        saveSessions(this.#buffer, entry, this.#loaded.of(entry));
       });
   }
 
@@ -599,14 +609,9 @@ export class LearnerStore {
     return entry;
   }
 
-  #saveSessions(entry: LogEntry, state: LogState): void {
-    saveSessions(this.#buffer, entry, state);
-    this.#buffer.put(keys.state(entry.number), writeState(entry));
-  }
-
   /** Writes the session rows of a log, so that its rows are all as of its end. Returns the digest there. */
   #savedDigest(entry: LogEntry): Uint8Array {
-    this.#saveSessions(entry, this.#loaded.of(entry));
+    saveSessions(this.#buffer, entry, this.#loaded.of(entry));
     return this.#loaded.of(entry).digest();
   }
 

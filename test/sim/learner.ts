@@ -7,7 +7,7 @@ import type { CounterList } from '../../shared/machine/counters.ts';
 import { endedBy, retention } from '../../shared/machine/retention.ts';
 import type { Comparisons } from '../../shared/node/learner/comparison.ts';
 import type { CopyRequest } from '../../shared/node/learner/copy-source.ts';
-import type { Copy, CopyPart } from '../../shared/node/learner/copying.ts';
+import type { Copy, CopyPart } from '../../shared/node/learner/copy-parts.ts';
 import { LearnerNode, type LearnerNodePorts } from '../../shared/node/learner/node.ts';
 import { LearnerTrace } from '../../shared/node/trace/learner-trace.ts';
 import { isNewer, quorumOf, type Configuration } from '../../shared/paxos/membership/configuration.ts';

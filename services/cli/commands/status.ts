@@ -351,7 +351,8 @@ function alarmNote([first, ...rest]: readonly string[]): string {
   if (first === undefined) return '';
   const where = first === '' ? 'a store' : `the store at ${showLine(first)}`;
   const more = rest.length === 0 ? '' : ` and ${String(rest.length)} more`;
-  return `NOSPACE in ${where}${more}: new data is refused (make room, then switch it off with synodctl kv alarm --off)`;
+  const endpoint = first === '' ? 'HOST:PORT' : showLine(shellText(first.replace(/^https?:\/\//, '')));
+  return `NOSPACE in ${where}${more}: new data is refused (make room, then switch it off with synodctl kv alarm --off --endpoint ${endpoint})`;
 }
 
 /** Names the first of `count` logs that are in this state at a learner; empty if there are none. */

@@ -33,7 +33,7 @@ import { writeWhole } from '../../../shared/platform/whole-file.ts';
 import { reasonOf, WriteFailure } from '../../../shared/platform/lmdb/rows.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
-import type { CopiedRow } from '../../../shared/replica/copies.ts';
+import type { CopiedRow } from '../../../shared/replica/pieces.ts';
 import { readState, writeState } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';

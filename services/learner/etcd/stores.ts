@@ -15,6 +15,8 @@ import { membersOf } from '../../../shared/store/members.ts';
 import type { StoreAddress } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../config.ts';
 import type { Gauges } from '../metrics.ts';
+import { presentClaims } from './claims.ts';
+import type { Claim } from './claims.ts';
 import { unlessDeleted } from './deleted.ts';
 import { nameOf } from './own-member.ts';
 import { StoreServer } from './server.ts';
@@ -23,13 +25,6 @@ import type { StorePorts } from './server.ts';
 const LOOK_MS = 1_000;
 const END_MS = 5_000;
 const PORT_MAX = 65_535;
-
-/** Where another learner serves a store. */
-interface Claim {
-  readonly entry: StoreEntry;
-  readonly learner: string;
-  readonly urls: readonly string[];
-}
 
 export class Stores {
   readonly #config: LearnerConfig;
@@ -188,7 +183,7 @@ export class Stores {
   #requireUnclaimed(url: string, { number }: StoreEntry, all: ReadonlyMap<string, StoreEntry>): void {
     const now = this.#ports.host.clock.now();
     if (this.#claims === undefined || now - this.#claims.at >= LOOK_MS)
-      this.#claims = { at: now, all: this.#readClaims(all) };
+      this.#claims = { at: now, all: presentClaims(this.#readClaims(all)) };
     const other = this.#claims.all.find(({ entry, urls }) => entry.number !== number && urls.includes(url));
     if (other !== undefined)
       throw new SynodError(

@@ -453,7 +453,7 @@ const TOO_LARGE = 'Attempted to send message with a size larger than';
 const WAYS_OUT: Readonly<Record<string, string>> = {
   'user name is empty': 'the store has users: give --user NAME:PASSWORD (--to-user for the store that import writes)',
   'database space exceeded':
-    'the store is full, or the disk of a learner: delete keys and compact, or make room; then let it go on with synodctl kv alarm --off',
+    'the store is full, or the disk of a learner: delete keys and compact, or make room; then let it go on with synodctl kv alarm --off --endpoint HOST:PORT',
   'required revision has been compacted': 'it cannot be read any more',
 };
 

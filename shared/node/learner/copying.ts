@@ -1,39 +1,24 @@
 /**
  * Copies logs from other learners. Missing slots arrive as chosen batches, which the machine takes as if they had been voted for. A log
  * that is new here, is damaged, or lacks entries that are gone arrives as rows of the other store: its state and the entries that are kept.
- * Nothing of it can be read before its digest has been checked.
+ * Nothing of it can be read before its digest has been checked. Damaged entries are first mended in place, which may be all that it needs.
  */
-import { bytesEqual } from '../../base/batch.ts';
 import type { Batch } from '../../base/batch.ts';
-import { joined } from '../../base/bytes.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
 import type { Log } from '../../ports/telemetry.ts';
-import { COPY_LAYOUT } from '../../replica/copies.ts';
-import type { CopiedRow } from '../../replica/copies.ts';
 import type { Hash } from '../../replica/digest.ts';
 import { endedError } from '../../replica/damage.ts';
+import type { Mending } from '../../replica/mending.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import { readBallot, readBatch } from '../../wire/codec/fields.ts';
 import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
-import type { CatchUpResponse } from '../../wire/gen/synod/v1/learner_service.ts';
 import { NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
+import { Parts } from './copy-parts.ts';
+import type { Copy } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
 import type { Waiting } from './waiting.ts';
-
-export type CopyPart = NonNullable<CatchUpResponse['part']>;
-
-/** A copy on its way here. */
-export interface Copy {
-  /** Which learner it comes from, for errors. */
-  readonly from: string;
-  readonly parts: AsyncIterator<CopyPart>;
-  /** Somebody else may answer at that address. If it has nothing, the learner that was meant may still have the log. */
-  readonly isUnconfirmed?: boolean;
-  /** Ends it; may be called at any time, and more than once. */
-  close(): void;
-}
 
 export interface CopyLimits {
   /** A log with a state machine keeps so many of its latest entries. A learner that has nothing of a longer log gets rows. */
@@ -61,6 +46,9 @@ const LAST_BYTES = 4 * 1024 * 1024;
 /** What a learner answers that has no more of the log, or only what is damaged. */
 const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
 
+/** How a log came: as chosen batches, as rows, or only its damaged entries. */
+export type Outcome = 'chosen' | 'snapshot' | 'mended';
+
 export interface CopyingPorts {
   readonly store: LearnerStore;
   readonly applier: Applier;
@@ -77,7 +65,7 @@ export interface CopyingPorts {
   readonly soon: (callback: () => void) => void;
   /** Acceptors have dropped the slots of a log below this one. */
   readonly floor: (log: string) => number;
-  readonly onDone: (outcome: 'chosen' | 'snapshot' | 'failed') => void;
+  readonly onDone: (outcome: Outcome | 'failed') => void;
 }
 
 /** What a learner is asked for: a log from slot `next` on, or all of it, because it is damaged here. */
@@ -89,7 +77,7 @@ interface Question {
 /** The asking side. */
 export class Copying {
   readonly #ports: CopyingPorts;
-  readonly #running = new Map<string, Copy>();
+  readonly #running = new Map<string, Copy | undefined>();
   /** Logs that wait for their turn. The machine asks for a log again only after a while, and there may be thousands. */
   readonly #queued = new Set<string>();
   /** Copies that failed one after the other, and how often the log was asked for since. */
@@ -123,33 +111,16 @@ export class Copying {
 
   #start(log: string): void {
     this.#queued.delete(log);
-    const { learners, open, onDone } = this.#ports;
+    const { learners, onDone } = this.#ports;
     const among = learners();
     // Otherwise a different one each time.
     const learner = among.find((each) => each === this.#givers.get(log)) ?? among[this.#at++ % among.length];
     this.#givers.delete(log);
     if (learner === undefined) return;
-    const question = this.#questionAbout(log);
-    const failed = (error: unknown, copy?: Copy): void => {
-      const count = (this.#failures.get(log)?.count ?? 0) + 1;
-      this.#failures.set(log, { count: Math.min(count, FAILURES_MAX), passed: 0 });
-      if (copy !== undefined && error instanceof SynodError && LACKING.has(error.code))
-        this.#lacks(log, learner, copy, question);
-      onDone('failed');
-      const fields = { log, learner, error: messageOf(error) };
-      this.#ports.log.warn(fields, 'a log could not be copied from another learner');
-    };
-    let copy: Copy;
-    try {
-      copy = open(learner, log, question.next, question.isWhole);
-    } catch (error) {
-      failed(error);
-      return;
-    }
-    this.#running.set(log, copy);
-    this.#take(log, question, copy, learner)
+    this.#running.set(log, undefined);
+    this.#fetch(log, learner)
       .finally(() => {
-        this.#end(log, copy);
+        this.#end(log);
       })
       .then(
         (outcome) => {
@@ -157,9 +128,93 @@ export class Copying {
           onDone(outcome);
         },
         (error: unknown) => {
-          failed(error, copy);
+          const count = (this.#failures.get(log)?.count ?? 0) + 1;
+          this.#failures.set(log, { count: Math.min(count, FAILURES_MAX), passed: 0 });
+          onDone('failed');
+          const fields = { log, learner, error: messageOf(error) };
+          this.#ports.log.warn(fields, 'a log could not be copied from another learner');
         },
       );
+  }
+
+  async #fetch(log: string, learner: number): Promise<Outcome> {
+    if (this.#questionAbout(log).isWhole && (await this.#mend(log, learner))) return 'mended';
+    const question = this.#questionAbout(log);
+    const copy = this.#open(log, learner, question);
+    try {
+      return await this.#take(log, question, copy, learner);
+    } catch (error) {
+      if (isLacking(error)) this.#lacks(log, learner, copy, question);
+      throw error;
+    }
+  }
+
+  /** A log has one copy open at a time. */
+  #open(log: string, learner: number, { next, isWhole }: Question): Copy {
+    if (this.#isStopped) throw new SynodError('UNAVAILABLE', 'this learner is stopping');
+    const copy = this.#ports.open(learner, log, next, isWhole);
+    this.#running.set(log, copy);
+    return copy;
+  }
+
+  /** Takes the entries that are damaged here from a learner, as far as it has them. True if the log goes on. */
+  async #mend(log: string, learner: number): Promise<boolean> {
+    const { store, stopped, applier } = this.#ports;
+    const mending = store.mending(log);
+    await this.#inTurns(mending.findGaps());
+    while (mending.from !== undefined && stopped.mayResume(log)) {
+      const question = { next: mending.from, isWhole: true };
+      if (!(await this.#findEntries(log, question, this.#open(log, learner, question), mending))) return false;
+      this.#lacking.get(log)?.delete(learner);
+      if (store.space.left < LAST_BYTES + 2 * mending.foundBytes) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
+      await this.#inTurns(mending.write());
+      await store.save();
+      const left = await this.#inTurns(mending.review());
+      if (left !== undefined) stopped.move(left);
+      else {
+        await applier.exclusively(log, () => {
+          this.#requireMendable(log);
+          mending.resume();
+          stopped.resume(log);
+          return Promise.resolve();
+        });
+        return true;
+      }
+    }
+    return false;
+  }
+
+  /** False if the copy has none of the missing entries. Otherwise it is read to its end, because only that has its sum. */
+  async #findEntries(log: string, { next }: Question, copy: Copy, mending: Mending): Promise<boolean> {
+    const parts = new Parts(copy, this.#ports.newHash());
+    try {
+      if ((await parts.header(log, next)).layout === 0) return false;
+      for (let rows = await parts.rows(); rows !== undefined; rows = await parts.rows())
+        if (!mending.add(rows) && mending.foundBytes === 0) return false;
+      return mending.foundBytes > 0;
+    } catch (error) {
+      if (isLacking(error)) return false;
+      throw error;
+    } finally {
+      copy.close();
+    }
+  }
+
+  async #inTurns<T>(steps: Generator<void, T>): Promise<T> {
+    for (;;) {
+      const step = steps.next();
+      if (step.done === true) return step.value;
+      await new Promise<void>(this.#ports.soon);
+      if (!this.#isStopped) continue;
+      // Closes its snapshot.
+      steps.return(undefined as T);
+      throw new SynodError('UNAVAILABLE', 'this learner is stopping');
+    }
+  }
+
+  #requireMendable(log: string): void {
+    if (!this.#ports.stopped.mayResume(log))
+      throw new SynodError('FAILED_PRECONDITION', `log "${log}" was stopped meanwhile, and no copy can mend it`);
   }
 
   #questionAbout(log: string): Question {
@@ -206,17 +261,17 @@ export class Copying {
 
   stop(): void {
     this.#isStopped = true;
-    for (const copy of this.#running.values()) copy.close();
+    for (const copy of this.#running.values()) copy?.close();
   }
 
-  #end(log: string, copy: Copy): void {
-    copy.close();
+  #end(log: string): void {
+    this.#running.get(log)?.close();
     this.#running.delete(log);
     const [next] = this.#queued;
     if (next !== undefined && !this.#isStopped) this.#start(next);
   }
 
-  async #take(log: string, question: Question, copy: Copy, learner: number): Promise<'chosen' | 'snapshot'> {
+  async #take(log: string, question: Question, copy: Copy, learner: number): Promise<Outcome> {
     const { next } = question;
     const parts = new Parts(copy, this.#ports.newHash());
     const head = await parts.header(log, next);
@@ -269,10 +324,6 @@ export class Copying {
 
   async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
     const { store, stopped } = this.#ports;
-    const requireMendable = (): void => {
-      if (!stopped.mayResume(log))
-        throw new SynodError('FAILED_PRECONDITION', `log "${log}" was stopped meanwhile, and no copy can mend it`);
-    };
     // A first copy may use all the space: the disks of the others may be nearly full with the same log.
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     const isShort = (): boolean => store.space.left < BESIDE_MARGINS * store.space.margin;
@@ -294,15 +345,19 @@ export class Copying {
         copy.requireWhole();
         throw noSpaceError(log);
       }
-      for (const steps = copy.load(); steps.next().done !== true;) await new Promise<void>(this.#ports.soon);
-      requireMendable();
+      await this.#inTurns(copy.load());
+      this.#requireMendable(log);
       await copy.finish();
-      requireMendable();
+      this.#requireMendable(log);
       stopped.resume(log);
     } finally {
       copy.close();
     }
   }
+}
+
+function isLacking(error: unknown): boolean {
+  return error instanceof SynodError && LACKING.has(error.code);
 }
 
 function behindError({ log, to }: CatchUpHeader, copy: Copy): SynodError {
@@ -322,70 +377,4 @@ function noSpaceError(log: string): SynodError {
 function readChosen(part: CatchUpBatch): { first: number; batch: Batch; ballot: Ballot } {
   const batch = readBatch(part.first, part.count, part.values, 'batch');
   return { first: part.first, batch, ballot: readBallot(part.ballot, 'batch.ballot') };
-}
-
-/** The parts of a copy in their order: header, batches or rows, end. The sum over all of them must be right. */
-class Parts {
-  readonly #copy: Copy;
-  readonly #sum: Hash;
-
-  constructor(copy: Copy, sum: Hash) {
-    this.#copy = copy;
-    this.#sum = sum;
-  }
-
-  async header(log: string, from: number): Promise<CatchUpHeader> {
-    const part = await this.#read();
-    if (part?.$case !== 'header') throw this.#fault('did not begin with a header');
-    const { value } = part;
-    if (value.log !== log || value.from !== from)
-      throw this.#fault(`is about slots ${String(value.from)} to ${String(value.to)} of log "${value.log}"`);
-    if (value.layout > COPY_LAYOUT) throw this.#fault(`has layout ${String(value.layout)}, which was not asked for`);
-    return value;
-  }
-
-  /** The next batch, undefined after the last. */
-  async batch(): Promise<CatchUpBatch | undefined> {
-    const part = await this.#read();
-    if (part?.$case !== 'batch') {
-      this.#end(part);
-      return undefined;
-    }
-    this.#sum.update(part.value.values);
-    return part.value;
-  }
-
-  /** The next rows, undefined after the last. */
-  async rows(): Promise<readonly CopiedRow[] | undefined> {
-    const part = await this.#read();
-    if (part?.$case !== 'rows') {
-      this.#end(part);
-      return undefined;
-    }
-    addRows(this.#sum, part.value.rows);
-    return part.value.rows;
-  }
-
-  /** Checks the last part. */
-  #end(part: CopyPart | undefined): void {
-    if (part?.$case !== 'end') throw this.#fault('broke off');
-    if (!bytesEqual(this.#sum.digest(), part.value.sum)) throw this.#fault('does not have the sum that it names');
-  }
-
-  async #read(): Promise<CopyPart | undefined> {
-    const next = await this.#copy.parts.next();
-    return next.done === true ? undefined : next.value;
-  }
-
-  #fault(what: string): SynodError {
-    return new SynodError('DATA_LOSS', `the copy from ${this.#copy.from} ${what}`);
-  }
-}
-
-/** Adds rows to the sum over all parts of a copy. */
-export function addRows(sum: Hash, rows: readonly CopiedRow[]): void {
-  // At once: for a short row, the call costs more than the hashing.
-  const pieces: Uint8Array[] = [];
-  for (const { key, value } of rows) pieces.push(key, value);
-  sum.update(joined(pieces));
 }

@@ -26,7 +26,8 @@ import { Comparison } from './comparison.ts';
 import type { Comparisons } from './comparison.ts';
 import { CopySource } from './copy-source.ts';
 import { COPY_LIMITS, Copying, SWEPT_ROWS } from './copying.ts';
-import type { Copy, CopyLimits } from './copying.ts';
+import type { CopyLimits, Outcome } from './copying.ts';
+import type { Copy } from './copy-parts.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
 import { Keeping } from './keeping.ts';
@@ -80,7 +81,7 @@ export interface LearnerNodePorts {
   readonly lateBecause: () => string;
   readonly note: (note: Note) => void;
   readonly onTransaction: (slots: number, ms: number) => void;
-  readonly onCopied: (outcome: 'chosen' | 'snapshot' | 'failed') => void;
+  readonly onCopied: (outcome: Outcome | 'failed') => void;
   /** All that is on disk was read. */
   readonly onChecked?: () => void;
   /** Default: no trace. */

@@ -99,7 +99,12 @@ export class StoppedLogs {
     return logs;
   }
 
-  /** The log was replaced by a copy, and goes on. */
+  /** Some of the damage of a log is mended, and this is left. */
+  move(stopped: Stopped): void {
+    if (this.#halted.get(stopped.log)?.isDamaged === true) this.#halted.set(stopped.log, stopped);
+  }
+
+  /** The log was replaced by a copy, or mended with one, and goes on. */
   resume(log: string): void {
     this.#broken.delete(log);
     if (this.#halted.delete(log)) this.#log.info({ log }, 'a log goes on: it was copied from another learner');

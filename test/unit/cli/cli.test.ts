@@ -722,6 +722,7 @@ describe('operating', () => {
     const { out } = await synodctl(['status', '--json', '--endpoints', `learner=${server.address}`]);
     expect(out.join()).toContain('STALLED here: synod.machine.store.1');
     expect(out.join()).toContain('NOSPACE in the store at http://s1: new data is refused');
+    expect(out.join()).toContain('kv alarm --off --endpoint s1)');
   });
 
   test('status says who is down, and works as long as anybody answers', async () => {

@@ -12,7 +12,7 @@ import { encodeEntry } from '../../../shared/machine/entry.ts';
 import type { ReadableRows, StateMachine, WritableRows } from '../../../shared/machine/state-machine.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
-import { VALUE_MAX } from '../../../shared/replica/copies.ts';
+import { VALUE_MAX } from '../../../shared/replica/pieces.ts';
 import { newEntry } from '../../../shared/replica/head.ts';
 import type { LogEntry } from '../../../shared/replica/head.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';

@@ -15,7 +15,8 @@ import type { Passed, Row, WritableRows } from '../../../shared/machine/state-ma
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { RowBuffer } from '../../../shared/replica/buffer.ts';
 import { Changes } from '../../../shared/replica/changes.ts';
-import { CopyIn, inParts, VALUE_MAX, type CopiedRow } from '../../../shared/replica/copies.ts';
+import { CopyIn, inParts } from '../../../shared/replica/copies.ts';
+import { VALUE_MAX, type CopiedRow } from '../../../shared/replica/pieces.ts';
 import { StoreDamage } from '../../../shared/replica/damage.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';

@@ -10,15 +10,26 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import type { Copy } from '../../../shared/node/learner/copying.ts';
+import type { Copy } from '../../../shared/node/learner/copy-parts.ts';
 import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { KINDS } from '../../../shared/replica/rows.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
+import { Prng } from '../../support/prng.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { BALLOT, IDENTITY, clientOf, command, digests, open } from '../learner-store/support.ts';
+import {
+  BALLOT,
+  EVERYTHING,
+  IDENTITY,
+  batchesOf,
+  clientOf,
+  command,
+  digests,
+  open,
+  someLog,
+} from '../learner-store/support.ts';
 
 const LOG = machineLog('rows');
 
@@ -579,7 +590,7 @@ test('a log with a gap at both learners counts as lost, so that they serve the o
 });
 
 test.each([
-  ['is behind', 60, []],
+  ['is behind', 40, []],
   ['control: has nothing of it', 0, ['plain']],
 ])('a damaged log is not lost while a learner with a sound copy %s', async (_, reached, lost) => {
   const learners = new Learners();
@@ -611,6 +622,79 @@ test.each([
   dropped(second, 100, 'plain');
   await learners.pass(30_000);
   expect([nextOf(second, 'plain'), second.lost([1]), first.lacking()]).toEqual([reached, lost, lost]);
+});
+
+test('a learner on a backup mends the damage below its end, and then the log is lost only above it', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const first = await learners.start(1, disk);
+  await learners.choose([first], 100, 'plain');
+  for (const slot of [20, 80]) damageSlot(disk, slot);
+  const second = await learners.start(2);
+  await learners.choose([second], 50, 'plain');
+  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('stopped at slot 20');
+  dropped(second, 100, 'plain');
+  await learners.pass(30_000);
+  expect([first.stopped.of('plain')?.slot, nextOf(first, 'plain'), nextOf(second, 'plain')]).toEqual([80, 80, 80]);
+  expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
+});
+
+test('a damaged entry is mended on a disk that has no space for the log twice', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  await learners.choose([await learners.start(1, disk), await learners.start(2)], 100, 'plain');
+  damageSlot(disk, 50);
+  const damaged = await learners.start(1, disk);
+  Object.defineProperty(damaged.store, 'space', { value: { left: 5e6, pinned: 0, margin: 128e6 } });
+  await learners.pass(3_000);
+  expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
+  await learners.choose([damaged], 120, 'plain');
+  expect(damaged.store.progress('plain')?.held).toBe(120);
+});
+
+describe.each(['plain', LOG])('two learners that cut log %s into other batches, and lose some of these', (log) => {
+  /** Returns the learner, and the slots that it has lost. */
+  async function damaged(learners: Learners, id: number, prng: Prng) {
+    const disk = new MemoryDisk();
+    const { store } = await learners.start(id, disk);
+    const batches = batchesOf(log, someLog(100), () => 1 + prng.below(12));
+    for (const batch of batches) {
+      for (const _pause of store.apply(batch));
+      if (prng.below(10) === 0) for (const _pause of store.saveSessions(log));
+    }
+    await store.save();
+    const entries = store.read(log, 0, EVERYTHING);
+    // A state machine drops older entries instead.
+    const hit = batches.filter(({ first }) => prng.below(6) === 0 && (log === 'plain' || first >= 96));
+    disk.damage((key, value) => {
+      if (key[0] !== KINDS.batch || !hit.some(({ first }) => first === key.at(-1))) return value;
+      return prng.below(2) === 0 ? undefined : new Uint8Array(0);
+    });
+    const slots = hit.flatMap(({ first, batch }) => Array.from({ length: batch.count }, (_, at) => first + at));
+    return { disk, entries, slots };
+  }
+
+  test('mend one another, unless a slot is lost at both: then they serve the other logs', async () => {
+    const seen = new Set<string>();
+    for (let seed = 0; seed < 60; seed++) {
+      const [learners, prng] = [new Learners(), new Prng(seed)];
+      const [a, b] = [await damaged(learners, 1, prng), await damaged(learners, 2, prng)];
+      const restart = async () => [await learners.start(1, a.disk), await learners.start(2, b.disk)] as const;
+      const nodes = await restart();
+      await learners.pass(8_000);
+      const isLost = a.slots.some((slot) => b.slots.includes(slot));
+      const lacking = isLost ? [log] : [];
+      expect([seed, nodes[0].lost([2]), nodes[1].lost([1])]).toEqual([seed, lacking, lacking]);
+      expect([seed, ...nodes.map((node) => node.lacking())]).toEqual([seed, lacking, lacking]);
+      if (a.slots.length + b.slots.length > 0) seen.add(isLost ? 'lost' : 'mended');
+      if (isLost) continue;
+      const [first, second] = await restart();
+      const from = log === 'plain' ? 0 : 80;
+      for (const { store } of [first, second]) expect(store.read(log, from, EVERYTHING)).toEqual(a.entries.slice(from));
+      expect(first.store.digestAt(log, 100)).toEqual(second.store.digestAt(log, 100) ?? 'a digest');
+    }
+    expect([...seen].sort()).toEqual(['lost', 'mended']);
+  });
 });
 
 test('a damaged plain log is lost if the learner with a sound copy can never catch up', async () => {

@@ -2,7 +2,8 @@
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { Copying } from '../../../shared/node/learner/copying.ts';
-import type { Copy, CopyingPorts } from '../../../shared/node/learner/copying.ts';
+import type { CopyingPorts } from '../../../shared/node/learner/copying.ts';
+import type { Copy } from '../../../shared/node/learner/copy-parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 /** A copy that breaks off when `fail` is called. */
