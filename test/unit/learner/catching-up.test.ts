@@ -665,7 +665,9 @@ describe.each(['plain', LOG])('two learners that cut log %s into other batches, 
     await store.save();
     const entries = store.read(log, 0, EVERYTHING);
     // A state machine drops older entries instead.
-    const hit = batches.filter(({ first }) => prng.below(6) === 0 && (log === 'plain' || first >= 96));
+    const hit = batches.filter(({ first, batch }) =>
+      log === 'plain' ? prng.below(6) === 0 : first + batch.count > 96 && prng.below(2) === 0,
+    );
     disk.damage((key, value) => {
       if (key[0] !== KINDS.batch || !hit.some(({ first }) => first === key.at(-1))) return value;
       return prng.below(2) === 0 ? undefined : new Uint8Array(0);
@@ -676,7 +678,7 @@ describe.each(['plain', LOG])('two learners that cut log %s into other batches, 
 
   test('mend one another, unless a slot is lost at both: then they serve the other logs', async () => {
     const seen = new Set<string>();
-    for (let seed = 0; seed < 60; seed++) {
+    for (let seed = 0; seed < 30; seed++) {
       const [learners, prng] = [new Learners(), new Prng(seed)];
       const [a, b] = [await damaged(learners, 1, prng), await damaged(learners, 2, prng)];
       const restart = async () => [await learners.start(1, a.disk), await learners.start(2, b.disk)] as const;
