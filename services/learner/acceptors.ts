@@ -104,15 +104,12 @@ export class AcceptorStreams {
   }
 
   /**
-   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. Some quorum systems let a
-   * learner work with fewer acceptors than a phase-1 quorum: then all that it hears must have named theirs.
+   * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. It takes a phase-1
+   * quorum: two phase-2 quorums need not intersect, so one may have chosen and dropped a log of which the other knows nothing.
    */
   knowsAllLogs(quorum: QuorumSystem): boolean {
-    const { connected } = this.#ports.acceptors();
-    const knows = quorum.isPhase1(this.#named) || (connected & ~this.#named) === 0;
     // What it has heard in one configuration, it knows in the next.
-    this.#hasKnown ||= quorum.isPhase1(this.#named);
-    return knows || this.#hasKnown;
+    return (this.#hasKnown ||= quorum.isPhase1(this.#named));
   }
 
   /** An acceptor sends its welcome at once, and names its logs after its next sync. The answer to a probe comes behind those. */

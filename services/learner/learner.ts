@@ -321,7 +321,8 @@ class LearnerProcess implements RunningLearner {
         },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
         copies: () => {
-          if (!this.#acceptors.knowsAllLogs(this.#node.quorum)) return 'the acceptors have not named their logs yet';
+          if (!this.#acceptors.knowsAllLogs(this.#node.quorum))
+            return 'no phase-1 quorum of acceptors has named its logs since this start';
           const others = this.#peers.links.map(({ id }) => id);
           const withoutModule = this.#node.withoutModule(others);
           const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];

@@ -48,10 +48,11 @@ export function logRows(members: readonly Member[]): LogRow[] {
     else if (said.role === 'proposer') for (const log of said.logs) at(log.log).proposers.push({ id, log });
     else for (const log of said.logs) at(log.log).learners.push({ id, log });
   }
-  return [...seen].sort(([a], [b]) => (a < b ? -1 : 1)).map(([log, by]) => rowOf(log, by));
+  const answering = members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === 'learner' ? id : []));
+  return [...seen].sort(([a], [b]) => (a < b ? -1 : 1)).map(([log, by]) => rowOf(log, by, answering));
 }
 
-function rowOf(log: string, { acceptors, proposers, learners }: Seen): LogRow {
+function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering: readonly number[]): LogRow {
   // One that is cut off may not know yet that another has taken over.
   const [leads] = proposers
     .filter((each) => each.log.leading === Leading.LEADING_LEADS)
@@ -73,7 +74,7 @@ function rowOf(log: string, { acceptors, proposers, learners }: Seen): LogRow {
       leads?.log.next ?? 0,
     ]),
     watermark: greatest([...acceptors, ...proposers].map((each) => each.log.watermark)),
-    applied: Object.fromEntries(learners.map(({ id, log: each }) => [String(id), each.applied])),
+    applied: appliedBy(learners, answering),
     floor: greatest(acceptors.map((each) => each.log.floor)),
     inFlight: sum(proposers.map((each) => each.log.inFlight)),
     queued: sum(proposers.map((each) => each.log.queued)),
@@ -88,6 +89,12 @@ function rowOf(log: string, { acceptors, proposers, learners }: Seen): LogRow {
       ]),
     ],
   };
+}
+
+/** A learner that answers and does not name the log has nothing of it. But a log that none of them names may have been ended. */
+function appliedBy(learners: Seen['learners'], answering: readonly number[]): LogRow['applied'] {
+  const applied = (id: number): number => learners.find((each) => each.id === id)?.log.applied ?? 0;
+  return learners.length === 0 ? {} : Object.fromEntries(answering.map((id) => [String(id), applied(id)]));
 }
 
 /** Where it is stopped, and why: members of a role that stopped it for one reason are named together. */

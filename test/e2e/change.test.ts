@@ -3,7 +3,7 @@
  * to do about a folder that is gone. Method: real processes, and the commands as a person types them.
  */
 import { spawn } from 'node:child_process';
-import { mkdirSync, rmSync } from 'node:fs';
+import { mkdirSync, renameSync, rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
@@ -183,7 +183,12 @@ test('npm start says what to do about a deleted folder, runs a further acceptor,
   };
   const obey = async (text: RegExp): Promise<string> =>
     output(synodctl(claim.base, [...((await says(text))[1] ?? '').split(' '), '--yes']));
-  const lose = (id: number): void => rmSync(join(data, `acceptor-${id}`), { recursive: true });
+  // In one step: an acceptor that runs may make a new file while its folder is being emptied.
+  const lose = (id: number): void => {
+    const lost = `${data}-lost-${id}`;
+    renameSync(join(data, `acceptor-${id}`), lost);
+    rmSync(lost, { recursive: true });
+  };
   try {
     await start();
     await output(synodctl(claim.base, ['propose', 'first']));

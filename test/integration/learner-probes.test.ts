@@ -8,6 +8,8 @@ import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_se
 import { TestCluster } from '../support/learner.ts';
 import { ManualClock } from '../support/manual-clock.ts';
 
+const NOT_NAMED = 'copies: no phase-1 quorum of acceptors has named its logs since this start';
+
 let cluster: TestCluster;
 afterEach(() => cluster.end());
 
@@ -50,10 +52,26 @@ test('a learner is not ready before a quorum of acceptors has named its logs, ho
   for (const acceptor of cluster.acceptors.slice(1)) acceptor.losesQuestions = true;
   const client = cluster.client(await cluster.startLearner());
   const status = () => client.unary(LearnerServiceService.status, { header: undefined }, { timeoutMs: 300_000 });
-  const waits = async (): Promise<boolean> =>
-    (await status()).process?.notReady.includes('copies: the acceptors have not named their logs yet') === true;
+  const waits = async (): Promise<boolean> => (await status()).process?.notReady.includes(NOT_NAMED) === true;
   while ((await status()).links.filter(({ connected }) => connected).length < 3);
   expect(await waits()).toBe(true);
   cluster.acceptors[1]!.losesQuestions = false;
+  while (await waits()) clock.advance(1_000);
+});
+
+test('a phase-2 quorum does not know all logs: a learner that has heard no more is not ready', async () => {
+  cluster = await TestCluster.start();
+  const clock = new ManualClock();
+  cluster.clock = clock;
+  cluster.acceptors[2]!.losesQuestions = true;
+  const client = cluster.client(await cluster.startLearner(1, { quorum: 'sizes:3,1' }));
+  const status = () => client.unary(LearnerServiceService.status, { header: undefined }, { timeoutMs: 300_000 });
+  const connected = async (): Promise<string> =>
+    (await status()).links.flatMap((link) => (link.connected ? [link.id] : [])).join();
+  const waits = async (): Promise<boolean> => (await status()).process?.notReady.includes(NOT_NAMED) === true;
+  while ((await connected()) !== '1,2,3');
+  while ((await connected()) !== '1,2') clock.advance(1_000);
+  expect(await waits()).toBe(true);
+  cluster.acceptors[2]!.losesQuestions = false;
   while (await waits()) clock.advance(1_000);
 });

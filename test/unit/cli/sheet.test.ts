@@ -2,6 +2,7 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { logsSummary, stoppedUnseen } from '../../../services/cli/commands/log-rows.ts';
 import type { Member } from '../../../shared/view/gather.ts';
+import { logRows } from '../../../shared/view/log-rows.ts';
 import type { LogRow } from '../../../shared/view/log-rows.ts';
 import { processIo } from '../../../services/cli/io.ts';
 import { Sheet, painted } from '../../../services/cli/sheet.ts';
@@ -71,4 +72,11 @@ test('a stopped log that is not among the rows is named too', () => {
   const rows = [{ log: 'a' }] as LogRow[];
   expect(stoppedUnseen(rows, [learner('a'), learner()])).toBeUndefined();
   expect(stoppedUnseen(rows, [learner('a', 'z'), learner('z')])).toMatch(/^STOPPED: z, not shown here; see --all/);
+});
+
+test('a learner that answers and has nothing of a log has applied 0; one that is silent is left out', () => {
+  const learner = (id: number, logs: object[]) => ({ id, said: { role: 'learner', logs } });
+  const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
+  const members = [learner(1, [log]), learner(2, []), { id: 3, said: 'no answer' }];
+  expect(logRows(members as never)[0]?.applied).toEqual({ 1: 21, 2: 0 });
 });
