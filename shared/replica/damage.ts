@@ -14,7 +14,7 @@ export class Damage extends Error {
   /** `what`: for example `has no batch for slot 7`. */
   constructor(log: string, what: string, slot?: number, below = Infinity) {
     super(
-      `log "${log}" of the learner's store ${what}. The learner takes the log from another learner again, as soon as one has all of it`,
+      `log "${log}" of the learner's store ${what}. The learner takes what it lacks from another learner, as soon as one has it`,
     );
     this.slot = slot;
     this.below = below;

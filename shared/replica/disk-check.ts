@@ -1,16 +1,15 @@
 /** Reads a log as it is on disk, to find what changed there before somebody needs it (R16). */
 import { after, partOf } from '../base/bytes.ts';
+import type { Row } from '../machine/state-machine.ts';
 import { Contents } from './contents.ts';
 import { Damage } from './damage.ts';
 import { readState } from './head.ts';
-import type { LogEntry } from './head.ts';
-import type { LoadedLogs } from './loaded.ts';
 import { describeKey } from './machine-state.ts';
 import { CONTENT_KINDS, keys, KINDS, nameOfKind, numberInKey, PREFIX_BYTES } from './rows.ts';
 import type { Rows, RowSnapshot } from './rows.ts';
 
 /** Bytes that are read between two pauses. */
-const CHECKED_AT_ONCE = 256 * 1024;
+export const CHECKED_AT_ONCE = 256 * 1024;
 const PROGRESS_DAMAGED = 'has a damaged row: its progress';
 
 /**
@@ -36,17 +35,27 @@ export function* checkLog(rows: Rows, log: string, number: number, block: number
   if (isTooCostly) yield* checkSums(rows, log, number, block);
 }
 
-/** Checks a log that was mended, and loads it anew: a command that met the damage may have changed the session table in memory. */
-export function* checkAnew(rows: Rows, loaded: LoadedLogs, entry: LogEntry, block: number): Generator<void, void> {
-  try {
-    yield* checkLog(rows, entry.name, entry.number, block);
-  } catch (error) {
-    // Entries that are dropped may stay damaged.
-    if (!(error instanceof Damage) || error.below > entry.first) throw error;
+/** As `checkLog`, for a log to which nothing is applied: that needs no snapshot, so it finds missing rows on any disk. */
+export function checkAtRest(rows: Rows, log: string, number: number, block: number): Generator<void, void> {
+  return checkSnapshot({ range: (from, below) => inPages(rows, from, below) }, log, number, block);
+}
+
+/** Like `rows.range`, but no cursor stays open between two rows, so the caller may pause. */
+export function* inPages(rows: Pick<Rows, 'range'>, first: Uint8Array, below: Uint8Array): Generator<Row, void> {
+  for (let from: Uint8Array | undefined = first; from !== undefined;) {
+    const rest = rows.range(from, below);
+    const page: Row[] = [];
+    let left = CHECKED_AT_ONCE;
+    from = undefined;
+    for (const row of rest) {
+      page.push(row);
+      left -= row.key.length + row.value.length;
+      if (left > 0) continue;
+      from = after(row.key);
+      break;
+    }
+    yield* page;
   }
-  loaded.drop(entry);
-  yield* loaded.prepare(entry, () => true);
-  loaded.of(entry);
 }
 
 /** As `checkLog` without a snapshot: it finds rows that changed, but not those that are missing. */
@@ -71,21 +80,17 @@ function* lastDamage(
   kind: number,
   number: number,
 ): Generator<void, { damaged?: Uint8Array; next?: Uint8Array }> {
-  const [first, below] = keys.ofLog(kind, number);
   let found: { damaged?: Uint8Array; next?: Uint8Array } = {};
-  for (let from: Uint8Array | undefined = first; from !== undefined; yield) {
-    const some = rows.range(from, below);
-    let left = CHECKED_AT_ONCE;
-    from = undefined;
-    for (const { key, value } of some) {
-      if (value.length === 0) found = { damaged: key };
-      else found.next ??= key;
-      left -= key.length + value.length;
-      if (left > 0) continue;
-      from = after(key);
-      break;
-    }
+  let left = CHECKED_AT_ONCE;
+  for (const { key, value } of inPages(rows, ...keys.ofLog(kind, number))) {
+    if (value.length === 0) found = { damaged: key };
+    else found.next ??= key;
+    left -= key.length + value.length;
+    if (left > 0) continue;
+    left = CHECKED_AT_ONCE;
+    yield;
   }
+  yield;
   return found;
 }
 
@@ -102,7 +107,12 @@ export function* checkKeys(rows: Rows, onFailed: (error: Error) => void): Genera
   }
 }
 
-function* checkSnapshot(rows: RowSnapshot, log: string, number: number, block: number): Generator<void, void> {
+function* checkSnapshot(
+  rows: Pick<RowSnapshot, 'range'>,
+  log: string,
+  number: number,
+  block: number,
+): Generator<void, void> {
   const contents = new Contents();
   let left = CHECKED_AT_ONCE;
   let gap: string | undefined;

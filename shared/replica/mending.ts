@@ -2,21 +2,20 @@
  * Mends the entries of a damaged log in place, with those of another learner (R16). It goes by slots, because every learner cuts a log into
  * batches of its own. The other learner may be behind, or damaged elsewhere, and nothing needs space beside the log.
  */
-import { after, numberAt } from '../base/bytes.ts';
-import { messageOf } from '../base/errors.ts';
+import { numberAt } from '../base/bytes.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
 import type { RowBuffer } from './buffer.ts';
 import type { CopiedRow } from './pieces.ts';
-import { Damage, endedError } from './damage.ts';
-import { writeState } from './head.ts';
+import { Damage, endedError, StoreDamage } from './damage.ts';
+import { CHECKED_AT_ONCE, inPages } from './disk-check.ts';
 import type { LogEntry } from './head.ts';
+import type { LoadedLogs } from './loaded.ts';
 import { Pieces } from './pieces.ts';
 import { cutRecord, decodeRecord } from './record.ts';
 import type { StoredBatch } from './record.ts';
 import { keys, KINDS, numberInKey } from './rows.ts';
 import type { Stopped } from './types.ts';
 
-/** Bytes that are read between two pauses. */
-const READ_AT_ONCE = 256 * 1024;
 /** What waits in memory for one write. Larger gaps take several copies. */
 const FOUND_MAX = { bytes: 16 * 1024 * 1024, rows: 10_000 };
 
@@ -28,24 +27,31 @@ interface Slots {
 
 export interface MendingPorts {
   readonly rows: RowBuffer;
-  /** False once the log was ended. */
+  readonly loaded: LoadedLogs;
+  /** False once the log was ended or replaced. */
   readonly isInStore: () => boolean;
   /** A misplaced key that caused the damage would hide the new rows, too. */
   readonly checkKeys: () => Iterable<void>;
-  /** Reads the log on disk and loads it anew, with pauses. Throws if it is still damaged. */
+  /** Reads the log on disk, with pauses. Throws `Damage`. */
   readonly check: () => Iterable<void>;
-  readonly onSound: () => void;
+  /** More of the log can be read. */
+  readonly onMended: (isSound: boolean) => void;
+  readonly onFailed: (error: StoreDamage) => void;
 }
 
-/** Call `findGaps`, `add` with the rows of a copy, `write`, then save the store and call `review`. If gaps are left, go on with `add`. */
+/**
+ * For each copy: `begin`, `add` with its rows, `write`, a save of the store, and `review`. Nothing may be applied to the log meanwhile.
+ */
 export class Mending {
   readonly #entry: LogEntry;
   readonly #ports: MendingPorts;
   /** Slots without a sound entry, in order. */
   #gaps: Slots[] = [];
-  /** The first gap that the rows of the copy have not passed. */
+  /** The stop of the log for which the gaps were looked for. */
+  #scanned: Stopped | undefined;
+  /** The first gap that the rows of the copy have not passed, and where their last sound batch ends. */
   #at = 0;
-  #soundBytes = 0;
+  #reached = 0;
   #found: (Slots & { readonly record: Uint8Array })[] = [];
   #foundBytes = 0;
   #pieces: Pieces;
@@ -66,45 +72,42 @@ export class Mending {
     return this.#foundBytes;
   }
 
-  /** Reads all entries, with pauses. */
-  *findGaps(): Generator<void, void> {
-    const { name, first, next } = this.#entry;
-    [this.#gaps, this.#at, this.#soundBytes] = [[], 0, 0];
-    [this.#found, this.#foundBytes, this.#pieces] = [[], 0, new Pieces(name)];
-    let reached = first;
-    for (const page of this.#soundBatches()) {
-      for (const { from, to } of page) {
-        if (from > reached) this.#gaps.push({ from: reached, to: from });
-        reached = Math.max(reached, to);
-      }
-      yield;
-    }
-    if (reached < next) this.#gaps.push({ from: reached, to: next });
+  /** Reads all entries, with pauses, unless the log is stopped as it was the last time: one that is lost is asked for again and again. */
+  *begin(): Generator<void, void> {
+    this.forget();
+    if (this.#scanned !== this.#entry.stopped) yield* this.#findGaps();
   }
 
-  /** Page by page, so that no cursor of the store stays open during a pause. */
-  *#soundBatches(): Generator<Slots[], void> {
-    const { number, next } = this.#entry;
-    for (let start: Uint8Array | undefined = keys.batch(number, 0); start !== undefined;) {
-      const rest = this.#ports.rows.range(start, keys.batch(number, next));
-      const page: Slots[] = [];
-      let left = READ_AT_ONCE;
-      start = undefined;
-      for (const { key, value } of rest) {
+  /** Frees what was kept of a copy. */
+  forget(): void {
+    [this.#at, this.#reached, this.#foundBytes] = [0, 0, 0];
+    [this.#found, this.#pieces] = [[], new Pieces(this.#entry.name)];
+  }
+
+  *#findGaps(): Generator<void, void> {
+    const { number, first, next, stopped } = this.#entry;
+    const gaps: Slots[] = [];
+    let [reached, left] = [first, CHECKED_AT_ONCE];
+    try {
+      for (const { key, value } of inPages(this.#ports.rows, keys.batch(number, 0), keys.batch(number, next))) {
         const from = numberInKey(key);
         const count = slotsIn(from, value);
-        if (count > 0) page.push({ from, to: from + count });
-        this.#soundBytes += value.length;
+        if (count > 0 && from > reached) gaps.push({ from: reached, to: from });
+        if (count > 0) reached = Math.max(reached, from + count);
         left -= key.length + value.length;
         if (left > 0) continue;
-        start = after(key);
-        break;
+        left = CHECKED_AT_ONCE;
+        yield;
       }
-      yield page;
+    } catch (error) {
+      this.#failOn(error);
+      throw error;
     }
+    this.#gaps = reached < next ? [...gaps, { from: reached, to: next }] : gaps;
+    this.#scanned = stopped;
   }
 
-  /** Keeps what these rows have of the gaps. Returns false if later rows are of no use. */
+  /** Keeps what these rows have of the gaps. Returns false if later rows are of no use. Throws DATA_LOSS if they overlap. */
   add(pieces: readonly CopiedRow[]): boolean {
     for (const piece of pieces) {
       const isFull = this.#foundBytes >= FOUND_MAX.bytes || this.#found.length >= FOUND_MAX.rows;
@@ -116,8 +119,10 @@ export class Mending {
   }
 
   #keep(stored: StoredBatch): void {
-    const { saved } = this.#entry;
-    const end = stored.first + stored.batch.count;
+    const { name, saved } = this.#entry;
+    if (stored.first < this.#reached)
+      throw new SynodError('DATA_LOSS', `the copy of log "${name}" has slot ${String(stored.first)} twice`);
+    const end = (this.#reached = stored.first + stored.batch.count);
     for (let gap = this.#gaps[this.#at]; gap !== undefined && gap.from < end; gap = this.#gaps[++this.#at]) {
       const last = Math.min(gap.to, end);
       for (let from = Math.max(gap.from, stored.first); from < last;) {
@@ -143,15 +148,13 @@ export class Mending {
       for (const { key } of damaged) rows.put(key, undefined);
       rows.put(keys.batch(entry.number, from), record);
     }
-    // Nobody knows how long the damaged rows were.
-    entry.bytes = this.#soundBytes + this.#foundBytes;
-    rows.put(keys.state(entry.number), writeState(entry));
+    this.#scanned = undefined;
   }
 
   /** Returns where the log is stopped now, which is never below where it was; undefined if it is sound and may `resume`. It pauses. */
   *review(): Generator<void, Stopped | undefined> {
     const entry = this.#entry;
-    yield* this.findGaps();
+    yield* this.#findGaps();
     const damage =
       this.from === undefined
         ? yield* this.#otherDamage()
@@ -159,15 +162,25 @@ export class Mending {
     this.#requireInStore();
     if (damage === undefined) return undefined;
     const slot = Math.max(damage.slot ?? entry.next, entry.stopped?.slot ?? 0);
-    return (entry.stopped = { log: entry.name, slot, reason: damage.message, isDamaged: true });
+    const stopped = { log: entry.name, slot, reason: damage.message, isDamaged: true };
+    this.#scanned = entry.stopped = stopped;
+    this.#ports.onMended(false);
+    return stopped;
   }
 
   *#otherDamage(): Generator<void, Damage | undefined> {
+    const { check, loaded, isInStore } = this.#ports;
+    const entry = this.#entry;
     try {
-      yield* this.#ports.check();
+      yield* check();
+      // A command that met the damage may have changed the session table in memory.
+      loaded.drop(entry);
+      yield* loaded.prepare(entry, isInStore);
+      if (isInStore()) loaded.of(entry);
       return undefined;
     } catch (error) {
-      return error instanceof Damage ? error : new Damage(this.#entry.name, `cannot be read: ${messageOf(error)}`);
+      this.#failOn(error);
+      return error instanceof Damage ? error : new Damage(entry.name, `cannot be read: ${messageOf(error)}`);
     }
   }
 
@@ -175,7 +188,11 @@ export class Mending {
   resume(): void {
     this.#requireInStore();
     this.#entry.stopped = undefined;
-    this.#ports.onSound();
+    this.#ports.onMended(true);
+  }
+
+  #failOn(error: unknown): void {
+    if (error instanceof StoreDamage) this.#ports.onFailed(error);
   }
 
   #requireInStore(): void {

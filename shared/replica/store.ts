@@ -22,7 +22,7 @@ import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
 import { Damage, endedError, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
-import { checkAnew, checkKeys, checkLog } from './disk-check.ts';
+import { checkAtRest, checkKeys, checkLog } from './disk-check.ts';
 import { Dropping } from './dropping.ts';
 import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
@@ -484,11 +484,13 @@ export class LearnerStore {
       rows: this.#buffer,
       isInStore: () => this.#logs.get(log) === entry && !this.isEnded(log),
       checkKeys: () => this.checkKeys(),
-      check: () => checkAnew(this.#rows, this.#loaded, entry, this.checkpointSlots),
-      onSound: () => {
-        this.onAdopted(log);
-        this.onHeld(log, entry.held);
+      loaded: this.#loaded,
+      check: () => checkAtRest(this.#rows, log, entry.number, this.checkpointSlots),
+      onMended: (isSound) => {
+        if (isSound) this.onAdopted(log);
+        this.onHeld(log, progressOf(entry).held);
       },
+      onFailed: this.#saver.fail.bind(this.#saver),
     });
   }
 

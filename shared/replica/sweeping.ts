@@ -82,7 +82,8 @@ function sweepEntries(rows: RowBuffer, entry: LogEntry, block: number, budget: B
   const { number, first } = entry;
   const bytes = remove(rows, [keys.batch(number, 0), keys.batch(number, batchAt(rows, entry, first))], budget);
   if (bytes > 0) {
-    entry.bytes -= bytes;
+    // Entries that were mended may be a little longer than those that were counted.
+    entry.bytes = Math.max(0, entry.bytes - bytes);
     rows.put(keys.state(number), writeState(entry));
   }
   remove(rows, [keys.checkpoint(number, 0), keys.checkpoint(number, Math.floor(first / block))], budget);

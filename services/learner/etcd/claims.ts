@@ -18,6 +18,8 @@ export function presentClaims(claims: readonly Claim[]): Claim[] {
   const bases = new Map(ofDefault.map(({ learner, urls }) => [learner, urls[0]]));
   return claims.filter(({ entry, learner, urls }) => {
     const base = bases.get(learner);
-    return base === undefined || !URL.canParse(base) || urls.includes(urlAbove(base, entry.port));
+    if (base === undefined || !URL.canParse(base)) return true;
+    const { origin } = new URL(urlAbove(base, entry.port));
+    return urls.some((url) => URL.canParse(url) && new URL(url).origin === origin);
   });
 }

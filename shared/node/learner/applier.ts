@@ -267,12 +267,17 @@ export class Applier {
     this.#replacing.add(log);
     let isReplaced = false;
     try {
-      await this.#until(() => !this.#work.has(log));
+      await this.atRest(log);
       await work();
       isReplaced = true;
     } finally {
       this.#resume(log, isReplaced);
     }
+  }
+
+  /** Resolves once nothing of the log is being applied, or waits for that. */
+  atRest(log: string): Promise<void> {
+    return this.#until(() => !this.#work.has(log));
   }
 
   /**

@@ -86,6 +86,7 @@ export class Copying {
   readonly #lacking = new Map<string, Map<number, Question>>();
   /** The learner that is asked next for a log: it gave the last copy and keeps the entries that follow, or it has just connected. */
   readonly #givers = new Map<string, number>();
+  readonly #mendings = new Map<string, Mending>();
   #at = 0;
   #isStopped = false;
 
@@ -125,6 +126,7 @@ export class Copying {
       .then(
         (outcome) => {
           this.#failures.delete(log);
+          this.#mendings.delete(log);
           onDone(outcome);
         },
         (error: unknown) => {
@@ -138,13 +140,15 @@ export class Copying {
   }
 
   async #fetch(log: string, learner: number): Promise<Outcome> {
-    if (this.#questionAbout(log).isWhole && (await this.#mend(log, learner))) return 'mended';
+    const mended = this.#questionAbout(log).isWhole ? await this.#mend(log, learner) : 'nothing';
+    if (mended === 'all') return 'mended';
     const question = this.#questionAbout(log);
     const copy = this.#open(log, learner, question);
     try {
       return await this.#take(log, question, copy, learner);
     } catch (error) {
-      if (isLacking(error)) this.#lacks(log, learner, copy, question);
+      // One that gave some entries may have more.
+      if (isLacking(error) && mended === 'nothing') this.#lacks(log, learner, copy, question);
       throw error;
     }
   }
@@ -157,31 +161,37 @@ export class Copying {
     return copy;
   }
 
-  /** Takes the entries that are damaged here from a learner, as far as it has them. True if the log goes on. */
-  async #mend(log: string, learner: number): Promise<boolean> {
+  /** Takes entries that are damaged here from a learner, as far as it has them. */
+  async #mend(log: string, learner: number): Promise<'all' | 'some' | 'nothing'> {
     const { store, stopped, applier } = this.#ports;
-    const mending = store.mending(log);
-    await this.#inTurns(mending.findGaps());
-    while (mending.from !== undefined && stopped.mayResume(log)) {
+    // The batch in which the log has stopped is applied to its end.
+    await applier.atRest(log);
+    const mending = this.#mendings.get(log) ?? store.mending(log);
+    this.#mendings.set(log, mending);
+    try {
+      await this.#inTurns(mending.begin());
+      if (mending.from === undefined || !stopped.mayResume(log)) return 'nothing';
       const question = { next: mending.from, isWhole: true };
-      if (!(await this.#findEntries(log, question, this.#open(log, learner, question), mending))) return false;
+      if (!(await this.#findEntries(log, question, this.#open(log, learner, question), mending))) return 'nothing';
       this.#lacking.get(log)?.delete(learner);
       if (store.space.left < LAST_BYTES + 2 * mending.foundBytes) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
       await this.#inTurns(mending.write());
-      await store.save();
-      const left = await this.#inTurns(mending.review());
-      if (left !== undefined) stopped.move(left);
-      else {
-        await applier.exclusively(log, () => {
-          this.#requireMendable(log);
-          mending.resume();
-          stopped.resume(log);
-          return Promise.resolve();
-        });
-        return true;
-      }
+    } finally {
+      mending.forget();
     }
-    return false;
+    await store.save();
+    const left = await this.#inTurns(mending.review());
+    if (left !== undefined) {
+      stopped.move(left);
+      return 'some';
+    }
+    await applier.exclusively(log, () => {
+      this.#requireMendable(log);
+      mending.resume();
+      stopped.resume(log);
+      return Promise.resolve();
+    });
+    return 'all';
   }
 
   /** False if the copy has none of the missing entries. Otherwise it is read to its end, because only that has its sum. */
@@ -257,6 +267,7 @@ export class Copying {
     this.#failures.delete(log);
     this.#lacking.delete(log);
     this.#givers.delete(log);
+    this.#mendings.delete(log);
   }
 
   stop(): void {

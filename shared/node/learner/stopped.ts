@@ -101,13 +101,16 @@ export class StoppedLogs {
 
   /** Some of the damage of a log is mended, and this is left. */
   move(stopped: Stopped): void {
-    if (this.#halted.get(stopped.log)?.isDamaged === true) this.#halted.set(stopped.log, stopped);
+    if (this.#halted.get(stopped.log)?.isDamaged !== true) return;
+    this.#halted.set(stopped.log, { ...stopped, reason: shortened(stopped.reason) });
+    this.#log.error(stopped, 'entries of a log were mended, but more is damaged');
   }
 
   /** The log was replaced by a copy, or mended with one, and goes on. */
   resume(log: string): void {
     this.#broken.delete(log);
-    if (this.#halted.delete(log)) this.#log.info({ log }, 'a log goes on: it was copied from another learner');
+    if (this.#halted.delete(log))
+      this.#log.info({ log }, 'a log goes on: it was copied from another learner, whole or in part');
   }
 
   /** The log was ended: nobody waits for it any more, whether it was stopped or not. */

@@ -652,6 +652,33 @@ test('a damaged entry is mended on a disk that has no space for the log twice', 
   expect(damaged.store.progress('plain')?.held).toBe(120);
 });
 
+test('a log that also lacks a row of its state machine does not go on after its entries are mended', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  await learners.choose([await learners.start(1, disk), await learners.start(2)], 100);
+  damageSlot(disk, 98);
+  disk.damage((key, value) => (key[0] === KINDS.machine && key.at(-1) === 7 ? undefined : value));
+  const damaged = await learners.start(1, disk);
+  await learners.pass(3_000);
+  expect([learners.copies, damaged.stopped.length, rowsOf(damaged)]).toEqual([['snapshot'], 0, 99]);
+});
+
+test('entries are mended only after the batch that is being applied, so the log goes on from its end', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const first = await learners.start(1, disk);
+  await learners.choose([first, await learners.start(2)], 100, 'plain');
+  let rest = (): void => undefined;
+  jest.spyOn(first.applier, 'atRest').mockReturnValueOnce(new Promise((resolve) => (rest = resolve)));
+  damageSlot(disk, 50);
+  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  await learners.pass(3_000);
+  expect(learners.copies).toEqual([]);
+  rest();
+  await learners.pass(200);
+  expect(learners.copies).toEqual(['mended']);
+});
+
 describe.each(['plain', LOG])('two learners that cut log %s into other batches, and lose some of these', (log) => {
   /** Returns the learner, and the slots that it has lost. */
   async function damaged(learners: Learners, id: number, prng: Prng) {

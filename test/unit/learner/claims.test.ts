@@ -6,7 +6,7 @@ import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 const claim = (number: number, port: number, at: number) => ({
   entry: { ...DEFAULT_STORE, number, port },
   learner: 'learner-2',
-  urls: [`http://synod-read:${at}`],
+  urls: [`http://Synod-Read:${at}`],
 });
 const ofDefault = claim(DEFAULT_STORE.number, 0, 2379);
 
