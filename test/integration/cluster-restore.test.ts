@@ -428,6 +428,23 @@ describe('a restore', () => {
     expect(await restore([...whole(), '--without', list, '--without', created])).toMatchObject({ code: 0 });
   });
 
+  test.each([
+    ['#5', true],
+    ['##5', false],
+  ])('with --without %s has the log that is named #5: %s', async (flag, isRestored) => {
+    const store = await openLearnerStore({
+      folder: source,
+      identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
+    });
+    await applyAll(store, [{ log: '#5', first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
+    await store.close();
+    expect(await restore([...whole(), '--without', flag])).toMatchObject({ code: 0 });
+    const restored = await readLearnerStore(join(into, 'learner-2'));
+    const hasIt = restored.progress('#5') !== undefined;
+    await restored.close();
+    expect(hasIt).toBe(isRestored);
+  });
+
   test('is not made if a log that is to be left out does not exist', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
     await (await openLearnerStore({ folder: source, identity })).close();

@@ -5,7 +5,7 @@ import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import type { Disputed } from '../../../shared/platform/disputed.ts';
 import { readList } from '../../../shared/platform/kept-list.ts';
-import { readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { asLeftOut, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { lockToRead } from '../../../shared/platform/journal-lock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
@@ -45,7 +45,7 @@ export async function openSource(folder: string, options: RestoreOptions): Promi
     const ends = new Map(
       [...store.logs()]
         // The learner may have stopped before it removed a log that was ended.
-        .filter(({ log, held }) => held > 0 && !without.includes(log) && !store.isEnded(log))
+        .filter(({ log, held }) => held > 0 && !without.includes(asLeftOut(log)) && !store.isEnded(log))
         .map(({ log, held }) => [log, held]),
     );
     return {
@@ -78,7 +78,7 @@ function disputedIn(folder: string): Disputed[] {
 
 /** With a mistyped name, the log that was meant would be restored. Closes the store if it throws. */
 async function requireKnown(store: LearnerStore, without: readonly string[]): Promise<void> {
-  const known = new Set([...store.logs(), ...store.stopped()].map(({ log }) => log));
+  const known = new Set([...store.logs(), ...store.stopped()].map(({ log }) => asLeftOut(log)));
   // `#7` stands for a log whose name cannot be read.
   const unknown = without.find((log) => !known.has(log) && !/^#\d+$/.test(log));
   if (unknown === undefined) return;

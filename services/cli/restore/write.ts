@@ -31,7 +31,7 @@ import { makeFolder } from '../../../shared/platform/make-folder.ts';
 import { sealOf } from '../../../shared/platform/seal.ts';
 import { writeWhole } from '../../../shared/platform/whole-file.ts';
 import { reasonOf, WriteFailure } from '../../../shared/platform/lmdb/rows.ts';
-import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { asLeftOut, openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
 import type { CopiedRow } from '../../../shared/replica/pieces.ts';
 import { readState, writeState } from '../../../shared/replica/head.ts';
@@ -120,7 +120,7 @@ async function writeLearner(
       } catch (error) {
         // Leaving the log out would lose it, and would not mend the new disk.
         if (isOfNewDisk(error)) throw error;
-        const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellText(log)}`;
+        const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellText(asLeftOut(log))}`;
         throw new SynodError(
           'DATA_LOSS',
           `log "${log}" cannot be restored: ${messageOf(error)}. Restore from another learner, or ${way}`,

@@ -48,9 +48,14 @@ function requireOwnNumbers(rows: LmdbRows, folder: string): void {
   }
 }
 
+/** How a log is named among those to leave out. `#7` stands for log number 7, so a name of that form gets one more `#`. */
+export function asLeftOut(log: string): string {
+  return /^#+\d+$/.test(log) ? `#${log}` : log;
+}
+
 /**
  * Opens the store of a learner that does not run, to be read: nothing in the folder changes. The caller holds the folder's lock.
- * `without`: logs that may be damaged; `#7` for log number 7, if its name cannot be read; `#0` for those that only a scan of the file finds.
+ * `without`: logs that may be damaged, see `asLeftOut`; `#7` for log number 7, if its name cannot be read; `#0` for those that only a scan of the file finds.
  * A damaged identity is no obstacle: the store then has `LOST_IDENTITY`.
  * NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
  */
@@ -70,7 +75,7 @@ export async function readLearnerStore(folder: string, without: readonly string[
     };
     const store = await LearnerStore.open(rows, { identity, onUnnamed, newHash: () => createHash('sha256') });
     // A learner takes such a log from the others; whoever reads the folder instead of them must not take it for all there is.
-    const damaged = [...store.stopped()].find(({ log }) => !without.includes(log));
+    const damaged = [...store.stopped()].find(({ log }) => !without.includes(asLeftOut(log)));
     if (damaged !== undefined) throw new SynodError('DATA_LOSS', damaged.reason);
     const flags = unnamed.filter((log) => !without.includes(log)).map((log) => `--without '${log}'`);
     if (flags.length > 0)
