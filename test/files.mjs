@@ -179,6 +179,7 @@ export const USUAL = {
   'test/unit/store/store.test.ts': 13,
   'test/unit/tls/strangers.test.ts': 2,
   'test/unit/views.test.ts': 3,
+  'test/unit/learner/catching-up.test.ts': 5,
 };
 
 const OTHERS = 1;

@@ -176,7 +176,7 @@ function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
     });
     socket.once('error', (error) => {
       const code = diskErrorCode(error);
-      if (code === 'ECONNREFUSED' || code === 'ENOENT') done('dead');
+      if (code === 'ECONNREFUSED' || code === 'ENOENT' || code === 'ELOOP') done('dead');
       // Anything else, a full backlog for one, may be a living owner.
       else done(code === 'EACCES' ? 'forbidden' : 'alive');
     });

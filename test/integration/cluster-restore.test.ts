@@ -445,6 +445,18 @@ describe('a restore', () => {
     expect(hasIt).toBe(isRestored);
   });
 
+  test('without the log of limits says that these are gone', async () => {
+    const store = await openLearnerStore({
+      folder: source,
+      identity: { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) },
+      machineOf: () => retention,
+    });
+    await applyAll(store, [{ log: 'synod.machine.retention', first: 0, ballot: BALLOT, batch: Batch.of([open()]) }]);
+    await store.close();
+    const { out } = await restore([...whole(), '--without', 'synod.machine.retention']);
+    expect(out).toContain('no limit of log keep holds any more');
+  });
+
   test('is not made if a log that is to be left out does not exist', async () => {
     const identity = { cluster: OLD, learner: '2', disk: 'ab'.repeat(16) };
     await (await openLearnerStore({ folder: source, identity })).close();

@@ -1,7 +1,7 @@
 /** `synodctl cluster restore DIR`: a new cluster from what one learner holds, when the acceptors are lost beyond repair. */
 import { resolve, sep } from 'node:path';
 import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
-import { MACHINE_LOG_PREFIX, STORES_LOG } from '../../../shared/machine/machines.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DEFAULT_STORE, isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
@@ -60,7 +60,8 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
     refuseSame(options, identity);
     refuseUnlisted(source);
     requireEmpty(plan, learner);
-    if (!isJson) for (const line of [...holdings(folder, identity, source), '', ...missing(plan)]) io.out(line);
+    if (!isJson)
+      for (const line of [...holdings(folder, identity, source), '', ...missing(plan, options)]) io.out(line);
     if (options.yes !== true) await confirm(plan, io);
     io.changing?.();
     await writeCluster(plan, source, learner);
@@ -159,7 +160,8 @@ function newList(relisted: Relisted): string[] {
 }
 
 /** What is lost, without softening. */
-function missing({ cluster }: Plan): string[] {
+function missing({ cluster }: Plan, { without = [] }: RestoreOptions): string[] {
+  const limits = `- Without "${RETENTION_LOG}", no limit of log keep holds any more, and the names of ended logs can be used again.`;
   return [
     `Cluster ${cluster} will begin with these slots. What may be missing in it:`,
     '- Values that were chosen, and perhaps acknowledged, in slots from these ends on, and in logs that are not named. Nobody can',
@@ -171,6 +173,7 @@ function missing({ cluster }: Plan): string[] {
     '  Earlier revisions count as compacted. Locks that were taken in lost slots are gone: restart the programs that hold locks.',
     '- A subscriber that starts from a saved slot beyond these ends misses the new values below it: stop all subscribers, and set',
     '  back the slots that they have saved to these ends.',
+    ...(without.includes(RETENTION_LOG) ? [limits] : []),
     'Another learner may hold more: compare with synodctl cluster restore DIR --dry-run, and restore from the one that is furthest.',
     'The old cluster must never run again: its members and this one would go on to different values.',
   ];

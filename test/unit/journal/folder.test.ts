@@ -141,6 +141,12 @@ describe('the lock of a folder', () => {
     await lock.release();
   });
 
+  test('a link to itself is no owner', async () => {
+    fs.symlinkSync('lock.de.sock', join(folder, 'lock.de.sock'));
+    await (await lockFolder(folder)).release();
+    expect(fs.readdirSync(folder)).toEqual([]);
+  });
+
   test("a socket that root makes belongs to the folder's owner, who must be able to find it dead", async () => {
     if (process.getuid?.() === 0) fs.chownSync(folder, 65_534, 65_534);
     const lock = await lockFolder(folder);
