@@ -1,6 +1,7 @@
 /** The state of each log at a learner, and whether one more has a place (R14). */
 import { RangeMap } from '../base/range-map.ts';
 import type { LearnerOptions } from './learner-options.ts';
+import type { Fetched, Head } from './messages.ts';
 import type { QuorumSystem } from './quorum/quorum.ts';
 import { isChosen, Named, standingOf, type Tally } from './tally.ts';
 
@@ -101,10 +102,19 @@ export function chosenWithoutValue(log: LearnerLog, quorum: QuorumSystem): Tally
 }
 
 /** For people; empty if it waits for nothing. */
-export function waitsFor(log: LearnerLog, quorum: QuorumSystem): string {
+export function waitsFor(log: LearnerLog | undefined, quorum: QuorumSystem): string {
+  if (log === undefined) return '';
   if (log.isStopped || log.next > log.head) return '';
   const slot = `slot ${String(log.next)}`;
   if (log.next < log.floor) return `${slot} is below the floor ${String(log.floor)}: another learner must give it`;
   const tallies = log.tallies.rangeAt(log.next)?.value ?? [];
   return `${slot} ${standingOf(tallies, quorum)}`;
+}
+
+/** Takes over the floor that an acceptor names, if it `hasFloor`. Returns the last slot that it names. */
+export function readHead(log: LearnerLog, acceptor: number, head: Head | Fetched, hasFloor: boolean): number {
+  const last = Math.max(head.highest, head.watermark - 1);
+  // No sound acceptor drops slots that it does not name. Nobody would be asked for those, and the learner would lack them for ever.
+  if (hasFloor) log.floor = log.named.floor(acceptor, Math.min(head.floor, last + 1));
+  return last;
 }

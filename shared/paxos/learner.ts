@@ -14,6 +14,7 @@ import {
   chosenWithoutValue,
   LearnerLogs,
   patienceOf,
+  readHead,
   waitsFor,
   type LearnerLog,
   type LearnerLogStatus,
@@ -72,7 +73,10 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     this.#now = moment.now;
     const name = logOf(event);
     const isForStopped = event.kind === 'replaced' || event.kind === 'ended';
-    if (name !== undefined && !isForStopped && this.#logs.get(name)?.isStopped === true) return this.#out;
+    if (name !== undefined && !isForStopped && this.#logs.get(name)?.isStopped === true) {
+      if (event.kind === 'acceptor') this.#noteForStopped(event.from, event.message, event.isDropped !== true);
+      return this.#out;
+    }
     try {
       this.#handle(event);
     } catch (error) {
@@ -104,6 +108,14 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
     const log = this.#log(name);
     log.isStopped = true;
     this.#forgetVotes(log);
+    this.#behind.delete(log);
+  }
+
+  /** A stopped log counts no votes and asks for nothing. But acceptors do not say again how far it reaches when it goes on. */
+  #noteForStopped(from: number, message: ToLearner, hasFloor: boolean): void {
+    const log = this.#log(message.log);
+    const last = message.kind === 'votes' ? message.first + message.count - 1 : readHead(log, from, message, hasFloor);
+    this.#onNamed(log, from, last);
     this.#behind.delete(log);
   }
 
@@ -370,10 +382,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   #onHead(acceptor: number, head: Head | Fetched, hasFloor: boolean): void {
     const log = this.#log(head.log);
-    const last = Math.max(head.highest, head.watermark - 1);
-    // No sound acceptor drops slots that it does not name. Nobody would be asked for those, and the learner would lack them for ever.
-    if (hasFloor) log.floor = log.named.floor(acceptor, Math.min(head.floor, last + 1));
-    this.#onNamed(log, acceptor, last);
+    this.#onNamed(log, acceptor, readHead(log, acceptor, head, hasFloor));
   }
 
   #onFetched(acceptor: number, fetched: Fetched): void {
@@ -483,8 +492,7 @@ export class Learner implements Machine<LearnerEvent, LearnerEffect> {
 
   /** What a log waits for: `slot 17 has votes of 1 acceptor at 3.1…, quorum is any 2 of 3`. Empty if it waits for nothing. */
   waitsFor(name: string): string {
-    const log = this.#logs.get(name);
-    return log === undefined ? '' : waitsFor(log, this.#quorum);
+    return waitsFor(this.#logs.get(name), this.#quorum);
   }
 
   get behind(): number {

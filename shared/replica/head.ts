@@ -28,6 +28,8 @@ export interface LogEntry {
   isBusy: boolean;
   /** The changes of that command. */
   draft: { readonly memoryBytes: number } | undefined;
+  /** How often entries were mended in place since the start. What was found on disk before that may be gone. */
+  mended: number;
   /** Where and why it is stopped. Determined again at every start: a newer version may be able to continue. */
   stopped: Stopped | undefined;
 }
@@ -45,6 +47,7 @@ export function newEntry(name: string, number: number): LogEntry {
     sum: new RowSum(),
     isBusy: false,
     draft: undefined,
+    mended: 0,
     stopped: undefined,
   };
 }

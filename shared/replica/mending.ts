@@ -149,6 +149,7 @@ export class Mending {
       rows.put(keys.batch(entry.number, from), record);
     }
     this.#scanned = undefined;
+    entry.mended++;
   }
 
   /** Returns where the log is stopped now, which is never below where it was; undefined if it is sound and may `resume`. It pauses. */

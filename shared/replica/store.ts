@@ -569,11 +569,16 @@ export class LearnerStore {
       if (entry === undefined || entry.stopped?.isDamaged === true) continue;
       // Damage may be why a command failed. But without the module, no copy can mend it.
       if (entry.stopped !== undefined && this.missingMachine(entry.name) !== undefined) continue;
+      const { mended } = entry;
       try {
         yield* checkLog(this.#rows, entry.name, entry.number, this.checkpointSlots);
       } catch (error) {
-        // A copy may have replaced the log since the check began.
-        if (this.#logs.get(entry.name) === entry && this.#dropping.mend(entry, error) === undefined)
+        // The log may have been replaced or mended since the check began.
+        if (
+          this.#logs.get(entry.name) === entry &&
+          entry.mended === mended &&
+          this.#dropping.mend(entry, error) === undefined
+        )
           this.#stopBy(entry, error);
       }
       yield;

@@ -295,7 +295,7 @@ export class LearnerNode {
   #heldElsewhere(log: string, others: readonly number[]): number {
     const floor = this.machine.floor(log);
     const isAbsent = (others.length === 0 && !this.agreement.isAlone) || this.#ports.absentMayHave?.(log) === true;
-    // The floor of a log stands still once the log has stopped here.
+    // A learner that is not listed may hold more than acceptors have dropped.
     const absent = isAbsent ? Math.max(floor, this.agreement.heldByUnlisted(log)) : 0;
     return Math.max(absent, ...others.map((learner) => this.agreement.heldBy(learner, log) ?? floor));
   }
@@ -545,7 +545,7 @@ export class LearnerNode {
         this.agreement.drop(log);
         this.stopped.ended(log);
         // There is a place for a log that had none. It is learned from its beginning.
-        for (const other of this.stopped.resumeFull()) this.applier.post({ kind: 'ended', log: other });
+        for (const other of this.stopped.resumeFull()) this.applier.post({ kind: 'replaced', log: other, next: 0 });
         this.#copying.forget(log);
         this.#copied.delete(log);
       },

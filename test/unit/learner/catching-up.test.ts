@@ -639,6 +639,41 @@ test('a learner on a backup mends the damage below its end, and then the log is 
   expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
 });
 
+test.each([
+  ['asks for the slots that were chosen meanwhile', 0, []],
+  ['lacks those that acceptors have dropped meanwhile', 103, ['plain']],
+])('a log that goes on after it was mended %s', async (_, floor, lacking) => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const first = await learners.start(1, disk);
+  await learners.choose([first, await learners.start(2)], 100, 'plain');
+  damageSlot(disk, 50);
+  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  for (const acceptor of [0, 1])
+    first.applier.heard(acceptor, { kind: 'head', log: 'plain', highest: 104, watermark: 105, floor });
+  await learners.pass(3_000);
+  expect([first.stopped.length, first.lag(), first.lacking()]).toEqual([0, 5, lacking]);
+});
+
+test('a check that began before a mend does not stop the log again', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const nodes = [await learners.start(1, disk), await learners.start(2)] as const;
+  // Long enough for a pause in the check.
+  const entries = [open(1), ...[1, 2, 3].map((n) => ({ ...command(1, 0, n), payload: new Uint8Array(200_000) }))];
+  for (const node of nodes)
+    for (const batch of batchesOf('plain', entries, () => 1)) node.applier.post({ kind: 'chosen', ...batch });
+  await learners.pass(1_200);
+  const { store } = nodes[0];
+  damageSlot(disk, 0);
+  const check = store.check();
+  check.next();
+  expect(() => store.readBatches('plain', 0, 4, Infinity)).toThrow('slot 0');
+  await learners.pass(3_000);
+  for (const _pause of check);
+  expect([learners.copies, [...store.stopped()]]).toEqual([['mended'], []]);
+});
+
 test('a damaged entry is mended on a disk that has no space for the log twice', async () => {
   const learners = new Learners();
   const disk = new MemoryDisk();
@@ -802,6 +837,12 @@ test('a learner has a place for every log that acceptors take, also if those of 
     const node = await learners.start(1);
     for (const log of [LOG, 'a', 'b', 'one too many']) await learners.choose([node], 1, log);
     expect(node.stopped.list().map(({ log }) => log)).toEqual(['one too many']);
+    // When it gets a place, what acceptors said of it meanwhile is not forgotten.
+    node.applier.heard(0, { kind: 'head', log: 'one too many', highest: 6, watermark: 7, floor: 0 });
+    jest.spyOn(node.store, 'isEnded').mockImplementation((log) => log === 'a');
+    node.ended.drop('a');
+    await learners.pass(200);
+    expect([node.stopped.list(), node.lag()]).toEqual([[], 7]);
   } finally {
     for (const each of replaced) each.restore();
   }
