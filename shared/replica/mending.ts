@@ -16,7 +16,7 @@ import type { StoredBatch } from './record.ts';
 import { keys, KINDS, numberInKey } from './rows.ts';
 import type { Stopped } from './types.ts';
 
-/** What waits in memory for one write. Larger gaps take several copies. */
+/** What waits in memory for one write. Larger gaps take several rounds, or a whole copy. */
 const FOUND_MAX = { bytes: 16 * 1024 * 1024, rows: 10_000 };
 
 /** The slots of [from, to). */

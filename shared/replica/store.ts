@@ -242,7 +242,6 @@ export class LearnerStore {
     // What was learned before the log ended may still have waited.
     if (this.isGone(chosen.log)) return;
     const entry = this.#entryOf(chosen.log);
-    if (typeof entry === 'string') this.onStopped({ log: chosen.log, slot: 0, reason: entry, isFull: true });
     if (typeof entry === 'string' || entry.stopped !== undefined) return;
     const missing = this.missingMachine(chosen.log);
     if (missing !== undefined) {
@@ -604,13 +603,16 @@ export class LearnerStore {
 
   // ── one log ────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
-  /** The log, created if necessary, or why there is no room for it. */
+  /** The log, created if necessary, or why there is no room for it, which stops it. */
   #entryOf(log: string): LogEntry | string {
     const known = this.#logs.get(log);
     if (known !== undefined) return known;
     // Synod's own logs may have come last at the acceptors, and first here.
-    if (this.#logs.size >= LIMITS.logsMax + LIMITS.ownLogsMax && !log.startsWith(RESERVED_LOG_PREFIX))
-      return `log "${log}" has no place at this learner, which keeps ${String(this.#logs.size)} logs (the limit): write on in one of those`;
+    if (this.#logs.size >= LIMITS.logsMax + LIMITS.ownLogsMax && !log.startsWith(RESERVED_LOG_PREFIX)) {
+      const reason = `log "${log}" has no place at this learner, which keeps ${String(this.#logs.size)} logs (the limit): write on in one of those`;
+      this.onStopped({ log, slot: 0, reason, isFull: true });
+      return reason;
+    }
     const entry = newEntry(log, ++this.#lastNumber);
     this.#logs.set(log, entry);
     return entry;

@@ -140,7 +140,11 @@ export class Copying {
   }
 
   async #fetch(log: string, learner: number): Promise<Outcome> {
-    const mended = this.#questionAbout(log).isWhole ? await this.#mend(log, learner) : 'nothing';
+    const { store } = this.#ports;
+    const fitsTwice = (): boolean => store.space.left >= (store.progress(log)?.bytes ?? 0) + 2 * store.space.margin;
+    let mended = this.#questionAbout(log).isWhole ? await this.#mend(log, learner) : 'nothing';
+    // Each round reads a whole copy, so for large gaps it is quicker to keep one.
+    while (mended === 'some' && !fitsTwice()) mended = await this.#mend(log, learner);
     if (mended === 'all') return 'mended';
     const question = this.#questionAbout(log);
     const copy = this.#open(log, learner, question);

@@ -14,7 +14,7 @@ import type { Copy } from '../../../shared/node/learner/copy-parts.ts';
 import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
-import { KINDS } from '../../../shared/replica/rows.ts';
+import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { Prng } from '../../support/prng.ts';
@@ -674,17 +674,18 @@ test('a check that began before a mend does not stop the log again', async () =>
   expect([learners.copies, [...store.stopped()]]).toEqual([['mended'], []]);
 });
 
-test('a damaged entry is mended on a disk that has no space for the log twice', async () => {
+test.each([1, 10_050])('%d damaged entries are mended on a disk that has no space for the log twice', async (count) => {
   const learners = new Learners();
   const disk = new MemoryDisk();
-  await learners.choose([await learners.start(1, disk), await learners.start(2)], 100, 'plain');
-  damageSlot(disk, 50);
+  await learners.choose([await learners.start(1, disk), await learners.start(2)], count + 100, 'plain');
+  const isHit = (key: Uint8Array): boolean => numberInKey(key) >= 50 && numberInKey(key) < 50 + count;
+  disk.damage((key, value) => (key[0] === KINDS.batch && isHit(key) ? new Uint8Array(0) : value));
   const damaged = await learners.start(1, disk);
-  Object.defineProperty(damaged.store, 'space', { value: { left: 5e6, pinned: 0, margin: 128e6 } });
+  Object.defineProperty(damaged.store, 'space', { value: { left: 9e6, pinned: 0, margin: 128e6 } });
   await learners.pass(3_000);
   expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
-  await learners.choose([damaged], 120, 'plain');
-  expect(damaged.store.progress('plain')?.held).toBe(120);
+  await learners.choose([damaged], count + 120, 'plain');
+  expect(damaged.store.progress('plain')?.held).toBe(count + 120);
 });
 
 test('a log that also lacks a row of its state machine does not go on after its entries are mended', async () => {
@@ -843,6 +844,10 @@ test('a learner has a place for every log that acceptors take, also if those of 
     node.ended.drop('a');
     await learners.pass(200);
     expect([node.stopped.list(), node.lag()]).toEqual([[], 7]);
+    // A log that comes as rows stops in the same way, and is not waited for.
+    await learners.choose([node], 1, 'one too many');
+    expect(() => node.store.copyIn({ log: 'copied', next: 9, digest: new Uint8Array(0) })).toThrow('has no place');
+    expect(node.stopped.of('copied')?.isFull).toBe(true);
   } finally {
     for (const each of replaced) each.restore();
   }
