@@ -178,6 +178,7 @@ class LearnerProcess implements RunningLearner {
       this.#node,
       versioned,
       data.versions,
+      origin,
     );
     this.#machines = new Machines(machines, this.#node, this.#client, this.#peers, host.log);
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
@@ -477,7 +478,7 @@ class LearnerProcess implements RunningLearner {
         learners: () => this.#peers.reachable(),
         absentMayHave: (log) => this.#absent?.mayHave(log) === true,
         copy: (learner, log, from, whole) => ({
-          ...openCopy(this.#peers.connectionTo(learner), host.header, log, from, whole),
+          ...openCopy(this.#peers.connectionTo(learner), this.#peers.header, log, from, whole),
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
         finish: (log, from, to) => {

@@ -18,6 +18,7 @@ import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts'
 import { STORE_MACHINE } from '../../shared/store/machine.ts';
 import { bytesOf, hexOf, ID_BYTES, need, NOTHING, refuse } from '../../shared/wire/codec/fields.ts';
 import { checkHeader, readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
+import type { Header } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CompareRequest, CompareResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { KeptVersions } from './versions.ts';
@@ -27,6 +28,8 @@ export interface PeerLink {
   readonly member: Member;
   readonly stream: MemberStream<Comparisons, CompareRequest, CompareResponse, CompareResponse>;
   disk: string | undefined;
+  /** As it says in its welcome. */
+  origin?: string | undefined;
   /** As it says on the streams that it opened here. Nothing else that comes on them counts: anybody may open them in its name. */
   saidDisk: string | undefined;
   /** The versions of its state machines, once it was heard. */
@@ -49,17 +52,20 @@ export class Peers {
   readonly #node: LearnerNode;
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #kept: KeptVersions;
+  readonly #origin: () => string | undefined;
   #isComparing = false;
   #startedAt = Infinity;
 
-  /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. */
+  /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. `origin`: as in `Header`. */
   constructor(
     directory: Directory,
     host: MemberPorts,
     node: LearnerNode,
     machines: ReadonlyMap<string, StateMachine>,
     kept: KeptVersions,
+    origin: () => string | undefined = () => undefined,
   ) {
+    this.#origin = origin;
     this.#directory = directory;
     this.#host = host;
     this.#node = node;
@@ -67,6 +73,16 @@ export class Peers {
     this.#kept = kept;
     for (const [id, address] of directory.members) if (id !== host.header.id) this.links.push(this.#link(id, address));
     this.count();
+  }
+
+  /** For other learners. With the origin, one of another cluster with the same id refuses it. */
+  get header(): Header {
+    return { ...this.#host.header, origin: this.#origin() };
+  }
+
+  /** A stream may be older than this learner's knowledge of its own origin. */
+  #isForeign({ origin }: PeerLink): boolean {
+    return origin !== undefined && origin !== (this.#origin() ?? origin);
   }
 
   /** Where the others look for this learner. */
@@ -204,7 +220,7 @@ export class Peers {
   }
 
   isUp(learner: number): boolean {
-    return this.links.some((link) => link.id === learner && link.stream.up);
+    return this.links.some((link) => link.id === learner && link.stream.up && !this.#isForeign(link));
   }
 
   send(learner: number, comparisons: Comparisons): void {
@@ -217,7 +233,7 @@ export class Peers {
     call: StreamContext,
     requireWelcome: () => void,
   ): void {
-    const { header, log } = this.#host;
+    const { log } = this.#host;
     const { comparison } = this.#node;
     const writer = new StreamWriter<Comparisons, CompareResponse>(stream, {
       frame: (said) => ({ welcome: undefined, disk: NOTHING, machines: [], ...join(said) }),
@@ -238,7 +254,7 @@ export class Peers {
           from = link;
           from.inbound++;
           stream.write({
-            welcome: writeHeader(header),
+            welcome: writeHeader(this.header),
             ...this.#introduction(),
             digests: [],
             learned: [],
@@ -260,8 +276,7 @@ export class Peers {
   }
 
   #introduced(request: CompareRequest, call: StreamContext): PeerLink {
-    const { header } = this.#host;
-    const hello = checkHeader(readHeader(need(request.hello, 'hello')), header, ['learner'], call);
+    const hello = checkHeader(readHeader(need(request.hello, 'hello')), this.header, ['learner'], call);
     const link = this.links.find(({ id }) => id === hello.id);
     if (link === undefined)
       return refuse(
@@ -297,13 +312,13 @@ export class Peers {
   }
 
   #link(id: number, address: string): PeerLink {
-    const { header, log } = this.#host;
+    const { log } = this.#host;
     const { comparison } = this.#node;
     const member = new Member('learner', id, address, this.#host, FOR_VALUES);
     const stream: PeerLink['stream'] = member.stream({
       method: LearnerServiceService.compare,
       hello: () => ({
-        hello: writeHeader(header),
+        hello: writeHeader(this.header),
         ...this.#introduction(),
         digests: [],
         learned: [],
@@ -321,6 +336,8 @@ export class Peers {
       },
       onFrame: (response) => {
         try {
+          if (response.welcome !== undefined) link.origin = readHeader(response.welcome).origin;
+          if (this.#isForeign(link)) return;
           if (response.welcome !== undefined) this.#onIntroduction(link, response);
           comparison.hear(id, response);
         } catch (error) {

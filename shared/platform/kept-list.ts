@@ -5,6 +5,9 @@ import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../ports/telemetry.ts';
 
+/** More than a row for each of the most logs that a learner keeps. */
+const BYTES_MAX = 256 * 1024 * 1024;
+
 export interface ListKind<Row> {
   readonly file: string;
   /** For people. */
@@ -15,8 +18,10 @@ export interface ListKind<Row> {
 /** Empty if there is no such file. Throws if it cannot be read. */
 export function readList<Row>(folder: string, { file, isRow }: ListKind<Row>): Row[] {
   const path = join(folder, file);
+  const stat = lstatSync(path, { throwIfNoEntry: false });
   // A pipe would be waited for.
-  if (lstatSync(path, { throwIfNoEntry: false })?.isFile() !== true) return [];
+  if (stat?.isFile() !== true) return [];
+  if (stat.size > BYTES_MAX) throw new Error(`it has ${String(stat.size)} bytes; the limit is ${String(BYTES_MAX)}`);
   return (JSON.parse(readFileSync(path, 'utf8')) as unknown[]).filter(isRow);
 }
 

@@ -4,11 +4,13 @@
  */
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
+import { Connection } from '../../shared/platform/grpc/connection.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { CatchUpRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import type { LearnerStore } from '../../shared/replica/store.ts';
@@ -214,6 +216,31 @@ test('a second process with the id of a learner that runs is refused, with both 
   rmSync(join(cluster.folder, 'learner-2'), { recursive: true });
   const again = await cluster.startLearner(2);
   await pageWhere(first, (page) => diskOf(page, 2) === again.store.identity.disk);
+});
+
+test('a learner takes nothing from one of another cluster with the same id, and does not count it', async () => {
+  cluster = await TestCluster.start(2);
+  const foreign = await cluster.startLearner(2);
+  voteMany(300);
+  await until(() => applied(foreign) === 300);
+  // From now on the acceptors are those of a cluster that began with other disks.
+  for (const acceptor of cluster.acceptors)
+    acceptor.roster = new Map([
+      [1, '1'.repeat(32)],
+      [2, '2'.repeat(32)],
+    ]);
+  const own = await cluster.startLearner(1);
+  await until(() => applied(own) === 300);
+  const ask = jest.spyOn(Connection.prototype, 'serverStream');
+  own.store.onStopped({ log: 'x', slot: 300, reason: 'a damaged row', isDamaged: true });
+  await until(() => ask.mock.calls.length > 0);
+  const request = ask.mock.calls[0]![1] as CatchUpRequest;
+  ask.mockRestore();
+  const client = cluster.client(foreign);
+  const parts = client.serverStream(service.catchUp, request)[Symbol.asyncIterator]();
+  await expect(parts.next()).rejects.toThrow('belongs to another cluster with the same id');
+  const { process } = await cluster.client(own).unary(service.status, { header: undefined }, { timeoutMs: 300_000 });
+  expect(process?.notReady.join()).toContain('no other learner is connected');
 });
 
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {

@@ -1,4 +1,7 @@
 // Goal: a learner does not forget what those had or said that DNS no longer lists. Method: the shipped classes, with acceptors as stubs.
+import { mkdtempSync, rmSync, truncateSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { AbsentDisks } from '../../../services/learner/absent.ts';
 import { keepDisputes, restoreDisputes } from '../../../services/learner/disputes.ts';
@@ -8,7 +11,7 @@ import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import type { MemberList } from '../../../shared/platform/config/values.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
-import { KeptList } from '../../../shared/platform/kept-list.ts';
+import { KeptList, readList } from '../../../shared/platform/kept-list.ts';
 import type { Member } from '../../../shared/platform/member.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
@@ -49,4 +52,16 @@ test.each([
   const starting = { comparison: { restore }, store: { progress: () => ({}) } };
   restoreDisputes(starting as unknown as LearnerNode, kept, learners as MemberList);
   expect(after.verdicts().get('x')?.kind).toBe(verdict);
+});
+
+test('a list that is far too long is not read', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-list-'));
+  try {
+    writeFileSync(join(folder, DISPUTED.file), '[]');
+    expect(readList(folder, DISPUTED)).toEqual([]);
+    truncateSync(join(folder, DISPUTED.file), 300_000_000);
+    expect(() => readList(folder, DISPUTED)).toThrow('it has 300000000 bytes; the limit is');
+  } finally {
+    rmSync(folder, { recursive: true });
+  }
 });
