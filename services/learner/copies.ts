@@ -7,7 +7,7 @@ import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { realClock, within } from '../../shared/platform/clock.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
+import { OTHER_ORIGIN, writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest, CatchUpResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -39,7 +39,10 @@ async function* partsOf(stream: AsyncIterable<Buffer>, from: Connection): AsyncG
       yield part;
     }
   } catch (error) {
-    throw isServiceError(error) ? from.errorOf(error) : error;
+    if (!isServiceError(error)) throw error;
+    // The code of that refusal would mean that the other learner lacks the log.
+    if (error.details.includes(OTHER_ORIGIN)) throw new SynodError('UNAVAILABLE', error.details);
+    throw from.errorOf(error);
   }
 }
 

@@ -7,8 +7,9 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
+import { openCopy } from '../../services/learner/copies.ts';
 import { Connection } from '../../shared/platform/grpc/connection.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
+import { readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
@@ -236,9 +237,11 @@ test('a learner takes nothing from one of another cluster with the same id, and 
   await until(() => ask.mock.calls.length > 0);
   const request = ask.mock.calls[0]![1] as CatchUpRequest;
   ask.mockRestore();
-  const client = cluster.client(foreign);
-  const parts = client.serverStream(service.catchUp, request)[Symbol.asyncIterator]();
-  await expect(parts.next()).rejects.toThrow('belongs to another cluster with the same id');
+  const { parts } = openCopy(cluster.client(foreign), readHeader(request.header), 'x', 0, true);
+  await expect(parts.next()).rejects.toMatchObject({
+    code: 'UNAVAILABLE',
+    message: expect.stringContaining('belongs to another cluster with the same id'),
+  });
   const { process } = await cluster.client(own).unary(service.status, { header: undefined }, { timeoutMs: 300_000 });
   expect(process?.notReady.join()).toContain('no other learner is connected');
 });

@@ -157,12 +157,15 @@ export function checkHeader(
   return header;
 }
 
+/** The words by which a caller knows the refusal of `checkOrigin`, also from earlier versions. */
+export const OTHER_ORIGIN = 'belongs to another cluster with the same id';
+
 /** R5: the id of a cluster may have been copied, but not the disks that it began with. */
 export function checkOrigin({ role, id, origin }: Header, expected: Pick<Expected, 'origin'>): void {
   if (origin === undefined || (expected.origin ?? origin) === origin) return;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `${role} ${String(id)} belongs to another cluster with the same id: its acceptors began with other disks than those here. ` +
+    `${role} ${String(id)} ${OTHER_ORIGIN}: its acceptors began with other disks than those here. ` +
       'Check --proposers and --learners, and give each cluster its own --cluster',
   );
 }
