@@ -5,7 +5,7 @@ import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../ports/telemetry.ts';
 
-/** More than a row for each of the most logs that a learner keeps. */
+/** A list is read in one piece at the start, so a huge file would hold the role up. */
 const BYTES_MAX = 256 * 1024 * 1024;
 
 export interface ListKind<Row> {

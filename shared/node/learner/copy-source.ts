@@ -88,7 +88,7 @@ export class CopySource {
     if (stopped?.isEnded === true) throw new SynodError('UNAVAILABLE', stoppedError(stopped).message);
     const areRows = this.#areRowsBetter(request);
     const { next = 0 } = this.#store.progress(log) ?? {};
-    // It would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
+    // Otherwise the asker would wait for this learner to catch up. The rows of a state machine are worth that, however old they are.
     if (request.whole && stopped === undefined && next < from && this.#isPlain(log) && this.#ports.isLost(log))
       throw new SynodError(
         'OUT_OF_RANGE',
@@ -148,9 +148,7 @@ export class CopySource {
       return whole && stopped.isDamaged === true;
     if (whole || from < first) return true;
     // The commands need not lead to these rows any more: a restored cluster has others.
-    return (
-      from === 0 && (log.startsWith(MACHINE_LOG_PREFIX) || this.#store.hasMachine(log) || next > this.#limits.nearSlots)
-    );
+    return from === 0 && (!this.#isPlain(log) || next > this.#limits.nearSlots);
   }
 
   *#rows(log: string, from: number): Generator<CopyPart, void> {

@@ -699,7 +699,7 @@ test('a log that also lacks a row of its state machine does not go on after its 
   expect([learners.copies, damaged.stopped.length, rowsOf(damaged)]).toEqual([['snapshot'], 0, 99]);
 });
 
-test('entries are mended only after the batch that is being applied, so the log goes on from its end', async () => {
+test('entries are mended only once the applier says that the log is at rest', async () => {
   const learners = new Learners();
   const disk = new MemoryDisk();
   const first = await learners.start(1, disk);
