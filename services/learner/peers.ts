@@ -28,8 +28,6 @@ export interface PeerLink {
   readonly member: Member;
   readonly stream: MemberStream<Comparisons, CompareRequest, CompareResponse, CompareResponse>;
   disk: string | undefined;
-  /** As it says in its welcome. */
-  origin?: string | undefined;
   /** As it says on the streams that it opened here. Nothing else that comes on them counts: anybody may open them in its name. */
   saidDisk: string | undefined;
   /** The versions of its state machines, once it was heard. */
@@ -80,9 +78,9 @@ export class Peers {
     return { ...this.#host.header, origin: this.#origin() };
   }
 
-  /** A stream may be older than this learner's knowledge of its own origin. */
-  #isForeign({ origin }: PeerLink): boolean {
-    return origin !== undefined && origin !== (this.#origin() ?? origin);
+  /** On an empty disk it waits for an acceptor's welcome: a hello without the origin would be taken by another cluster, too. */
+  #openStreams(): void {
+    if (this.#isComparing || this.#origin() !== undefined) for (const { stream } of this.links) stream.start();
   }
 
   /** Where the others look for this learner. */
@@ -92,7 +90,7 @@ export class Peers {
 
   start(): void {
     this.#startedAt = this.#host.clock.now();
-    for (const link of this.links) link.stream.start();
+    this.#openStreams();
     this.#directory.watch({
       onMember: (id, address) => {
         this.#place(id, address);
@@ -105,6 +103,7 @@ export class Peers {
   startComparing(): void {
     this.#isComparing = true;
     for (const { id, stream } of this.links) if (stream.up) this.#node.onLearnerUp(id);
+    this.#openStreams();
   }
 
   close(): void {
@@ -136,7 +135,7 @@ export class Peers {
     this.links.push(link);
     this.links.sort((a, b) => a.id - b.id);
     this.count();
-    link.stream.start();
+    this.#openStreams();
   }
 
   /**
@@ -220,7 +219,7 @@ export class Peers {
   }
 
   isUp(learner: number): boolean {
-    return this.links.some((link) => link.id === learner && link.stream.up && !this.#isForeign(link));
+    return this.links.some((link) => link.id === learner && link.stream.up);
   }
 
   send(learner: number, comparisons: Comparisons): void {
@@ -336,8 +335,6 @@ export class Peers {
       },
       onFrame: (response) => {
         try {
-          if (response.welcome !== undefined) link.origin = readHeader(response.welcome).origin;
-          if (this.#isForeign(link)) return;
           if (response.welcome !== undefined) this.#onIntroduction(link, response);
           comparison.hear(id, response);
         } catch (error) {

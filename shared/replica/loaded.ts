@@ -1,5 +1,4 @@
 /** The logs whose state is in memory: all that are in use, as far as their session tables fit. */
-import { after } from '../base/bytes.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
 import type { MachineOf } from '../machine/state-machine.ts';
@@ -7,6 +6,7 @@ import type { RowBuffer } from './buffer.ts';
 import { Damage } from './damage.ts';
 import { DIGEST_OF_NOTHING } from './digest.ts';
 import type { Hash } from './digest.ts';
+import { inPages } from './disk-check.ts';
 import { storedBatches } from './entries.ts';
 import { writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
@@ -40,8 +40,6 @@ const SMALL = { slots: 10_000, bytes: 1024 * 1024 };
 const MEMORY = { session: 400, rowByte: 4 };
 /** Bytes of stored entries that are read again between two pauses. */
 const STEP_BYTES = 2 * 1024 * 1024;
-/** Session rows that are read from the store at a time. */
-const PAGE_ROWS = 64;
 
 export class LoadedLogs {
   readonly #options: LoadedLogsOptions;
@@ -243,18 +241,7 @@ function hasFewSessionRows(rows: RowBuffer, { number, next, saved }: LogEntry): 
 
 /** Page by page, so that no cursor of the store stays open during a pause. */
 function* sessionRows(rows: RowBuffer, log: number): Iterable<Uint8Array> {
-  const [first, below] = keys.sessions(log);
-  for (let from: Uint8Array | undefined = first; from !== undefined;) {
-    const page: Uint8Array[] = [];
-    const rest = rows.range(from, below);
-    from = undefined;
-    for (const { key, value } of rest) {
-      if (page.push(value) < PAGE_ROWS) continue;
-      from = after(key);
-      break;
-    }
-    yield* page;
-  }
+  for (const { value } of inPages(rows, ...keys.sessions(log))) yield value;
 }
 
 /** The digest over all slots below `k` blocks. Throws `Damage` if it is missing. */

@@ -10,6 +10,7 @@ import { run } from '../../services/cli/program.ts';
 import { openCopy } from '../../services/learner/copies.ts';
 import { Connection } from '../../shared/platform/grpc/connection.ts';
 import { readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
+import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { CatchUpRequest } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
@@ -242,8 +243,11 @@ test('a learner takes nothing from one of another cluster with the same id, and 
     code: 'UNAVAILABLE',
     message: expect.stringContaining('belongs to another cluster with the same id'),
   });
-  const { process } = await cluster.client(own).unary(service.status, { header: undefined }, { timeoutMs: 300_000 });
+  const { process, links } = await cluster
+    .client(own)
+    .unary(service.status, { header: undefined }, { timeoutMs: 300_000 });
   expect(process?.notReady.join()).toContain('no other learner is connected');
+  expect(links.filter(({ role }) => role === Role.ROLE_LEARNER).map(({ connected }) => connected)).toEqual([false]);
 });
 
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {

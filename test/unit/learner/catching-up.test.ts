@@ -699,6 +699,22 @@ test('a log that also lacks a row of its state machine does not go on after its 
   expect([learners.copies, damaged.stopped.length, rowsOf(damaged)]).toEqual([['snapshot'], 0, 99]);
 });
 
+test('entries on both sides of the slot of the session rows are mended from one batch of the other learner', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const [{ store }, other] = [await learners.start(1, disk), await learners.start(2)];
+  for (const batch of batchesOf('plain', someLog(20), () => 5)) {
+    for (const _pause of store.apply(batch));
+    if (batch.first === 5) for (const _pause of store.saveSessions('plain'));
+  }
+  for (const batch of batchesOf('plain', someLog(20), () => 20)) for (const _pause of other.store.apply(batch));
+  await Promise.all([store.save(), other.store.save()]);
+  for (const slot of [5, 10]) damageSlot(disk, slot);
+  const damaged = await learners.start(1, disk);
+  await learners.pass(3_000);
+  expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
+});
+
 test('entries are mended only once the applier says that the log is at rest', async () => {
   const learners = new Learners();
   const disk = new MemoryDisk();

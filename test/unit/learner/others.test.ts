@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
 import { Peers } from '../../../services/learner/peers.ts';
 import { StatusPages } from '../../../services/learner/status.ts';
 import type { StatusOptions } from '../../../services/learner/status.ts';
@@ -15,6 +15,7 @@ import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { Directory } from '../../../shared/platform/discovery/directory.ts';
 import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
+import { MemberStream } from '../../../shared/platform/member.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { STORE_MACHINE } from '../../../shared/store/machine.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -36,7 +37,7 @@ afterEach(() => {
 });
 
 /** Learner 1. `place`: what the list of members says of another one from now on. */
-function learner(others: readonly number[], isSettled = true, withoutModule?: string) {
+function learner(others: readonly number[], isSettled = true, withoutModule?: string, origin?: string) {
   let place: (id: number, address: string) => void = NOTHING;
   const directory = {
     members: new Map(others.map((id) => [id, '127.0.0.1:1'])),
@@ -60,7 +61,7 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
     withoutModule: () => withoutModule,
   } as unknown as LearnerNode;
   const kept = new KeptVersions(folder, silentLog);
-  const peers = new Peers(directory, host, node, MACHINES, kept);
+  const peers = new Peers(directory, host, node, MACHINES, kept, () => origin);
   opened.push(peers);
   return {
     peers,
@@ -75,6 +76,20 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
     },
   };
 }
+
+test.each([
+  ['on an empty disk calls no other one before an acceptor has welcomed it', undefined, false],
+  ['that knows the origin of its cluster calls the others at once', 'cd'.repeat(16), true],
+])('a learner %s', (_, origin, isAtOnce) => {
+  const start = jest.spyOn(MemberStream.prototype, 'start').mockReturnValue();
+  const { peers, move } = learner([2, 3], true, undefined, origin);
+  move(3);
+  const before = start.mock.calls.length;
+  peers.startComparing();
+  const started = peers.links.map(({ stream }) => start.mock.contexts.includes(stream));
+  start.mockRestore();
+  expect([before > 0, started]).toEqual([isAtOnce, [true, true]]);
+});
 
 test('a learner that moved, and does not run yet, is no older than it was', () => {
   const { peers, move } = learner([2, 3]);
