@@ -117,7 +117,16 @@ describe('npm start', () => {
     expect(pids.filter(isAlive)).toEqual([]);
   });
 
-  test('goes on with the same data, and stops all on Ctrl-C', async () => {
+  test('starts again, and leaves no role behind when it is killed itself', async () => {
+    const run = start();
+    const pids = await ready(run);
+    run.child.kill('SIGKILL');
+    await run.ended;
+    await eventually('the roles have ended', () => !pids.some(isAlive));
+    await eventually('the console has ended', () => isFree(portBase + 701));
+  });
+
+  test('goes on with the same data after that, and stops all on Ctrl-C', async () => {
     const run = start('--no-console');
     const pids = await ready(run);
     expect(await synodctl(portBase, ['propose', 'again'])).toMatchObject({ err: '', code: 0 });
@@ -130,21 +139,6 @@ describe('npm start', () => {
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);
     expect(pids.filter(isAlive)).toEqual([]);
-  });
-
-  test('leaves no role behind when it is killed itself, and starts again after that', async () => {
-    const run = start();
-    const pids = await ready(run);
-    run.child.kill('SIGKILL');
-    await run.ended;
-    await eventually('the roles have ended', () => !pids.some(isAlive));
-    await eventually('the console has ended', () => isFree(portBase + 701));
-    const again = start();
-    const pidsAgain = await ready(again);
-    expect((await logged()).map(({ value }) => value)).toEqual(['hello', 'again']);
-    again.child.kill('SIGTERM');
-    expect((await again.ended).code).toBe(0);
-    expect(pidsAgain.filter(isAlive)).toEqual([]);
   });
 });
 

@@ -14,8 +14,8 @@ interface Files {
 
 const files = (await import(new URL('../files.mjs', import.meta.url).href)) as Files;
 
-/** Processor seconds: two cores for five minutes, and for one. */
-const USUAL_SECONDS_MAX = 600;
+/** Processor seconds. Of five minutes on two cores, a fresh clone needs one to install and build, and tests wait, too. */
+const USUAL_SECONDS_MAX = 440;
 const QUICK_SECONDS_MAX = 120;
 
 const seconds = (of: readonly string[]): number => of.reduce((sum, file) => sum + files.secondsOf(file), 0);
@@ -58,7 +58,7 @@ describe('the kinds of test files', () => {
 
   test('let a file start fewer processes the shorter it must be', () => {
     const [quick, usual, long] = [
-      'test/unit/paxos/leader.test.ts',
+      'test/unit/paxos/ballot.test.ts',
       'test/e2e/start.test.ts',
       'test/sim/planted.test.ts',
     ];
