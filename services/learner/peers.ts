@@ -39,7 +39,7 @@ export interface PeerLink {
 const QUEUE_BYTES = 4 * 1024 * 1024;
 /** A learner whose last message is this recent is alive. Milliseconds. */
 const HEARD_MS = 2_000;
-/** For this long after it starts, a learner assumes that those which it has never heard have version 1 of the store. Milliseconds. */
+/** For this long after it first calls the others, a learner assumes that those which it has never heard have version 1 of the store. Milliseconds. */
 const UNKNOWN_MS = 5_000;
 
 export class Peers {
@@ -52,7 +52,9 @@ export class Peers {
   readonly #kept: KeptVersions;
   readonly #origin: () => string | undefined;
   #isComparing = false;
-  #startedAt = Infinity;
+  #isClosed = false;
+  /** When the streams were first opened. */
+  #calledAt: number | undefined;
 
   /** `directory`: all learners; this one may be among them. `machines`: the state machines of this learner. `origin`: as in `Header`. */
   constructor(
@@ -78,9 +80,15 @@ export class Peers {
     return { ...this.#host.header, origin: this.#origin() };
   }
 
-  /** On an empty disk it waits for an acceptor's welcome: a hello without the origin would be taken by another cluster, too. */
+  /** False on an empty disk until an acceptor's welcome: a learner of another cluster would answer a header without the origin, too. */
+  get #knowsCluster(): boolean {
+    return this.#isComparing || this.#origin() !== undefined;
+  }
+
   #openStreams(): void {
-    if (this.#isComparing || this.#origin() !== undefined) for (const { stream } of this.links) stream.start();
+    if (this.#isClosed || !this.#knowsCluster) return;
+    this.#calledAt ??= this.#host.clock.now();
+    for (const { stream } of this.links) stream.start();
   }
 
   /** Where the others look for this learner. */
@@ -89,7 +97,6 @@ export class Peers {
   }
 
   start(): void {
-    this.#startedAt = this.#host.clock.now();
     this.#openStreams();
     this.#directory.watch({
       onMember: (id, address) => {
@@ -107,6 +114,7 @@ export class Peers {
   }
 
   close(): void {
+    this.#isClosed = true;
     this.#directory.stop();
     for (const link of this.links) end(link);
   }
@@ -153,6 +161,7 @@ export class Peers {
 
   /** The learners from which logs can be copied: those that are connected, or all others if none is. */
   reachable(): readonly number[] {
+    if (!this.#knowsCluster) return [];
     const up = this.links.filter(({ stream }) => stream.up);
     return (up.length > 0 ? up : this.links).map(({ id }) => id);
   }
@@ -168,7 +177,7 @@ export class Peers {
   versionOf(machine: string): number {
     const own = this.#machines.get(machine)?.version ?? 1;
     // Commands of a store's first version have no limits. They name their version, so an older learner that comes back only stops that log.
-    const isOverdue = this.#host.clock.now() - this.#startedAt >= UNKNOWN_MS;
+    const isOverdue = this.#host.clock.now() - (this.#calledAt ?? Infinity) >= UNKNOWN_MS;
     const unknown = machine === STORE_MACHINE && isOverdue ? own : 1;
     // Others may run that were not found yet.
     if (this.links.length === 0 && !this.#directory.isSettled) return unknown;
@@ -205,6 +214,11 @@ export class Peers {
    * none might stay ready.
    */
   requireEverywhere(machine: string): void {
+    if (!this.#knowsCluster && this.links.length > 0)
+      throw new SynodError(
+        'UNAVAILABLE',
+        `no acceptor has welcomed learner ${String(this.#host.header.id)} yet, so it does not know the state machines of the others. If this lasts, see its /readyz`,
+      );
     const lacks = ({ id, machines }: PeerLink): boolean =>
       machines.size === 0 ? this.#kept.lacked(id, machine) : !machines.has(machine);
     const awaited = this.#directory.isSettled ? [] : this.#unlisted();

@@ -47,7 +47,7 @@ export class StoreDamage extends SynodError {
 export function stoppedError({ log, slot, reason, isDamaged, isEnded }: Stopped): SynodError {
   if (isEnded === true) return endedError(log);
   // The check of the disk stops a log at its end, wherever the damage is.
-  const below = `what stands below can still be read${isDamaged === true ? ', up to the first damaged slot' : ''}`;
+  const below = `what stands below can still be read${isDamaged === true ? ', up to the first damaged slot' : ''} (synodctl log --local)`;
   const readable = log.startsWith(MACHINE_LOG_PREFIX) ? 'reads of its state can fail' : below;
   const others = log === STORES_LOG ? 'but created stores may not be served here' : 'and other logs go on';
   return new SynodError(

@@ -2,6 +2,7 @@
  * Mends the entries of a damaged log in place, with those of another learner (R16). It goes by slots, because every learner cuts a log into
  * batches of its own. The other learner may be behind, or damaged elsewhere, and nothing needs space beside the log.
  */
+import { bytesEqual } from '../base/batch.ts';
 import { numberAt } from '../base/bytes.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
 import type { RowBuffer } from './buffer.ts';
@@ -40,7 +41,7 @@ export interface MendingPorts {
 }
 
 /**
- * For each copy: `begin`, `add` with its rows, `write`, a save of the store, and `review`. Nothing may be applied to the log meanwhile.
+ * For each copy: `begin`, `differs` and `add` with its rows, `write`, a save of the store, and `review`. Nothing may be applied to the log meanwhile.
  */
 export class Mending {
   readonly #entry: LogEntry;
@@ -116,6 +117,16 @@ export class Mending {
       if (row?.kind === KINDS.batch && row.value.length > 0) this.#keep(decodeRecord(numberAt(row.key, 0), row.value));
     }
     return true;
+  }
+
+  /** Whether these rows have another digest than the one here. The entries of such a copy would hide behind this learner's digests (R11). */
+  differs(pieces: readonly CopiedRow[]): boolean {
+    return pieces.some(({ kind, key, value }) => {
+      const own =
+        kind === KINDS.checkpoint ? this.#ports.rows.get(keys.content(kind, this.#entry.number, key)) : undefined;
+      // A damaged digest is empty.
+      return own?.length === value.length && !bytesEqual(own, value);
+    });
   }
 
   #keep(stored: StoredBatch): void {

@@ -250,6 +250,26 @@ test('a learner takes nothing from one of another cluster with the same id, and 
   expect(links.filter(({ role }) => role === Role.ROLE_LEARNER).map(({ connected }) => connected)).toEqual([false]);
 });
 
+test('synodctl log --local does not show the stop of a log as its end', async () => {
+  cluster = await TestCluster.start(1);
+  const learner = await cluster.startLearner(1);
+  voteMany(30);
+  await until(() => applied(learner) === 30);
+  const show = async (...flags: string[]): Promise<unknown[]> => {
+    const [out, err]: [string[], string[]] = [[], []];
+    const [print, warn] = [(line: string) => out.push(line), (line: string) => err.push(line)];
+    const io = { out: print, err: warn, env: {}, signal: new AbortController().signal } as unknown as Io;
+    const at = ['--endpoints', `learner=${learner.address}`, '--timeout', '60'];
+    const code = await run(['log', '--log', 'x', '--local', ...at, ...flags], io);
+    return [out.length, code, err.join().includes('is stopped at slot 30')];
+  };
+  expect(await show()).toEqual([29, 0, false]);
+  learner.store.onStopped({ log: 'x', slot: 30, reason: 'a command failed' });
+  expect(await show()).toEqual([29, 1, true]);
+  expect(await show('--tail', '3')).toEqual([3, 1, true]);
+  expect(await show('--limit', '3')).toEqual([3, 0, false]);
+});
+
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {
   cluster = await TestCluster.start(2);
   const [first, second] = [await cluster.startLearner(1), await cluster.startLearner(2)];

@@ -35,6 +35,9 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
         context.io.err(`the slots below ${String(page.first)} were dropped; see synodctl log kept`);
       for (const entry of page.entries) print(entry, options, context);
       left -= page.entries.length;
+      // A stopped log seems to end where it stopped. Only a read from there says so.
+      const isAtEnd = page.next >= end && (left > 0 || tail !== undefined);
+      if (isAtEnd && options.local === true) await read({ from: page.next, limit: 1 });
       if (page.next >= end || page.next <= from) return OK;
       from = page.next;
       if (left <= 0) {

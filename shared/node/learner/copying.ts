@@ -198,13 +198,13 @@ export class Copying {
     return 'all';
   }
 
-  /** False if the copy has none of the missing entries. Otherwise it is read to its end, because only that has its sum. */
+  /** False if the copy has none of the missing entries, or other digests. Otherwise it is read to its end, because only that has its sum. */
   async #findEntries(log: string, { next }: Question, copy: Copy, mending: Mending): Promise<boolean> {
     const parts = new Parts(copy, this.#ports.newHash());
     try {
       if ((await parts.header(log, next)).layout === 0) return false;
       for (let rows = await parts.rows(); rows !== undefined; rows = await parts.rows())
-        if (!mending.add(rows) && mending.foundBytes === 0) return false;
+        if (mending.differs(rows) || (!mending.add(rows) && mending.foundBytes === 0)) return false;
       return mending.foundBytes > 0;
     } catch (error) {
       if (isLacking(error)) return false;
@@ -365,6 +365,8 @@ export class Copying {
       await copy.finish();
       this.#requireMendable(log);
       stopped.resume(log);
+      // The copy could be read while it was saved, and a reader may have found it damaged.
+      for (const again of store.stopped()) if (again.log === log) store.onStopped(again);
     } finally {
       copy.close();
     }

@@ -15,7 +15,7 @@ export class StoppedLogs {
   /** Stopped until this process ends. */
   readonly #halted = new Map<string, Stopped>();
   /** Those of them that have two values in a slot. */
-  readonly #broken = new Set<string>();
+  readonly #broken = new Map<string, Stopped>();
   /** Stopped while their digests differ. */
   #differing = new Map<string, Stopped>();
 
@@ -58,10 +58,15 @@ export class StoppedLogs {
   halt(stopped: Stopped): boolean {
     const before = this.#halted.get(stopped.log);
     if (before !== undefined && !supersedes(stopped, before)) return false;
-    // Damage at the very slot that has two values must not take the place of that reason: a copy would not mend the log (R9).
-    if (before?.slot === stopped.slot && this.#broken.has(stopped.log)) return false;
+    // Damage must not take the place of two values in a slot as the reason: a copy would make the log go on (R9).
+    const broken = this.#broken.get(stopped.log);
+    if (broken !== undefined && before?.slot === stopped.slot) return false;
+    const now =
+      broken === undefined
+        ? stopped
+        : { ...broken, slot: stopped.slot, reason: `${broken.reason}. Also, ${stopped.reason}` };
     // Proposers and synodctl take a learner for dead whose status, with all these reasons, does not fit into a message.
-    this.#halted.set(stopped.log, { ...stopped, reason: shortened(stopped.reason) });
+    this.#halted.set(stopped.log, { ...now, reason: shortened(now.reason) });
     this.#say(stopped);
     return true;
   }
@@ -124,7 +129,7 @@ export class StoppedLogs {
   /** The messages about a log break a rule. */
   breaks(log: string, slot: number, why: string): void {
     const reason = `${why}. A slot has two different values, which cannot happen while all members follow the protocol. Continue in another log`;
-    if (this.halt({ log, slot, reason })) this.#broken.add(log);
+    if (this.halt({ log, slot, reason })) this.#broken.set(log, { log, slot, reason });
   }
 
   /** Replaces the list of logs whose digests differ. Returns true if there is a new one. */

@@ -380,6 +380,9 @@ test('a copy makes a damaged log go on, and not one with two values in a slot (R
   stopped.breaks('b', 3, 'R9');
   stopped.halt({ log: 'b', slot: 3, reason: 'a damaged row', isDamaged: true });
   expect(['a', 'b', 'c'].map((log) => stopped.mayResume(log))).toEqual([true, false, true]);
+  stopped.halt({ log: 'b', slot: 1, reason: 'a damaged row', isDamaged: true });
+  expect([stopped.mayResume('b'), stopped.of('b')?.slot]).toEqual([false, 1]);
+  expect(stopped.of('b')?.reason).toMatch(/^R9.*a damaged row$/);
 });
 
 test('the reasons of a thousand stopped logs fit into one status, and a short one stays whole', () => {

@@ -715,6 +715,45 @@ test('entries on both sides of the slot of the session rows are mended from one 
   expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
 });
 
+test('an entry of a learner with other digests does not hide behind the digests of this one', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  await learners.choose([await learners.start(1, disk)], 100, 'plain');
+  const other = await learners.start(2);
+  await learners.choose([other], 50, 'plain');
+  const batch = Batch.of([encodeEntry({ ...command(1, 0, 50, 49), payload: Uint8Array.of(9) })]);
+  other.applier.post({ kind: 'chosen', log: 'plain', first: 50, batch, ballot: BALLOT });
+  await learners.pass(200);
+  await learners.choose([other], 100, 'plain');
+  damageSlot(disk, 50);
+  const { store } = await learners.start(1, disk);
+  expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  await learners.pass(3_000);
+  expect([learners.copies, digests(store, 'plain')]).toEqual([['snapshot'], digests(other.store, 'plain')]);
+});
+
+test('damage that a reader finds in a copy while that is saved is mended, too', async () => {
+  const learners = new Learners();
+  await learners.choose([await learners.start(1)], 100, 'plain');
+  const disk = new MemoryDisk();
+  const second = await learners.start(2, disk);
+  const { store } = second;
+  const save = store.save.bind(store);
+  let isHit = false;
+  store.save = async () => {
+    const isAdopted = nextOf(second, 'plain') === 100;
+    const slots = await save();
+    if (!isAdopted || isHit) return slots;
+    isHit = true;
+    damageSlot(disk, 50);
+    expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+    return slots;
+  };
+  await learners.copy(second, 100, 'plain');
+  await learners.pass(3_000);
+  expect([learners.copies, [...store.stopped()]]).toEqual([['snapshot', 'mended'], []]);
+});
+
 test('entries are mended only once the applier says that the log is at rest', async () => {
   const learners = new Learners();
   const disk = new MemoryDisk();

@@ -6,7 +6,7 @@ import { execFileSync } from 'node:child_process';
 import { closeSync, mkdtempSync, openSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterEach, beforeEach, expect, jest, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { Peers } from '../../../services/learner/peers.ts';
 import { StatusPages } from '../../../services/learner/status.ts';
 import type { StatusOptions } from '../../../services/learner/status.ts';
@@ -37,7 +37,12 @@ afterEach(() => {
 });
 
 /** Learner 1. `place`: what the list of members says of another one from now on. */
-function learner(others: readonly number[], isSettled = true, withoutModule?: string, origin?: string) {
+function learner(
+  others: readonly number[],
+  isSettled = true,
+  withoutModule?: string,
+  origin: string | null = 'cd'.repeat(16),
+) {
   let place: (id: number, address: string) => void = NOTHING;
   const directory = {
     members: new Map(others.map((id) => [id, '127.0.0.1:1'])),
@@ -61,7 +66,7 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
     withoutModule: () => withoutModule,
   } as unknown as LearnerNode;
   const kept = new KeptVersions(folder, silentLog);
-  const peers = new Peers(directory, host, node, MACHINES, kept, () => origin);
+  const peers = new Peers(directory, host, node, MACHINES, kept, () => origin ?? undefined);
   opened.push(peers);
   return {
     peers,
@@ -77,18 +82,45 @@ function learner(others: readonly number[], isSettled = true, withoutModule?: st
   };
 }
 
-test.each([
-  ['on an empty disk calls no other one before an acceptor has welcomed it', undefined, false],
-  ['that knows the origin of its cluster calls the others at once', 'cd'.repeat(16), true],
-])('a learner %s', (_, origin, isAtOnce) => {
-  const start = jest.spyOn(MemberStream.prototype, 'start').mockReturnValue();
-  const { peers, move } = learner([2, 3], true, undefined, origin);
-  move(3);
-  const before = start.mock.calls.length;
-  peers.startComparing();
-  const started = peers.links.map(({ stream }) => start.mock.contexts.includes(stream));
-  start.mockRestore();
-  expect([before > 0, started]).toEqual([isAtOnce, [true, true]]);
+describe('a learner on an empty disk, until an acceptor has welcomed it,', () => {
+  afterEach(() => void jest.restoreAllMocks());
+
+  /** The learners to which it has opened streams after each step. */
+  function called({ peers, runFor, move }: ReturnType<typeof learner>, last: () => void): number[][] {
+    const { mock } = jest.spyOn(MemberStream.prototype, 'start').mockReturnValue();
+    return [() => runFor(0), () => move(3), last].map((step) => {
+      step();
+      return peers.links.filter(({ stream }) => mock.contexts.includes(stream)).map(({ id }) => id);
+    });
+  }
+
+  test('compares with no other one', () => {
+    const empty = learner([2, 3], true, undefined, null);
+    expect(called(empty, () => empty.peers.startComparing())).toEqual([[], [], [2, 3]]);
+  });
+
+  test('control: one that knows its cluster calls the others at once', () => {
+    expect(called(learner([2, 3]), NOTHING)).toEqual([0, 1, 2].map(() => [2, 3]));
+  });
+
+  test('calls nobody if the welcome comes after its end', () => {
+    const empty = learner([2, 3], true, undefined, null);
+    const late = (): void => {
+      empty.peers.close();
+      empty.peers.startComparing();
+    };
+    expect(called(empty, late)).toEqual([[], [], []]);
+  });
+
+  test('asks for no copy, takes no command, and does not give up waiting for the versions of the others', () => {
+    const { peers, runFor } = learner([2], true, undefined, null);
+    runFor(60_000);
+    expect(peers.reachable()).toEqual([]);
+    expect(() => peers.requireEverywhere('seats')).toThrow('no acceptor has welcomed learner 1');
+    peers.startComparing();
+    peers.requireEverywhere('seats');
+    expect([peers.reachable(), peers.versionOf(STORE_MACHINE)]).toEqual([[2], 1]);
+  });
 });
 
 test('a learner that moved, and does not run yet, is no older than it was', () => {
