@@ -721,7 +721,7 @@ test('an entry of a learner with other digests does not hide behind the digests 
   await learners.choose([await learners.start(1, disk)], 100, 'plain');
   const other = await learners.start(2);
   await learners.choose([other], 50, 'plain');
-  const batch = Batch.of([encodeEntry({ ...command(1, 0, 50, 49), payload: Uint8Array.of(9) })]);
+  const batch = Batch.of([encodeEntry(command(1, 0, 50, 48))]);
   other.applier.post({ kind: 'chosen', log: 'plain', first: 50, batch, ballot: BALLOT });
   await learners.pass(200);
   await learners.choose([other], 100, 'plain');
