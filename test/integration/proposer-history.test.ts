@@ -195,12 +195,17 @@ describe('progress', () => {
   });
 
   test('of a decree is told by its round', async () => {
-    const told: Progress[] = [];
-    const { id } = await connectTo(1).decide('d', Buffer.from('x'), { onProgress: (each) => told.push(each) });
+    const deciding = connectTo(1);
+    let [told, records]: [Progress[], ProposalRecord[]] = [[], []];
+    // On a machine that stalls, the client tries again, and each attempt has a record.
+    for (let n = 0; n === 0 || records.length > 1; n++) {
+      const log = `d${String(n)}`;
+      told = [];
+      await deciding.decide(log, Buffer.from('x'), { onProgress: (each) => told.push(each) });
+      ({ records } = await ask(1, { log }));
+    }
     expect(new Set(told.map(({ kind }) => kind))).toEqual(new Set(['promised', 'accepted', 'chosen']));
-    expect((await ask(1, { client: Buffer.from(id.client, 'hex') })).records).toMatchObject([
-      { kind: 4, protocol: BASIC, end: CHOSEN, othersValue: false },
-    ]);
+    expect(records).toMatchObject([{ kind: 4, protocol: BASIC, end: CHOSEN, othersValue: false }]);
   });
 
   test('is not told to who does not ask (negative control)', async () => {

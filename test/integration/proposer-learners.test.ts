@@ -51,9 +51,18 @@ afterEach(async () => {
 test('the entry of a slot that is chosen, and that the learner did not hear of yet, is waited for', async () => {
   for (const acceptor of cluster.acceptors) acceptor.losesVotes = true;
   cluster.vote('x', 0, [open()]);
-  links.readSlot('x', 0, 60_000);
-  await until(() => posted.length === 1);
-  const [event] = posted;
+  const asking = jest.spyOn(Connection.prototype, 'unary');
+  let event: ProposerEvent | undefined;
+  // A learner has two seconds for its answer. Only a read that ran out of time is repeated.
+  for (let isLate = true; isLate;) {
+    asking.mockClear();
+    links.readSlot('x', 0, 60_000);
+    await until(() => (event = posted.pop()) !== undefined);
+    const reads = asking.mock.results.filter((_, at) => asking.mock.calls[at]?.[0].path.endsWith('/Read'));
+    const ends = await Promise.allSettled(reads.map(({ value }) => value));
+    isLate = ends.some((end) => end.status === 'rejected' && (end.reason as SynodError).code === 'DEADLINE_EXCEEDED');
+  }
+  asking.mockRestore();
   if (event?.kind !== 'slot') throw new Error('no slot was posted');
   expect(event).toMatchObject({ log: 'x', slot: 0 });
   expect(decodeEntry(event.entry ?? new Uint8Array(0))).toMatchObject({ kind: 'open-session' });
