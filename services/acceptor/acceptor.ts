@@ -74,14 +74,25 @@ export interface Data {
 
 /**
  * Opens the folder and locks it. FAILED_PRECONDITION if it cannot be used, or if another process has locked it. `onLost`: another process
- * took the folder, or a segment was removed or replaced, and this one must end.
+ * took the folder, or a segment was removed or replaced, and this one must end. `log` hears of small files that were removed.
  */
-export async function openData(path: string, onLost: (reason: string) => void = () => undefined): Promise<Data> {
+export async function openData(
+  path: string,
+  onLost: (reason: string) => void = () => undefined,
+  log?: Pick<RolePorts['log'], 'error'>,
+): Promise<Data> {
   const folder = await openFolder(path);
   const lock = await lockFolder(path, ({ message }) => {
     onLost(message);
   });
-  const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost);
+  const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost, {
+    names: /\b(identity|roster|configurations)$/,
+    onMissing: (file) =>
+      log?.error(
+        { file },
+        'somebody has removed a file of this acceptor. It goes on, but its next start may be refused. Put the same file back, never an older copy; or replace this acceptor before others restart (synodctl acceptor replace)',
+      ),
+  });
   return {
     disk,
     release: () =>

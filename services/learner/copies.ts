@@ -1,7 +1,7 @@
 /** Copies of logs between learners, as gRPC streams. */
 import type { ServerWritableStream, ServiceError } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
-import type { Copy, CopyPart } from '../../shared/node/learner/copy-parts.ts';
+import type { Copy, CopyPart, CopyQuestion } from '../../shared/node/learner/copy-parts.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { realClock, within } from '../../shared/platform/clock.ts';
@@ -18,9 +18,9 @@ import { writeTo } from './streaming.ts';
 const UNDECODED = { ...LearnerServiceService.catchUp, responseSerialize: same, responseDeserialize: same };
 const decode = answerDecoder(LearnerServiceService.catchUp);
 
-/** Asks another learner for a log from slot `from` on; `whole`: for all of it, because the data here is damaged. */
-export function openCopy(connection: Connection, header: Header, log: string, from: number, whole: boolean): Copy {
-  const request = { header: writeHeader(header), log, from, layout: COPY_LAYOUT, whole };
+/** Asks another learner for a log. */
+export function openCopy(connection: Connection, header: Header, question: CopyQuestion): Copy {
+  const request = { header: writeHeader(header), layout: COPY_LAYOUT, ...question };
   const stream = connection.serverStream(UNDECODED, request);
   return {
     from: connection.address,

@@ -238,8 +238,7 @@ class LearnerProcess implements RunningLearner {
     this.#peers.start();
     this.#finishing.start();
     this.#node.start();
-    const etcd = this.#config['etcd.listen'];
-    if (etcd !== undefined) await this.#stores.start(etcd);
+    await this.#stores.start(this.#config['etcd.listen']);
     host.every(COUNT_MS, () => {
       this.#peers.count();
       this.#peers.keepVersions();
@@ -477,8 +476,8 @@ class LearnerProcess implements RunningLearner {
         },
         learners: () => this.#peers.reachable(),
         absentMayHave: (log) => this.#absent?.mayHave(log) === true,
-        copy: (learner, log, from, whole) => ({
-          ...openCopy(this.#peers.connectionTo(learner), this.#peers.header, log, from, whole),
+        copy: (learner, question) => ({
+          ...openCopy(this.#peers.connectionTo(learner), this.#peers.header, question),
           isUnconfirmed: !this.#peers.isUp(learner),
         }),
         finish: (log, from, to) => {

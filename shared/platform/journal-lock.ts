@@ -16,7 +16,7 @@ import { join, resolve } from 'node:path';
 import { SynodError } from '../base/errors.ts';
 import { diskErrorCode } from '../ports/disk.ts';
 import { folderError } from './disk-error.ts';
-import { isThere } from './whole-file.ts';
+import { isBrokenLink, isThere } from './whole-file.ts';
 
 export interface FolderLock {
   /** Lets the folder go. */
@@ -176,7 +176,7 @@ function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
     });
     socket.once('error', (error) => {
       const code = diskErrorCode(error);
-      if (code === 'ECONNREFUSED' || code === 'ENOENT' || code === 'ELOOP') done('dead');
+      if (code === 'ECONNREFUSED' || isBrokenLink(error)) done('dead');
       // Anything else, a full backlog for one, may be a living owner.
       else done(code === 'EACCES' ? 'forbidden' : 'alive');
     });

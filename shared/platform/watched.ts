@@ -18,12 +18,14 @@ export function watchFile(file: string, onGone: OnGone): () => void {
 /**
  * The same for the files with this ending that are written through the returned disk, until they are removed through it. A file that was
  * replaced since it was opened cannot be renamed (ENOENT): the new name would not lead to what is written.
+ * `small`: files that only the next start reads again. `onMissing` hears once of each that somebody else removes.
  */
 export function watchDisk(
   disk: Disk,
   folder: string,
   ending: string,
   onGone: OnGone,
+  small: { readonly names: RegExp; readonly onMissing: (file: string) => void },
 ): { readonly disk: Disk; readonly unwatch: () => void } {
   const inodes = new Map<string, number | undefined>();
   const watched: Disk = {
@@ -33,7 +35,7 @@ export function watchDisk(
     async open(name, mode) {
       const file = await disk.open(name, mode);
       const path = join(folder, name);
-      if (mode !== 'read') inodes.set(path, inodeOf(path));
+      if (mode !== 'read' || small.names.test(path)) inodes.set(path, inodeOf(path));
       return file;
     },
     async rename(from, to) {
@@ -50,7 +52,12 @@ export function watchDisk(
       return disk.remove(name);
     },
   };
-  return { disk: watched, unwatch: watch(() => [...inodes].filter(([path]) => path.endsWith(ending)), onGone) };
+  const look = (): [string, number | undefined][] => {
+    for (const path of inodes.keys())
+      if (small.names.test(path) && inodeOf(path) === undefined && inodes.delete(path)) small.onMissing(path);
+    return [...inodes].filter(([path]) => path.endsWith(ending));
+  };
+  return { disk: watched, unwatch: watch(look, onGone) };
 }
 
 /** Undefined where the file or its folder is missing. */

@@ -24,9 +24,23 @@ export function readWhole(file: string): Buffer {
  * process with it. A link that leads nowhere would be taken for a file that is yet to be made.
  */
 export function requireFile(path: string): void {
-  const options = { throwIfNoEntry: false } as const;
-  if (statSync(path, options)?.isFile() ?? lstatSync(path, options)?.isSymbolicLink() !== true) return;
+  const found = lstatSync(path, { throwIfNoEntry: false });
+  if (found === undefined || (found.isSymbolicLink() ? leadsToFile(path) : found.isFile())) return;
   throw notAFile(path);
+}
+
+function leadsToFile(link: string): boolean {
+  try {
+    return statSync(link).isFile();
+  } catch (error) {
+    if (isBrokenLink(error)) return false;
+    throw error;
+  }
+}
+
+/** Whether an error of following a link says that it leads nowhere. */
+export function isBrokenLink(error: unknown): boolean {
+  return ['ENOENT', 'ELOOP', 'ENOTDIR', 'ENAMETOOLONG'].includes((error as NodeJS.ErrnoException).code ?? '');
 }
 
 /** Whether something has this name. Throws if the system cannot tell, where `existsSync` would say no. */

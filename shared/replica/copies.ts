@@ -53,21 +53,24 @@ export interface CopyOut {
   close(): void;
 }
 
-/** The copy of the log that has this number in the snapshot. */
-export function openCopyOut(header: CopyHeader, log: number, snapshot: RowSnapshot): CopyOut {
+/** The copy of the log that has this number in the snapshot. With `batch`: only its progress, its digests, and the batches from that slot on. */
+export function openCopyOut(header: CopyHeader, log: number, snapshot: RowSnapshot, batch?: number): CopyOut {
   return {
     header,
-    rows: rowsOf(log, snapshot),
+    rows: rowsOf(log, snapshot, batch),
     close: () => {
       snapshot.close();
     },
   };
 }
 
-function* rowsOf(log: number, snapshot: RowSnapshot): Iterable<CopiedRow> {
-  for (const kind of [KINDS.state, ...CONTENT_KINDS])
-    for (const { key, value } of snapshot.range(...keys.ofLog(kind, log)))
+function* rowsOf(log: number, snapshot: RowSnapshot, batch: number | undefined): Iterable<CopiedRow> {
+  for (const kind of [KINDS.state, ...(batch === undefined ? CONTENT_KINDS : [KINDS.batch, KINDS.checkpoint])]) {
+    const [first, below] = keys.ofLog(kind, log);
+    const from = kind === KINDS.batch && batch !== undefined ? keys.batch(log, batch) : first;
+    for (const { key, value } of snapshot.range(from, below))
       yield { kind, key: partOf(key, PREFIX_BYTES), value, more: false };
+  }
 }
 
 /** Values of any length, in rows that fit into a message. */

@@ -20,8 +20,8 @@ export interface DroppingPorts {
   readonly saveSessions: (entry: LogEntry) => void;
   /** Whether its session table is in memory, or quick to load. */
   readonly isAtHand: (entry: LogEntry) => boolean;
-  /** Whether the log is still in the store, and has rows of a state machine, which say all that its entries said. */
-  readonly hasRows: (entry: LogEntry) => boolean;
+  /** Whether the log is still in the store, and has only probes, or rows of a state machine, which say all that its entries said. */
+  readonly needsNoEntries: (entry: LogEntry) => boolean;
   /** Damage took the entries below this slot. */
   readonly onDamaged: (log: string, below: number) => void;
 }
@@ -83,7 +83,7 @@ export class Dropping {
 
   #mend(entry: LogEntry, below: number): SynodError | undefined {
     if (below > entry.first) {
-      if (entry.stopped?.isDamaged === true || !this.#ports.hasRows(entry) || below > this.#firstMax(entry))
+      if (entry.stopped?.isDamaged === true || !this.#ports.needsNoEntries(entry) || below > this.#firstMax(entry))
         return undefined;
       // In the middle of a command, the session table is ahead of the log.
       if (entry.isBusy && below > entry.saved) return undefined;

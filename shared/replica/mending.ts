@@ -9,6 +9,7 @@ import type { RowBuffer } from './buffer.ts';
 import type { CopiedRow } from './pieces.ts';
 import { Damage, endedError, StoreDamage } from './damage.ts';
 import { CHECKED_AT_ONCE, inPages } from './disk-check.ts';
+import { readState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import type { LoadedLogs } from './loaded.ts';
 import { Pieces } from './pieces.ts';
@@ -55,6 +56,8 @@ export class Mending {
   #reached = 0;
   #found: (Slots & { readonly record: Uint8Array })[] = [];
   #foundBytes = 0;
+  /** The slots that the other learner should have. */
+  #copied: Pick<LogEntry, 'first' | 'next'> | undefined;
   #pieces: Pieces;
 
   constructor(entry: LogEntry, ports: MendingPorts) {
@@ -73,6 +76,12 @@ export class Mending {
     return this.#foundBytes;
   }
 
+  /** Whether the copy should have one of the missing slots: the other learner has applied it, and has not dropped it. */
+  get isGapInCopy(): boolean {
+    const { first = 0, next = 0 } = this.#copied ?? {};
+    return this.#gaps.some(({ from, to }) => Math.max(from, first) < Math.min(to, next));
+  }
+
   /** Reads all entries, with pauses, unless the log is stopped as it was the last time: one that is lost is asked for again and again. */
   *begin(): Generator<void, void> {
     this.forget();
@@ -82,7 +91,7 @@ export class Mending {
   /** Frees what was kept of a copy. */
   forget(): void {
     [this.#at, this.#reached, this.#foundBytes] = [0, 0, 0];
-    [this.#found, this.#pieces] = [[], new Pieces(this.#entry.name)];
+    [this.#found, this.#copied, this.#pieces] = [[], undefined, new Pieces(this.#entry.name)];
   }
 
   *#findGaps(): Generator<void, void> {
@@ -114,6 +123,7 @@ export class Mending {
       const isFull = this.#foundBytes >= FOUND_MAX.bytes || this.#found.length >= FOUND_MAX.rows;
       if (isFull || piece.kind > KINDS.batch || this.#at === this.#gaps.length) return false;
       const row = this.#pieces.join(piece);
+      if (row?.kind === KINDS.state) this.#copied = readState(this.#entry.number, row.value);
       if (row?.kind === KINDS.batch && row.value.length > 0) this.#keep(decodeRecord(numberAt(row.key, 0), row.value));
     }
     return true;

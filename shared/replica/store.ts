@@ -10,7 +10,7 @@
  * same error, and the owner must end the process (R4).
  */
 import { SynodError, messageOf } from '../base/errors.ts';
-import { LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
+import { isProbeLog, LIMITS, RESERVED_LOG_PREFIX } from '../base/limits.ts';
 import type { Command } from '../machine/entry.ts';
 import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
@@ -24,13 +24,14 @@ import { Damage, endedError, StoreDamage, stoppedError, supersedes } from './dam
 import type { Hash } from './digest.ts';
 import { checkAtRest, checkKeys, checkLog } from './disk-check.ts';
 import { Dropping } from './dropping.ts';
-import { countBytes, readBatches, readEntries, requireKept } from './entries.ts';
+import { batchAt, countBytes, readBatches, readEntries, requireKept } from './entries.ts';
 import { newEntry, openIdentity, progressOf, readLogs, writeState } from './head.ts';
 import type { LogEntry } from './head.ts';
 import { KnownAcceptors } from './known-acceptors.ts';
 import { LoadedLogs, saveSessions } from './loaded.ts';
 import { LogRows, MachineState, requireMachine, requireWhole, snapshotOf } from './machine-state.ts';
 import type { LogSnapshot } from './machine-state.ts';
+import type { LogState } from './log-state.ts';
 import { Mending } from './mending.ts';
 import { keys, lastNumberIn } from './rows.ts';
 import type { Rows, SpaceLeft } from './rows.ts';
@@ -146,14 +147,12 @@ export class LearnerStore {
       rows: this.#buffer,
       block: this.checkpointSlots,
       unswept: this.#unswept,
-      saveSessions: (entry) => {
-        saveSessions(this.#buffer, entry, this.#loaded.of(entry));
-      },
+      saveSessions: (entry) => void this.#withSavedSessions(entry),
       isAtHand: (entry) => this.#loaded.isAtHand(entry),
       // A restore knows no state machines.
-      hasRows: (entry) =>
+      needsNoEntries: (entry) =>
         this.#logs.get(entry.name) === entry &&
-        (this.hasMachine(entry.name) || entry.name.startsWith(MACHINE_LOG_PREFIX)),
+        (isProbeLog(entry.name) || this.hasMachine(entry.name) || entry.name.startsWith(MACHINE_LOG_PREFIX)),
       onDamaged: (log, below) => {
         this.onDropped(log, below);
       },
@@ -432,16 +431,19 @@ export class LearnerStore {
 
   /**
    * A copy of a log as it is now, also of one that is stopped or damaged. Close it soon. NOT_FOUND for an unknown log, ABORTED while a long
-   * command is being applied.
+   * command is being applied. `entriesFrom`: only what mends the entries from this slot on.
    */
-  copyOut(log: string): CopyOut {
+  copyOut(log: string, entriesFrom?: number): CopyOut {
     this.#saver.assertSound();
     const entry = this.#logs.get(log);
     if (entry === undefined) throw new SynodError('NOT_FOUND', `log "${log}" is not known here`);
     if (entry.isBusy) throw new SynodError('ABORTED', `log "${log}" is in the middle of a long command; try again`);
     // What is damaged has no digest. Its rows are as of the last save, and their reader applies the rest.
-    const digest = entry.stopped?.isDamaged === true ? NO_DIGEST : this.#of(entry, () => this.#savedDigest(entry));
-    const copy = openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot());
+    const digest =
+      entry.stopped?.isDamaged === true ? NO_DIGEST : this.#of(entry, () => this.#withSavedSessions(entry).digest());
+    const batch =
+      entriesFrom === undefined ? undefined : this.#of(entry, () => batchAt(this.#buffer, entry, entriesFrom));
+    const copy = openCopyOut({ log, next: entry.next, digest }, entry.number, this.#buffer.snapshot(), batch);
     return { ...copy, rows: this.#dropping.kept(entry, copy.rows) };
   }
 
@@ -532,10 +534,7 @@ export class LearnerStore {
   *saveSessions(log: string): Generator<void, void> {
     yield* this.load(log);
     const entry = this.#atRest(log);
-    if (entry !== undefined)
-      this.#of(entry, () => {
-        saveSessions(this.#buffer, entry, this.#loaded.of(entry));
-      });
+    if (entry !== undefined) this.#of(entry, () => this.#withSavedSessions(entry));
   }
 
   /** Undefined for a log that is unknown, stopped, or in the middle of a long command. */
@@ -618,10 +617,10 @@ export class LearnerStore {
     return entry;
   }
 
-  /** Writes the session rows of a log, so that its rows are all as of its end. Returns the digest there. */
-  #savedDigest(entry: LogEntry): Uint8Array {
+  /** Writes the session rows of a log, so that its rows are all as of its end. */
+  #withSavedSessions(entry: LogEntry): LogState {
     saveSessions(this.#buffer, entry, this.#loaded.of(entry));
-    return this.#loaded.of(entry).digest();
+    return this.#loaded.of(entry);
   }
 
   /** Runs an operation on one log. Any error in it stops that log, and no other, unless the log can drop what is damaged. */

@@ -1,6 +1,7 @@
 /** Whether the cluster can choose values now, by the quorum system in force: what an operator asks first. */
 import { STORES_LOG } from '../machine/machines.ts';
 import { SynodError } from '../base/errors.ts';
+import { isProbeLog } from '../base/limits.ts';
 import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
@@ -339,8 +340,9 @@ function missingValues(members: readonly Member[]): string | undefined {
     return undefined;
   const statuses = answers.map(({ status }) => status);
   // What one learner says of the others may be out of date, so each speaks for itself.
+  // Probes are no values.
   const atAll = (logs: readonly string[], byLearner: readonly ReadonlySet<string>[]): string[] =>
-    [...new Set(logs)].filter((log) => byLearner.every((each) => each.has(log)));
+    [...new Set(logs)].filter((log) => !isProbeLog(log) && byLearner.every((each) => each.has(log)));
   const dropped = (logs: readonly string[]): string =>
     `what was dropped or damaged in ${logs.length === 1 ? `log ${logs.join()}` : `${String(logs.length)} logs`}, which can be neither read nor written`;
   const lost = atAll(

@@ -238,7 +238,7 @@ test('a learner takes nothing from one of another cluster with the same id, and 
   await until(() => ask.mock.calls.length > 0);
   const request = ask.mock.calls[0]![1] as CatchUpRequest;
   ask.mockRestore();
-  const { parts } = openCopy(cluster.client(foreign), readHeader(request.header), 'x', 0, true);
+  const { parts } = openCopy(cluster.client(foreign), readHeader(request.header), { log: 'x', from: 0, whole: true });
   await expect(parts.next()).rejects.toMatchObject({
     code: 'UNAVAILABLE',
     message: expect.stringContaining('belongs to another cluster with the same id'),

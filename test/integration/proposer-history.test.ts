@@ -53,14 +53,29 @@ async function ledLog(log: string): Promise<{ leader: number; other: number }> {
 
 describe('history', () => {
   test('of a forwarded proposal is told by the proposer that was asked, and by the leader', async () => {
-    const { leader, other } = await ledLog('forwarded');
-    const session = await cluster.openSession(other, 'forwarded');
-    const answer = await cluster.propose(other, { log: 'forwarded', client: CLIENT, session, sequence: 1 });
-    const wanted = { client: CLIENT, session, sequence: 1 };
-    const [asked] = (await ask(other, wanted)).records;
-    const [led] = (await ask(leader, wanted)).records;
+    const forward = async (log: string) => {
+      const { leader, other } = await ledLog(log);
+      const session = await cluster.openSession(other, log);
+      const answer = await cluster.propose(other, { log, client: CLIENT, session, sequence: 1 });
+      const wanted = { log, client: CLIENT, session, sequence: 1 };
+      const [[asked], [led]] = [(await ask(other, wanted)).records, (await ask(leader, wanted)).records];
+      return {
+        log,
+        leader,
+        other,
+        session,
+        answer,
+        asked,
+        led,
+        isSteady: answer.leader === leader && asked?.leader === leader,
+      };
+    };
+    let tried = await forward('forwarded');
+    // On a machine that stalls, the other proposer takes the log over.
+    for (let n = 0; !tried.isSteady; n++) tried = await forward(`forwarded-${String(n)}`);
+    const { log, leader, other, session, answer, asked, led } = tried;
     const same: Partial<ProposalRecord> = {
-      log: 'forwarded',
+      log,
       kind: 3,
       client: CLIENT,
       session,

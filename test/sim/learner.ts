@@ -352,7 +352,7 @@ export class SimLearner extends SimNode {
         this.#compare(id, comparisons);
       },
       learners: () => world.learners.map(({ id }) => id).filter((id) => id !== this.id),
-      copy: (from, log, next, whole) => this.#copy(from, { log, from: next, layout: COPY_LAYOUT, whole }),
+      copy: (from, question) => this.#copy(from, { ...question, layout: COPY_LAYOUT }),
       finish: (log, from, to) => {
         const proposer = prng.pick(world.proposers);
         this.send(proposer, () => {

@@ -179,6 +179,11 @@ export class TestCluster {
     });
   }
 
+  get learner(): RunningLearner {
+    if (this.#learner === undefined) throw new Error('the learner does not run');
+    return this.#learner;
+  }
+
   async stopLearner(): Promise<void> {
     await this.#learner?.stop(500);
     this.#learner = undefined;

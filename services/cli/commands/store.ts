@@ -62,7 +62,8 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   const learners =
     'delete' in command ? [] : await askLearners(context, context.io.signal, 'create' in command ? store : undefined);
   if (context.json) context.io.out(JSON.stringify(plain(store, learners)));
-  else if ('delete' in command) context.io.out(`store ${store.name} is deleted, with all its keys`);
+  else if ('delete' in command)
+    context.io.out(`store ${store.name} is deleted; learners remove its keys when they end its log`);
   else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
   else context.io.out(`store ${store.name}: ${placeText(store, learners)}`);
   return OK;

@@ -36,6 +36,8 @@ export class Stores {
   readonly #servers = new Map<string, StoreServer>();
   /** Stores that cannot be served here, by log, and why. */
   readonly #failed = new Map<string, string>();
+  /** Logs of deleted stores that could not be ended, and were warned of. */
+  readonly #unended = new Set<string>();
   /** What the servers are as of: slots of the log that says which stores there are. −1: something is left to do. */
   #seen = -1;
   /** Kept for a moment during an update: a start would otherwise read the members of all stores once for each store. */
@@ -80,17 +82,17 @@ export class Stores {
     };
   }
 
-  /** `listen`: the address of the default store. */
-  async start(listen: HostPort): Promise<void> {
+  /** `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are still ended. */
+  async start(listen: HostPort | undefined): Promise<void> {
     const { host, node } = this.#ports;
-    this.#default.start();
+    if (listen !== undefined) this.#default.start();
     await this.#update(listen);
     this.#unlisten = node.waiting.listen(STORES_LOG, () => {
       void this.#update(listen);
     });
     host.every(LOOK_MS, () => {
       void this.#update(listen);
-      for (const server of this.#servers.values()) void server.publish();
+      if (listen !== undefined) for (const server of this.#servers.values()) void server.publish();
     });
   }
 
@@ -111,7 +113,7 @@ export class Stores {
   }
 
   /** Serves what there is now. What does not work is tried again. */
-  async #update(listen: HostPort): Promise<void> {
+  async #update(listen: HostPort | undefined): Promise<void> {
     const { store, stopped } = this.#ports.node;
     const slots = store.progress(STORES_LOG)?.next ?? 0;
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
@@ -131,11 +133,12 @@ export class Stores {
           await server.end();
         }
       let isDone = isKnown;
-      for (const [log, entry] of wanted) {
-        const server = this.#servers.get(log) ?? this.#add(entry);
-        server.limit(entry);
-        if (!server.isServed) isDone = (await this.#serve(server, entry, listen, wanted)) && isDone;
-      }
+      if (listen !== undefined)
+        for (const [log, entry] of wanted) {
+          const server = this.#servers.get(log) ?? this.#add(entry);
+          server.limit(entry);
+          if (!server.isServed) isDone = (await this.#serve(server, entry, listen, wanted)) && isDone;
+        }
       isDone = (await this.#endDeleted(wanted, list.last)) && isDone;
       this.#seen = isDone ? slots : -1;
     } catch (error) {
@@ -214,8 +217,14 @@ export class Stores {
         const command = retention.check(encodeJson({ end: log }), versionOf('retention'));
         await propose(RETENTION_LOG, command, END_MS);
       } catch (error) {
-        this.#ports.host.log.debug({ log, error: messageOf(error) }, 'the log of a deleted store is not ended yet');
+        const level = this.#unended.has(log) ? 'debug' : 'warn';
+        this.#unended.add(log);
+        this.#ports.host.log[level](
+          { log, error: messageOf(error) },
+          'the keys of a deleted store are not removed yet',
+        );
       }
+    if (deleted.length === 0) this.#unended.clear();
     return deleted.length === 0;
   }
 

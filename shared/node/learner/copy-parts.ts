@@ -10,6 +10,17 @@ import type { CatchUpResponse } from '../../wire/gen/synod/v1/learner_service.ts
 
 export type CopyPart = NonNullable<CatchUpResponse['part']>;
 
+/** What a learner asks of another one. */
+export interface CopyQuestion {
+  readonly log: string;
+  /** The first slot that it lacks. */
+  readonly from: number;
+  /** Its data is damaged: it wants rows, however few slots it is behind. */
+  readonly whole: boolean;
+  /** Of those rows it needs only the progress, the digests, and the entries from `from` on. */
+  readonly entriesOnly?: boolean | undefined;
+}
+
 /** A copy on its way here. */
 export interface Copy {
   /** Which learner it comes from, for errors. */

@@ -12,18 +12,14 @@ import type { Applier } from './applier.ts';
 import { STALL_MS } from './copying.ts';
 import { addRows } from './copy-parts.ts';
 import type { CopyingPorts, CopyLimits } from './copying.ts';
-import type { CopyPart } from './copy-parts.ts';
+import type { CopyPart, CopyQuestion } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
 
 const SERVED_MAX = 8;
 
-export interface CopyRequest {
-  readonly log: string;
-  readonly from: number;
+export interface CopyRequest extends CopyQuestion {
   /** The newest layout of rows that the other learner reads; 0 for none. */
   readonly layout: number;
-  /** The other learner's data is damaged: it wants rows, however few slots it is behind. */
-  readonly whole: boolean;
 }
 
 interface CopySourcePorts extends Pick<CopyingPorts, 'soon'> {
@@ -107,7 +103,7 @@ export class CopySource {
     const need = { log, slot: areRows ? next : from };
     this.#served++;
     try {
-      for (const part of areRows ? this.#rows(log, from) : this.#batches(log, from, to)) {
+      for (const part of areRows ? this.#rows(request) : this.#batches(log, from, to)) {
         if (this.#store.hasMachine(log)) this.#needed.set(need, this.#ports.clock.now() + STALL_MS);
         yield part;
       }
@@ -151,8 +147,8 @@ export class CopySource {
     return from === 0 && (!this.#isPlain(log) || next > this.#limits.nearSlots);
   }
 
-  *#rows(log: string, from: number): Generator<CopyPart, void> {
-    const copy = this.#store.copyOut(log);
+  *#rows({ log, from, entriesOnly }: CopyRequest): Generator<CopyPart, void> {
+    const copy = this.#store.copyOut(log, entriesOnly === true ? from : undefined);
     const { next } = copy.header;
     // Without the module, the digest leaves out the rows. Their fingerprint is checked in any case.
     const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;

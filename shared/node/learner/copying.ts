@@ -16,7 +16,7 @@ import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learne
 import { NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
 import { Parts } from './copy-parts.ts';
-import type { Copy } from './copy-parts.ts';
+import type { Copy, CopyQuestion } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
 import type { Waiting } from './waiting.ts';
 
@@ -59,8 +59,7 @@ export interface CopyingPorts {
   readonly stopped: StoppedLogs;
   /** The learners that can be asked: those that are connected, or all others where none is. */
   readonly learners: () => readonly number[];
-  /** Asks a learner for a log from slot `from` on, or for the whole log because the data here is damaged. */
-  readonly open: (learner: number, log: string, from: number, whole: boolean) => Copy;
+  readonly open: (learner: number, question: CopyQuestion) => Copy;
   /** Runs the callback once, in a later turn. */
   readonly soon: (callback: () => void) => void;
   /** Acceptors have dropped the slots of a log below this one. */
@@ -158,9 +157,9 @@ export class Copying {
   }
 
   /** A log has one copy open at a time. */
-  #open(log: string, learner: number, { next, isWhole }: Question): Copy {
+  #open(log: string, learner: number, { next, isWhole }: Question, entriesOnly?: true): Copy {
     if (this.#isStopped) throw new SynodError('UNAVAILABLE', 'this learner is stopping');
-    const copy = this.#ports.open(learner, log, next, isWhole);
+    const copy = this.#ports.open(learner, { log, from: next, whole: isWhole, entriesOnly });
     this.#running.set(log, copy);
     return copy;
   }
@@ -175,8 +174,15 @@ export class Copying {
     try {
       await this.#inTurns(mending.begin());
       if (mending.from === undefined || !stopped.mayResume(log)) return 'nothing';
-      const question = { next: mending.from, isWhole: true };
-      if (!(await this.#findEntries(log, question, this.#open(log, learner, question), mending))) return 'nothing';
+      const asked = this.#questionAbout(log);
+      const copy = this.#open(log, learner, { next: mending.from, isWhole: true }, true);
+      const found = await this.#findEntries(log, mending.from, copy, mending);
+      if (found === 'nothing') return 'nothing';
+      if (found === 'same damage') {
+        // A whole copy would be written up to that slot, and removed again.
+        this.#lacks(log, learner, copy, asked);
+        throw new SynodError('FAILED_PRECONDITION', `${copy.from} has damage in the same slots of log "${log}"`);
+      }
       this.#lacking.get(log)?.delete(learner);
       if (store.space.left < LAST_BYTES + 2 * mending.foundBytes) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
       await this.#inTurns(mending.write());
@@ -198,16 +204,26 @@ export class Copying {
     return 'all';
   }
 
-  /** False if the copy has none of the missing entries, or other digests. Otherwise it is read to its end, because only that has its sum. */
-  async #findEntries(log: string, { next }: Question, copy: Copy, mending: Mending): Promise<boolean> {
+  /** A copy with some of the missing entries is read to its end, because only that has its sum. One with other digests gives nothing. */
+  async #findEntries(
+    log: string,
+    from: number,
+    copy: Copy,
+    mending: Mending,
+  ): Promise<'some' | 'nothing' | 'same damage'> {
     const parts = new Parts(copy, this.#ports.newHash());
     try {
-      if ((await parts.header(log, next)).layout === 0) return false;
-      for (let rows = await parts.rows(); rows !== undefined; rows = await parts.rows())
-        if (mending.differs(rows) || (!mending.add(rows) && mending.foundBytes === 0)) return false;
-      return mending.foundBytes > 0;
+      const { layout, digest } = await parts.header(log, from);
+      if (layout === 0) return 'nothing';
+      for (let rows = await parts.rows(); rows !== undefined; rows = await parts.rows()) {
+        if (mending.differs(rows)) return 'nothing';
+        if (!mending.add(rows) && mending.foundBytes === 0) break;
+      }
+      if (mending.foundBytes > 0) return 'some';
+      // A learner that names a digest has not noticed its damage, and may still serve the log.
+      return digest.length === 0 && mending.isGapInCopy ? 'same damage' : 'nothing';
     } catch (error) {
-      if (isLacking(error)) return false;
+      if (isLacking(error)) return 'nothing';
       throw error;
     } finally {
       copy.close();

@@ -1,5 +1,6 @@
-/** Drops the old entries of logs: of those with a state machine, and of those for which people have set limits. */
+/** Drops the old entries of logs: of those with a state machine or probes, and of those for which people have set limits. */
 import { SynodError } from '../../base/errors.ts';
+import { isProbeLog } from '../../base/limits.ts';
 import { decodeJson, encodeJson } from '../../machine/json.ts';
 import { RETENTION_LOG } from '../../machine/machines.ts';
 import { changeOf, endedBy, hasLimits } from '../../machine/retention.ts';
@@ -58,13 +59,14 @@ export class Keeping {
   }
 
   /**
-   * Drops old entries of logs with a state machine: its rows say all that they said. The latest ones stay for learners that are only a
+   * Drops old entries of logs with a state machine: its rows say all that they said. Probes say nothing. The latest ones stay for learners that are only a
    * little behind, and for those that are copying the log.
    */
   dropEntries(): void {
     const needed = this.#parts.copies.needed();
     for (const log of this.#parts.store.names()) {
-      const progress = this.#parts.store.hasMachine(log) ? this.#parts.store.progress(log) : undefined;
+      const progress =
+        this.#parts.store.hasMachine(log) || isProbeLog(log) ? this.#parts.store.progress(log) : undefined;
       if (progress === undefined) continue;
       const { next, held } = progress;
       const latest = { below: next - this.#options.nearSlots, bytes: this.#options.keptBytesMax ?? KEPT_BYTES_MAX };

@@ -27,7 +27,7 @@ import type { Comparisons } from './comparison.ts';
 import { CopySource } from './copy-source.ts';
 import { COPY_LIMITS, Copying, SWEPT_ROWS } from './copying.ts';
 import type { CopyLimits, Outcome } from './copying.ts';
-import type { Copy } from './copy-parts.ts';
+import type { Copy, CopyQuestion } from './copy-parts.ts';
 import { EndedLogs } from './ended.ts';
 import { HeldReports } from './held.ts';
 import { Keeping } from './keeping.ts';
@@ -74,7 +74,7 @@ export interface LearnerNodePorts {
   readonly learners: () => readonly number[];
   /** Whether a learner that is not known here may have more of a log. Default: all learners are known. */
   readonly absentMayHave?: (log: string) => boolean;
-  readonly copy: (learner: number, log: string, from: number, whole: boolean) => Copy;
+  readonly copy: (learner: number, question: CopyQuestion) => Copy;
   /** Asks a proposer to complete the slots [from, to) of a log. */
   readonly finish: (log: string, from: number, to: number) => void;
   /** Why chosen slots are not applied yet, for people. */

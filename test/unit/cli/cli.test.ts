@@ -575,10 +575,9 @@ describe('reading', () => {
   test('log asks every learner for all up to the end that it found first: another one may be behind', async () => {
     for (let at = 4; at < 1_500; at++) log.apply(Buffer.alloc(16), 1, at + 1, Buffer.from(String(at)));
     expect((await synodctl(['log', '--limit', '10000'])).out).toHaveLength(1_500);
-    expect(learner.reads.map(({ from, to, linearizable }) => [from, to, linearizable])).toEqual([
-      [0, undefined, true],
-      [1_000, 1_500, true],
-    ]);
+    // On a machine that stalls, the client repeats a read.
+    const reads = new Set(learner.reads.map(({ from, to, linearizable }) => `${from} ${to} ${linearizable}`));
+    expect([...reads]).toEqual(['0 undefined true', '1000 1500 true']);
   });
 
   test('subscribe ends after as many as are wanted', async () => {

@@ -191,6 +191,12 @@ describe('the first line of status', () => {
       true,
       'OK: values can be chosen, although acceptor 1 refuses new values for log x',
     ],
+    [
+      'only probes are lost',
+      { lost: { l1: ['synod.probe.1'], l2: ['synod.probe.1'] } },
+      true,
+      'OK: values can be chosen',
+    ],
     ['no learner has what was dropped', { lost: { l1: ['x'], l2: ['x'] } }, true, 'VALUES MISSING: no learner has'],
     [
       'one learner has not noticed that the other has it again',

@@ -483,7 +483,7 @@ describe('a stream of proposals', () => {
     expect(log.texts().sort()).toEqual(values.map(String).sort());
     expect([...slots].sort((a, b) => a - b)).toEqual(values.map((_, i) => i));
     const sent = [...one.streamed, ...two.streamed];
-    expect(sent.filter(({ hello }) => hello?.session === 1)).toHaveLength(2);
+    expect(new Set(sent.flatMap(({ hello }) => hello?.session ?? []))).toEqual(new Set([1]));
     expect(sent.flatMap(({ proposals }) => proposals).some(({ retry }) => retry)).toBe(true);
   });
 

@@ -141,8 +141,8 @@ describe('the lock of a folder', () => {
     await lock.release();
   });
 
-  test('a link to itself is no owner', async () => {
-    fs.symlinkSync('lock.de.sock', join(folder, 'lock.de.sock'));
+  test.each(['lock.de.sock', '/dev/null/x', 'x'.repeat(300)])('a broken link is no owner (%#)', async (target) => {
+    fs.symlinkSync(target, join(folder, 'lock.de.sock'));
     await (await lockFolder(folder)).release();
     expect(fs.readdirSync(folder)).toEqual([]);
   });

@@ -136,6 +136,12 @@ describe('the old entries of a state machine', () => {
   });
 });
 
+test('damaged old probes are dropped, too', async () => {
+  const store = await damaged(row(KINDS.batch, 30), { log: 'synod.probe.1' });
+  for (const _pause of store.check());
+  expect([[...store.stopped()], store.progress('synod.probe.1')?.first]).toEqual([[], 40]);
+});
+
 test('damage to entries that were dropped, and are not removed yet, neither stops a log nor spoils its copy', async () => {
   const isHit: Hit = (key) => row(KINDS.batch, 30)(key) || row(KINDS.checkpoint, 1)(key);
   const store = await damaged(isHit, { log: 'plain', below: 55 });

@@ -10,7 +10,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
-import type { Copy } from '../../../shared/node/learner/copy-parts.ts';
+import type { Copy, CopyQuestion } from '../../../shared/node/learner/copy-parts.ts';
 import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
@@ -91,7 +91,7 @@ class Learners {
           node.comparison.hear(other, this.#nodes.get(other)!.comparison.answer(told));
         },
         learners: () => [...this.#nodes.keys()].filter((other) => other !== id),
-        copy: (other, log, from, whole) => this.#copy(other, log, from, whole),
+        copy: (other, question) => this.#copy(other, question),
         finish: (log, from, to) => this.finishes.push(`${log} ${from},${to}`),
         absentMayHave: () => this.absentMayHave,
         lateBecause: () => '',
@@ -109,8 +109,8 @@ class Learners {
     return node;
   }
 
-  #copy(other: number, log: string, from: number, whole: boolean): Copy {
-    const parts = this.#nodes.get(other)!.copies.parts({ log, from, layout: COPY_LAYOUT, whole });
+  #copy(other: number, question: CopyQuestion): Copy {
+    const parts = this.#nodes.get(other)!.copies.parts({ ...question, layout: COPY_LAYOUT });
     let read = 0;
     const next = async () => {
       await this.beforePart(read++);
@@ -846,6 +846,31 @@ test('a learner that counts a damaged log as lost still gives the rows that mend
   expect(() => first.store.readBatches('plain', 80, 100, Infinity)).toThrow('slot 80');
   await learners.pass(30_000);
   expect([first.lacking(), second.lacking()]).toEqual([[], []]);
+});
+
+test('learners with the same damage find that out without a copy of the log', async () => {
+  const learners = new Learners();
+  const disks = [new MemoryDisk(), new MemoryDisk()] as const;
+  const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
+  await learners.choose(nodes, 100, 'plain');
+  for (const disk of disks) damageSlot(disk, 90);
+  for (const { store } of nodes) expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 90');
+  const copyIn = jest.spyOn(nodes[0].store, 'copyIn');
+  let parts = 0;
+  learners.beforePart = (part) => void (parts = Math.max(parts, part));
+  await learners.pass(30_000);
+  expect([nodes[0].lost([2]), copyIn.mock.calls.length]).toEqual([['plain'], 0]);
+  expect(parts).toBeLessThan(5);
+});
+
+test.each([
+  ['a probe', 'synod.probe.1', 80],
+  ['control: a client', 'plain', 0],
+])('only logs of clients keep all their entries: %s', async (_, log, first) => {
+  const learners = new Learners();
+  const node = await learners.start(1);
+  await learners.choose([node], 100, log);
+  expect(node.store.progress(log)?.first).toBe(first);
 });
 
 test('a log with the same damage at both learners stays lost while they ask one another again', async () => {

@@ -3,7 +3,7 @@ import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
 import { Copying } from '../../../shared/node/learner/copying.ts';
 import type { CopyingPorts } from '../../../shared/node/learner/copying.ts';
-import type { Copy } from '../../../shared/node/learner/copy-parts.ts';
+import type { Copy, CopyQuestion } from '../../../shared/node/learner/copy-parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 /** A copy that breaks off when `fail` is called. */
@@ -26,7 +26,7 @@ test('logs that are asked for once are all copied, a few at a time, although som
     newHash: () => createHash('sha256'),
     log: silentLog,
     learners: () => [2],
-    open: (_learner: number, log: string) => {
+    open: (_learner: number, { log }: CopyQuestion) => {
       opened.push(log);
       return openCopy(fails);
     },
@@ -57,7 +57,7 @@ test('a log is lost once every other learner said that it has no more of it, not
     newHash: () => createHash('sha256'),
     log: silentLog,
     learners: () => [2 + (asked++ % 2)],
-    open: (learner: number, log: string): Copy => ({
+    open: (learner: number, { log }: CopyQuestion): Copy => ({
       from: `learner ${String(learner)}`,
       parts: (async function* () {
         const to = ends.get(learner) ?? 0;
@@ -90,7 +90,7 @@ test('a learner that sends rows up to the same slot may mend a damaged log, so t
     newHash: () => createHash('sha256'),
     log: silentLog,
     learners: () => [2],
-    open: (_learner: number, log: string): Copy => ({
+    open: (_learner: number, { log }: CopyQuestion): Copy => ({
       from: 'learner 2',
       parts: (async function* () {
         yield { $case: 'header', value: { log, from: 5, to: 5, layout: 1, digest: new Uint8Array(32) } };

@@ -36,8 +36,11 @@ test.each(['folder', 'pipe', 'link'])(
 );
 
 test('a broken link in place of the draft of a small file is replaced, and a folder is named', async () => {
-  symlinkSync(join(folder, 'nowhere'), join(folder, 'small.new'));
-  await writeSmallFile(disk, 'small', Uint8Array.of(7));
+  for (const target of ['nowhere', 'small.new', 'file/x']) {
+    rmSync(join(folder, 'small.new'), { force: true });
+    symlinkSync(target, join(folder, 'small.new'));
+    await writeSmallFile(disk, 'small', Uint8Array.of(7));
+  }
   expect(await readSmallFile(disk, 'small', (record) => [...record])).toEqual([7]);
   mkdirSync(join(folder, 'other.new'));
   await expect(writeSmallFile(disk, 'other', Uint8Array.of(7))).rejects.toThrow('other.new is not a file');

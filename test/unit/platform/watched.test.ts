@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { openData } from '../../../services/acceptor/acceptor.ts';
 import type { Data } from '../../../services/acceptor/acceptor.ts';
+import { writeSmallFile } from '../../../shared/journal/small-file.ts';
 import type { Journal } from '../../../shared/ports/journal.ts';
 import { watchFile } from '../../../shared/platform/watched.ts';
 import { until } from '../../support/until.ts';
@@ -50,6 +51,7 @@ describe('the folder of an acceptor', () => {
   let data: Data;
   let journal: Journal;
   let lost: string[];
+  const error = jest.fn();
   const path = (name = ''): string => join(folder, 'data', name);
   const replace = (name: string): void => {
     copyFileSync(path(name), path('copy'));
@@ -65,7 +67,7 @@ describe('the folder of an acceptor', () => {
     await until(() => journal.synced === journal.newest || lost.length > 0);
   };
   const start = async (): Promise<void> => {
-    data = await openData(path(), (reason) => lost.push(reason));
+    data = await openData(path(), (reason) => lost.push(reason), { error });
     ({ journal } = await open(data.disk, { onFatal: ({ message }) => lost.push(message) }));
   };
   const stop = (): Promise<void> => journal.close().finally(data.release);
@@ -88,6 +90,15 @@ describe('the folder of an acceptor', () => {
     expect(looked()).toEqual([]);
     replace('0000000000.seg');
     expect(looked()).toEqual([expect.stringContaining('0000000000.seg was removed or replaced')]);
+  });
+
+  test('is not lost when its roster is removed, but that is said once', async () => {
+    error.mockClear();
+    for (const name of ['roster', 'configuration-2.roster']) await writeSmallFile(data.disk, name, Uint8Array.of(1));
+    await data.disk.remove('configuration-2.roster');
+    expect([looked(), error.mock.calls]).toEqual([[], []]);
+    rmSync(path('roster'));
+    expect([looked(), looked(), error.mock.calls]).toEqual([[], [], [[{ file: path('roster') }, expect.any(String)]]]);
   });
 
   test('is lost when it is taken away as a whole', async () => {

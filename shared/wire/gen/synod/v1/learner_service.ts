@@ -298,6 +298,11 @@ export interface CatchUpRequest {
   layout: number;
   /** The requesting learner's data of this log is damaged: it wants rows, however few slots it is behind. */
   whole: boolean;
+  /**
+   * With `whole`: it only mends entries from slot `from` on. Earlier entries, sessions and the rows of a state machine are left out.
+   * Earlier versions send them all the same.
+   */
+  entriesOnly?: boolean | undefined;
 }
 
 export interface CatchUpResponse {
@@ -2210,7 +2215,7 @@ export const MachineVersion: MessageFns<MachineVersion> = {
 };
 
 function createBaseCatchUpRequest(): CatchUpRequest {
-  return { header: undefined, log: "", from: 0, layout: 0, whole: false };
+  return { header: undefined, log: "", from: 0, layout: 0, whole: false, entriesOnly: undefined };
 }
 
 export const CatchUpRequest: MessageFns<CatchUpRequest> = {
@@ -2229,6 +2234,9 @@ export const CatchUpRequest: MessageFns<CatchUpRequest> = {
     }
     if (message.whole !== false) {
       writer.uint32(48).bool(message.whole);
+    }
+    if (message.entriesOnly !== undefined) {
+      writer.uint32(56).bool(message.entriesOnly);
     }
     return writer;
   },
@@ -2284,6 +2292,14 @@ export const CatchUpRequest: MessageFns<CatchUpRequest> = {
             }
 
             message.whole = reader.bool();
+            continue;
+          }
+          case 7: {
+            if (tag !== 56) {
+              break;
+            }
+
+            message.entriesOnly = reader.bool();
             continue;
           }
         }
