@@ -86,7 +86,7 @@ export async function openData(
     onLost(message);
   });
   const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost, {
-    names: /\b(identity|roster|configurations)$/,
+    names: /\b(identity\.json|roster|configurations)$/,
     onMissing: (file) =>
       log?.error(
         { file },

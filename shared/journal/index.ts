@@ -3,12 +3,13 @@ export { lostConfigurationsError, readConfigurations, writeConfigurations } from
 export type { JournalOptions } from './options.ts';
 export { JOURNAL_DEFAULTS } from './options.ts';
 export type { OpenedJournal } from './open.ts';
-export { openJournal } from './open.ts';
+export { lostJournalError, openJournal } from './open.ts';
 export { isObsolete, journalsOn, partOf, removePart } from './parts.ts';
 export type { RestoredAcceptor } from './restored.ts';
 export { writeRestored } from './restored.ts';
 export { markRefused, requireUnrefused } from './refused-file.ts';
 export { readRoster, writeRoster } from './roster-file.ts';
+export { sameIdentity } from './scan.ts';
 export type { JournalIdentity } from './segment.ts';
 export type { Stamp, StampOwner } from './stamp.ts';
 export { hasChanged, lostStampError, markBegun, markChanged, openStamp, readStamp } from './stamp.ts';

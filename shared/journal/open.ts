@@ -64,13 +64,16 @@ function checkOptions(options: JournalOptions): void {
     );
 }
 
+export function lostJournalError(): SynodError {
+  return new SynodError(
+    'DATA_LOSS',
+    `the data folder has an identity but no journal segments: its promises and votes are gone. ${ENTRIES_LOST}`,
+  );
+}
+
 async function create(disk: Disk, options: JournalOptions): Promise<OpenedJournal> {
   // R5: a disk that once had a journal is not a new disk.
-  if (!options.create)
-    throw new SynodError(
-      'DATA_LOSS',
-      `the data folder has an identity but no journal segments: its promises and votes are gone. ${ENTRIES_LOST}`,
-    );
+  if (!options.create) throw lostJournalError();
   const seed = seedOf(options.identity.disk);
   const blank = await withSpace(() => prepareBlank(disk, 0, options.segmentBytes, seed));
   const { segment, previous } = await beginSegment(disk, blank, {

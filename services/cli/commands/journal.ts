@@ -9,6 +9,7 @@ import {
   isObsolete,
   journalsOn,
   lostConfigurationsError,
+  lostJournalError,
   lostStampError,
   partOf,
   readConfigurations,
@@ -16,9 +17,10 @@ import {
   readStamp,
   refusalError,
   requireUnrefused,
+  sameIdentity,
   verifyJournal,
 } from '../../../shared/journal/index.ts';
-import type { DumpItem, JournalReport, Verdict } from '../../../shared/journal/index.ts';
+import type { DumpItem, JournalIdentity, JournalReport, Stamp, Verdict } from '../../../shared/journal/index.ts';
 import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
@@ -63,6 +65,11 @@ async function eachJournal(
       'NOT_FOUND',
       `${folder} belongs to a spare, which knows configuration ${String(newest)} and has no journal`,
     );
+  const stamp = found.length === 0 ? await readStamp(disk) : undefined;
+  if (stamp?.role === 'acceptor' && stamp.begun) {
+    io.err(`synodctl: ${folder}: ${lostJournalError().message}`);
+    return EXIT.damaged;
+  }
   let code: number = EXIT.ok;
   for (const number of found.length === 0 ? [1] : found) {
     if (json !== true && (found.length > 1 || number > 1)) io.out(`the journal of configuration ${String(number)}`);
@@ -82,7 +89,7 @@ async function verifyOne(
   // A journal that cannot be read says nothing of its owner; the stamp beside it may.
   const report = read.identity === undefined ? { ...read, identity: await stampedIdentity(disk) } : read;
   if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
-  const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk, configuration);
+  const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk, configuration, read.identity);
   if (options.json === true) io.out(JSON.stringify({ folder, configuration, ...report, damage }));
   else for (const line of reportLines(folder, report, damage !== undefined)) io.out(line);
   if (damage === undefined) return exitOf(report.verdict, folder, io);
@@ -91,9 +98,15 @@ async function verifyOne(
 }
 
 /** Why a start would refuse the files beside the journal. */
-async function damageBeside(disk: Disk, configuration: number): Promise<string | undefined> {
+async function damageBeside(
+  disk: Disk,
+  configuration: number,
+  owner: JournalReport['identity'],
+): Promise<string | undefined> {
   const stamp = await readStamp(disk);
   if (stamp === undefined) return lostStampError().message;
+  if (owner !== undefined && !sameIdentity(owner, identityOf(stamp)))
+    return `identity.json names acceptor ${String(stamp.id)} of cluster ${stamp.cluster}, disk ${stamp.disk}, and the segments belong to another journal. Files of two data folders were mixed: put back those of one`;
   try {
     await requireUnrefused(disk);
     const { start } = await readRoster(disk, configuration);
@@ -136,7 +149,11 @@ function open(folder: string): Disk {
 
 async function stampedIdentity(disk: Disk): Promise<JournalReport['identity']> {
   const stamp = await readStamp(disk);
-  return stamp === undefined ? undefined : { cluster: stamp.cluster, acceptor: stamp.id, disk: stamp.disk };
+  return stamp === undefined ? undefined : identityOf(stamp);
+}
+
+function identityOf({ cluster, id, disk }: Stamp): JournalIdentity {
+  return { cluster, acceptor: id, disk };
 }
 
 async function refuseEmpty(disk: Disk, folder: string): Promise<never> {

@@ -40,6 +40,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../client/fakes.ts';
 import type { FakeLearner, FakeProposer } from '../client/fakes.ts';
+import { open as openJournalOn } from '../journal/support.ts';
 
 let log: FakeLog;
 let proposer: FakeProposer;
@@ -684,6 +685,20 @@ describe('operating', () => {
     const { code, out } = await synodctl(['journal', 'verify', folder]);
     expect(code).toBe(5);
     expect(out[0]).toBe(`${folder}: acceptor 3 of cluster c1, disk ${'d7'.repeat(16)}`);
+  });
+
+  test('journal verify refuses, as a start does, a journal that is gone or belongs to another disk', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'synod-cli-'));
+    cleanups.push(() => rmSync(folder, { recursive: true }));
+    const disk = await openFolder(folder);
+    const owner = { cluster: 'c1', configuration: 'c2', role: 'acceptor', id: 3 };
+    const stamp = await openStamp(disk, owner, () => 'd7'.repeat(16));
+    const verified = () => synodctl(['journal', 'verify', folder]).then(({ code, err }) => `${code} ${err.join()}`);
+    expect(await verified()).toMatch(/^1 .*has not begun/);
+    await markBegun(disk, stamp);
+    expect(await verified()).toMatch(/^5 .*its promises and votes are gone/);
+    await (await openJournalOn(disk)).journal.close();
+    expect(await verified()).toMatch(/^5 .*belong to another journal/);
   });
 
   test.each([
