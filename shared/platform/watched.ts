@@ -4,6 +4,7 @@
 import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Disk } from '../ports/disk.ts';
+import { isThere } from './whole-file.ts';
 
 const LOOK_MS = 250;
 
@@ -54,7 +55,7 @@ export function watchDisk(
   };
   const look = (): [string, number | undefined][] => {
     for (const path of inodes.keys())
-      if (small.names.test(path) && inodeOf(path) === undefined && inodes.delete(path)) small.onMissing(path);
+      if (small.names.test(path) && !isThere(path) && inodes.delete(path)) small.onMissing(path);
     return [...inodes].filter(([path]) => path.endsWith(ending));
   };
   return { disk: watched, unwatch: watch(look, onGone) };

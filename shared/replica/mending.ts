@@ -30,6 +30,8 @@ interface Slots {
 export interface MendingPorts {
   readonly rows: RowBuffer;
   readonly loaded: LoadedLogs;
+  /** Slots between two digests. */
+  readonly block: number;
   /** False once the log was ended or replaced. */
   readonly isInStore: () => boolean;
   /** A misplaced key that caused the damage would hide the new rows, too. */
@@ -129,13 +131,17 @@ export class Mending {
     return true;
   }
 
-  /** Whether these rows have another digest than the one here. The entries of such a copy would hide behind this learner's digests (R11). */
+  /**
+   * Whether these rows have another digest than the one here, up to the first one above the gaps. The entries of such a copy would hide
+   * behind this learner's digests. A later difference shows once the log goes on (R11).
+   */
   differs(pieces: readonly CopiedRow[]): boolean {
+    const last = Math.ceil((this.#gaps.at(-1)?.to ?? 0) / this.#ports.block);
     return pieces.some(({ kind, key, value }) => {
       const own =
         kind === KINDS.checkpoint ? this.#ports.rows.get(keys.content(kind, this.#entry.number, key)) : undefined;
       // A damaged digest is empty.
-      return own?.length === value.length && !bytesEqual(own, value);
+      return own?.length === value.length && numberAt(key, 0) <= last && !bytesEqual(own, value);
     });
   }
 

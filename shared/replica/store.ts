@@ -486,6 +486,7 @@ export class LearnerStore {
       isInStore: () => this.#logs.get(log) === entry && !this.isEnded(log),
       checkKeys: () => this.checkKeys(),
       loaded: this.#loaded,
+      block: this.checkpointSlots,
       check: () => checkAtRest(this.#rows, log, entry.number, this.checkpointSlots),
       onMended: (isSound) => {
         if (isSound) this.onAdopted(log);

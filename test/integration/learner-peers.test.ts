@@ -251,15 +251,16 @@ test('a learner takes nothing from one of another cluster with the same id, and 
 });
 
 test('synodctl log --local does not show the stop of a log as its end', async () => {
-  cluster = await TestCluster.start(1);
+  cluster = await TestCluster.start(2);
   const learner = await cluster.startLearner(1);
   voteMany(30);
   await until(() => applied(learner) === 30);
+  let endpoints = `learner=${learner.address}`;
   const show = async (...flags: string[]): Promise<unknown[]> => {
     const [out, err]: [string[], string[]] = [[], []];
     const [print, warn] = [(line: string) => out.push(line), (line: string) => err.push(line)];
     const io = { out: print, err: warn, env: {}, signal: new AbortController().signal } as unknown as Io;
-    const at = ['--endpoints', `learner=${learner.address}`, '--timeout', '60'];
+    const at = ['--endpoints', endpoints, '--timeout', '60'];
     const code = await run(['log', '--log', 'x', '--local', ...at, ...flags], io);
     return [out.length, code, err.join().includes('is stopped at slot 30')];
   };
@@ -268,6 +269,12 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   expect(await show()).toEqual([29, 1, true]);
   expect(await show('--tail', '3')).toEqual([3, 1, true]);
   expect(await show('--limit', '3')).toEqual([3, 0, false]);
+  const other = await cluster.startLearner(2);
+  voteMany(50, cluster.acceptors, 'x', 30);
+  await until(() => applied(other) === 50);
+  endpoints += `,learner=${other.address}`;
+  // The client begins at either learner.
+  for (let n = 0; n < 6; n++) expect(await show()).toEqual([49, 0, false]);
 });
 
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {

@@ -569,10 +569,12 @@ describe('a persistent stream', () => {
     const { stream, seen } = open(to(server), { queueBytesMax: 2_000_000, onOverflow: () => overflows++ });
     await until(() => seen.got.length === 1);
     const big = 'x'.repeat(100_000);
-    await until(() => !stream.send(big));
+    // On a machine that stalls, the stream can also break before its queue is full.
+    await until(() => !stream.send(big) && overflows > 0);
     expect(overflows).toBe(1);
     expect(stream.queuedBytes).toBeLessThanOrEqual(2_000_000);
-    await until(() => talking === 2 && seen.got.length === 2);
+    const [talked, heard] = [talking, seen.got.length];
+    await until(() => talking > talked && seen.got.length > heard);
   });
 });
 

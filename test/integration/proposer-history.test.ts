@@ -72,7 +72,7 @@ describe('history', () => {
     };
     let tried = await forward('forwarded');
     // On a machine that stalls, the other proposer takes the log over.
-    for (let n = 0; !tried.isSteady; n++) tried = await forward(`forwarded-${String(n)}`);
+    for (let n = 0; !tried.isSteady && n < 10; n++) tried = await forward(`forwarded-${String(n)}`);
     const { log, leader, other, session, answer, asked, led } = tried;
     const same: Partial<ProposalRecord> = {
       log,
@@ -213,7 +213,7 @@ describe('progress', () => {
     const deciding = connectTo(1);
     let [told, records]: [Progress[], ProposalRecord[]] = [[], []];
     // On a machine that stalls, the client tries again, and each attempt has a record.
-    for (let n = 0; n === 0 || records.length > 1; n++) {
+    for (let n = 0; n === 0 || (records.length > 1 && n < 10); n++) {
       const log = `d${String(n)}`;
       told = [];
       await deciding.decide(log, Buffer.from('x'), { onProgress: (each) => told.push(each) });

@@ -298,8 +298,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a copy lacks the rows of the state machine',
     file: 'shared/replica/copies.ts',
-    find: 'for (const kind of [KINDS.state, ...CONTENT_KINDS])',
-    replace: 'for (const kind of [KINDS.state, ...CONTENT_KINDS.slice(0, 3)])',
+    find: 'batch === undefined ? CONTENT_KINDS :',
+    replace: 'batch === undefined ? CONTENT_KINDS.slice(0, 3) :',
   },
   {
     name: 'entries are dropped that the learner needs to load the log',

@@ -27,7 +27,9 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
   return withClient(context, ['learner'], async (client) => {
     const read: Read = (range) =>
       client.read(options.log, { linearizable: options.local !== true, all: options.all ?? false, ...range });
-    if (tail !== undefined) ({ from, end } = await lastOf(tail, read));
+    const local = options.local === true ? await localEnd(read) : undefined;
+    end = local?.end;
+    if (tail !== undefined) ({ from, end } = await lastOf(tail, read, end));
     for (;;) {
       const page = await read({ from, limit: Math.min(left, 1_000), ...(end === undefined ? {} : { to: end }) });
       end ??= page.applied;
@@ -35,9 +37,7 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
         context.io.err(`the slots below ${String(page.first)} were dropped; see synodctl log kept`);
       for (const entry of page.entries) print(entry, options, context);
       left -= page.entries.length;
-      // A stopped log seems to end where it stopped. Only a read from there says so.
-      const isAtEnd = page.next >= end && (left > 0 || tail !== undefined);
-      if (isAtEnd && options.local === true) await read({ from: page.next, limit: 1 });
+      if (page.next >= end && local?.stop !== undefined) throw local.stop;
       if (page.next >= end || page.next <= from) return OK;
       from = page.next;
       if (left <= 0) {
@@ -51,9 +51,21 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
 
 type Read = (range: ReadOptions) => Promise<Page>;
 
+/** A stopped log seems to end where it stopped. A read from there is refused with the reason, or goes to a learner that has more. */
+async function localEnd(read: Read): Promise<{ end: number; stop?: ClientError }> {
+  const { applied } = await read({ limit: 1, all: true });
+  try {
+    return { end: Math.max(applied, (await read({ from: applied, limit: 1, all: true })).applied) };
+  } catch (error) {
+    if (!(error instanceof ClientError)) throw error;
+    return { end: applied, stop: error };
+  }
+}
+
 /** Where the last `count` entries are. Not every slot has an entry that is shown, so this looks further and further back. */
-async function lastOf(count: number, read: Read): Promise<{ from: number; end: number }> {
-  const { first, applied: end } = await read({ limit: 1, all: true });
+async function lastOf(count: number, read: Read, known?: number): Promise<{ from: number; end: number }> {
+  const { first, applied } = await read({ limit: 1, all: true });
+  const end = known ?? applied;
   let missing = count;
   for (let to = end, span = count; to > first; to -= span, span *= 2) {
     const slots: number[] = [];

@@ -86,7 +86,7 @@ export class Stores {
   async start(listen: HostPort | undefined): Promise<void> {
     const { host, node } = this.#ports;
     if (listen !== undefined) this.#default.start();
-    await this.#update(listen);
+    await this.#update(listen, false);
     this.#unlisten = node.waiting.listen(STORES_LOG, () => {
       void this.#update(listen);
     });
@@ -112,8 +112,8 @@ export class Stores {
     for (const server of this.#servers.values()) server.stop();
   }
 
-  /** Serves what there is now. What does not work is tried again. */
-  async #update(listen: HostPort | undefined): Promise<void> {
+  /** Serves what there is now. What does not work is tried again. `mayPropose`: false during the start, which must not wait for a quorum. */
+  async #update(listen: HostPort | undefined, mayPropose = true): Promise<void> {
     const { store, stopped } = this.#ports.node;
     const slots = store.progress(STORES_LOG)?.next ?? 0;
     if (this.#isStopped || this.#isUpdating || slots === this.#seen) return;
@@ -139,7 +139,7 @@ export class Stores {
           server.limit(entry);
           if (!server.isServed) isDone = (await this.#serve(server, entry, listen, wanted)) && isDone;
         }
-      isDone = (await this.#endDeleted(wanted, list.last)) && isDone;
+      isDone = mayPropose && (await this.#endDeleted(wanted, list.last)) && isDone;
       this.#seen = isDone ? slots : -1;
     } catch (error) {
       // The log that says which stores there are has just stopped.

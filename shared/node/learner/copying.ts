@@ -46,6 +46,13 @@ const LAST_BYTES = 4 * 1024 * 1024;
 /** What a learner answers that has no more of the log, or only what is damaged. */
 const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
 
+/** Why a learner cannot mend a log. */
+const USELESS = {
+  'same damage': 'has damage in the same slots',
+  'other digests':
+    'has other digests than here, so nothing is taken from it (R11). See docs/runbooks/digest-mismatch.md',
+} as const;
+
 /** How a log came: as chosen batches, as rows, or only its damaged entries. */
 export type Outcome = 'chosen' | 'snapshot' | 'mended';
 
@@ -178,10 +185,10 @@ export class Copying {
       const copy = this.#open(log, learner, { next: mending.from, isWhole: true }, true);
       const found = await this.#findEntries(log, mending.from, copy, mending);
       if (found === 'nothing') return 'nothing';
-      if (found === 'same damage') {
-        // A whole copy would be written up to that slot, and removed again.
+      if (found !== 'some') {
+        // A whole copy would fail at the same damage, or put another history in the place of this one.
         this.#lacks(log, learner, copy, asked);
-        throw new SynodError('FAILED_PRECONDITION', `${copy.from} has damage in the same slots of log "${log}"`);
+        throw new SynodError('FAILED_PRECONDITION', `log "${log}" at ${copy.from} ${USELESS[found]}`);
       }
       this.#lacking.get(log)?.delete(learner);
       if (store.space.left < LAST_BYTES + 2 * mending.foundBytes) throw new SynodError('RESOURCE_EXHAUSTED', NO_SPACE);
@@ -204,19 +211,19 @@ export class Copying {
     return 'all';
   }
 
-  /** A copy with some of the missing entries is read to its end, because only that has its sum. One with other digests gives nothing. */
+  /** A copy with some of the missing entries is read to its end, because only that has its sum. */
   async #findEntries(
     log: string,
     from: number,
     copy: Copy,
     mending: Mending,
-  ): Promise<'some' | 'nothing' | 'same damage'> {
+  ): Promise<'some' | 'nothing' | keyof typeof USELESS> {
     const parts = new Parts(copy, this.#ports.newHash());
     try {
       const { layout, digest } = await parts.header(log, from);
       if (layout === 0) return 'nothing';
       for (let rows = await parts.rows(); rows !== undefined; rows = await parts.rows()) {
-        if (mending.differs(rows)) return 'nothing';
+        if (mending.differs(rows)) return 'other digests';
         if (!mending.add(rows) && mending.foundBytes === 0) break;
       }
       if (mending.foundBytes > 0) return 'some';

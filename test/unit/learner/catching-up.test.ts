@@ -715,7 +715,10 @@ test('entries on both sides of the slot of the session rows are mended from one 
   expect([learners.copies, damaged.stopped.length]).toEqual([['mended'], 0]);
 });
 
-test('an entry of a learner with other digests does not hide behind the digests of this one', async () => {
+test.each([
+  ['at the damage gives nothing, and replaces nothing', 50, 'failed', ['plain']],
+  ['only above the damage mends it', 20, 'mended', []],
+])('a learner whose log differs %s', async (_, slot, outcome, lost) => {
   const learners = new Learners();
   const disk = new MemoryDisk();
   await learners.choose([await learners.start(1, disk)], 100, 'plain');
@@ -725,11 +728,12 @@ test('an entry of a learner with other digests does not hide behind the digests 
   other.applier.post({ kind: 'chosen', log: 'plain', first: 50, batch, ballot: BALLOT });
   await learners.pass(200);
   await learners.choose([other], 100, 'plain');
-  damageSlot(disk, 50);
-  const { store } = await learners.start(1, disk);
-  expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  damageSlot(disk, slot);
+  const damaged = await learners.start(1, disk);
+  expect(() => damaged.store.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
   await learners.pass(3_000);
-  expect([learners.copies, digests(store, 'plain')]).toEqual([['snapshot'], digests(other.store, 'plain')]);
+  expect([new Set(learners.copies), damaged.lost([2])]).toEqual([new Set([outcome]), lost]);
+  expect(digests(damaged.store, 'plain')).not.toEqual(digests(other.store, 'plain'));
 });
 
 test('damage that a reader finds in a copy while that is saved is mended, too', async () => {
