@@ -7,6 +7,9 @@ import type { LogEntry } from './head.ts';
 import { decodeRecord } from './record.ts';
 import { KINDS } from './rows.ts';
 
+/** Without its row, the commands of a session would be refused, although they were acknowledged. */
+export const SESSIONS_DAMAGED = 'lacks rows of sessions, or has too many';
+
 export class Contents {
   /** The slots that have entries, and the numbers of the digests. */
   readonly #slots = new Run();
@@ -16,6 +19,7 @@ export class Contents {
   #key: Uint8Array | undefined;
   /** The sum does not show a key that is there twice, and a copy would keep only one of its values. */
   #isInOrder = true;
+  #sessions = 0;
   /** Of all entries. */
   bytes = 0;
 
@@ -26,6 +30,7 @@ export class Contents {
       if (this.#key !== undefined && compareBytes(this.#key, key) >= 0) this.#isInOrder = false;
       this.#key = key;
     }
+    if (kind === KINDS.session) this.#sessions++;
     if (kind === KINDS.checkpoint && !this.#digests.add(numberAt(key, 0), 1)) return 'lacks a digest';
     if (kind !== KINDS.batch) return undefined;
     const slot = numberAt(key, 0);
@@ -48,10 +53,11 @@ export class Contents {
   }
 
   /** What is still missing after the last row. `block`: slots between two digests. */
-  missing({ first, next, sum }: LogEntry, block: number): string | undefined {
+  missing({ first, next, sum, sessions }: LogEntry, block: number): string | undefined {
     if (!this.#slots.covers(first, next)) return `lacks entries between slots ${String(first)} and ${String(next)}`;
     if (!this.#digests.covers(Math.max(1, Math.floor(first / block)), Math.floor(next / block) + 1))
       return 'lacks a digest';
+    if (this.#sessions !== (sessions ?? this.#sessions)) return SESSIONS_DAMAGED;
     if (!this.#isInOrder) return 'has rows of the state machine twice, or out of order';
     return sum.equals(this.#sum) ? undefined : 'lacks rows of the state machine, or has too many';
   }

@@ -11,7 +11,7 @@ import type { LogProgress, Stopped, StoreIdentity } from './types.ts';
 import { keys, lastNumberIn, logInKey, numberInKey } from './rows.ts';
 import type { Change, Rows } from './rows.ts';
 
-/** What is kept in memory for every log. `saved` and `expired` describe the session rows. */
+/** What is kept in memory for every log. `saved`, `expired` and `sessions` describe the session rows. */
 export interface LogEntry {
   readonly name: string;
   readonly number: number;
@@ -22,6 +22,8 @@ export interface LogEntry {
   held: number;
   saved: number;
   expired: number;
+  /** How many there are. Undefined for a log that an older version wrote, until it is loaded. */
+  sessions: number | undefined;
   /** The fingerprint of its state machine's rows. */
   sum: RowSum;
   /** A batch is being applied, and waits within a long command. */
@@ -44,6 +46,7 @@ export function newEntry(name: string, number: number): LogEntry {
     held: 0,
     saved: 0,
     expired: -1,
+    sessions: 0,
     sum: new RowSum(),
     isBusy: false,
     draft: undefined,
@@ -151,7 +154,8 @@ export function readState(number: number, row: Uint8Array): LogEntry | undefined
     entry.held = entry.next;
     entry.saved = from.varint();
     entry.expired = from.varint() - 1;
-    // Rows of older versions end here.
+    entry.sessions = undefined;
+    // Rows of older versions end here, or before the number of sessions.
     if (from.ended) {
       entry.bytes = NaN;
       if (entry.name.startsWith(MACHINE_LOG_PREFIX) && entry.next > 0)
@@ -161,6 +165,7 @@ export function readState(number: number, row: Uint8Array): LogEntry | undefined
     entry.first = from.varint();
     entry.sum = new RowSum(from.varint(), from.varint());
     entry.bytes = from.varint();
+    if (!from.ended) entry.sessions = from.varint();
   } catch (error) {
     if (entry === undefined) return undefined;
     const { message } = new Damage(entry.name, `is damaged: ${messageOf(error)}`);
@@ -177,6 +182,7 @@ export function writeState(entry: LogEntry): Uint8Array {
     .varint(entry.saved)
     .varint(entry.expired + 1);
   to.varint(entry.first).varint(entry.sum.high).varint(entry.sum.low).varint(entry.bytes);
+  if (entry.sessions !== undefined) to.varint(entry.sessions);
   return to.done();
 }
 

@@ -3,6 +3,7 @@ import { Sessions } from '../machine/sessions.ts';
 import type { SessionLimits } from '../machine/sessions.ts';
 import type { MachineOf } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
+import { SESSIONS_DAMAGED } from './contents.ts';
 import { Damage } from './damage.ts';
 import { DIGEST_OF_NOTHING } from './digest.ts';
 import type { Hash } from './digest.ts';
@@ -188,8 +189,10 @@ export class LoadedLogs {
     const { name, number, next, saved, expired } = entry;
     const machine = machineOf(name);
     const hashed = next - (next % block);
+    const sessions = yield* Sessions.fromRowsInSteps(saved, expired, sessionRows(rows, number), limits);
+    if (sessions.size !== (entry.sessions ??= sessions.size)) throw new Damage(name, SESSIONS_DAMAGED);
     const state = new LogState({
-      sessions: yield* Sessions.fromRowsInSteps(saved, expired, sessionRows(rows, number), limits),
+      sessions,
       machine:
         machine === undefined ? undefined : new MachineState(machine, rows, entry, this.#options.commandBytesMax),
       newHash,
@@ -260,5 +263,6 @@ export function saveSessions(rows: RowBuffer, entry: LogEntry, state: LogState):
   state.saved = state.next;
   entry.saved = state.saved;
   entry.expired = state.sessions.expired;
+  entry.sessions = state.sessions.size;
   rows.put(keys.state(entry.number), writeState(entry));
 }

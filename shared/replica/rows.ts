@@ -2,7 +2,7 @@
  * The rows that the learner's store stands on, in the order of their keys, and the keys themselves.
  *
  *   identity                            → JSON: format, cluster, learner, disk
- *   state      log number               → name, progress, fingerprint of the state machine's rows
+ *   state      log number               → name, progress, fingerprint of the state machine's rows, number of sessions
  *   batch      log number, first slot   → ballot, count, entries without their usual outcome, the batch's bytes
  *   session    log number, client       → one session as it was at `saved`
  *   checkpoint log number, k            → digest over all slots below 256 · k

@@ -15,6 +15,7 @@ import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { majority } from '../../../shared/paxos/quorum/quorum.ts';
 import { COPY_LAYOUT } from '../../../shared/replica/copies.ts';
 import { KINDS, numberInKey } from '../../../shared/replica/rows.ts';
+import type { LearnerStore } from '../../../shared/replica/store.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { Prng } from '../../support/prng.ts';
@@ -756,6 +757,50 @@ test('damage that a reader finds in a copy while that is saved is mended, too', 
   await learners.copy(second, 100, 'plain');
   await learners.pass(3_000);
   expect([learners.copies, [...store.stopped()]]).toEqual([['snapshot', 'mended'], []]);
+});
+
+describe.each(['plain', LOG])('a session row of log %s that is missing', (log) => {
+  async function withoutRow(learners: Learners): Promise<MemoryDisk> {
+    const disk = new MemoryDisk();
+    const first = await learners.start(1, disk);
+    await learners.choose([first], 100, log);
+    for (const _pause of first.store.saveSessions(log));
+    await first.store.save();
+    first.silence();
+    disk.damage((key, value) => (key[0] === KINDS.session ? undefined : value));
+    return disk;
+  }
+
+  test.each([
+    ['the check of the disk', (store: LearnerStore) => store.check()],
+    [
+      'the next command',
+      (store: LearnerStore) =>
+        store.apply({ log, first: 100, batch: Batch.of([encodeEntry(command(1, 0, 100, 99))]), ballot: BALLOT }),
+    ],
+  ])('is found by %s', async (_, find) => {
+    const machineOf = (each: string) => (each === LOG ? rowsMachine(-1) : undefined);
+    const store = await openMemoryStore(await withoutRow(new Learners()), {
+      identity: IDENTITY,
+      machineOf,
+      checkpointSlots: 16,
+    });
+    for (const _pause of find(store));
+    expect([...store.stopped()]).toMatchObject([
+      { slot: 100, isDamaged: true, reason: expect.stringContaining('rows of sessions') },
+    ]);
+  });
+
+  test('comes from another learner, and the commands of that session take effect', async () => {
+    const learners = new Learners();
+    const disk = await withoutRow(learners);
+    const other = await learners.start(2);
+    await learners.choose([other], 100, log);
+    const first = await learners.start(1, disk);
+    await learners.pass(3_000);
+    await learners.choose([first, other], 103, log);
+    expect(first.store.read(log, 100, EVERYTHING).map(({ applied }) => applied.kind)).toEqual(Array(3).fill('applied'));
+  });
 });
 
 test('entries are mended only once the applier says that the log is at rest', async () => {
