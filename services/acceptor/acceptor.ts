@@ -86,7 +86,8 @@ export async function openData(
     onLost(message);
   });
   const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost, {
-    names: /\b(identity\.json|roster|configurations)$/,
+    // The roster is written again every few seconds.
+    names: /\b(identity\.json|configurations)$/,
     onMissing: (file) =>
       log?.error(
         { file },

@@ -52,9 +52,7 @@ export async function openStamp(
   drawKey?: () => string,
 ): Promise<Stamp> {
   const names = await disk.list();
-  const copies = await Promise.all(
-    NAMES.map((name) => (names.includes(name) ? readCopy(disk, name) : Promise.resolve(undefined))),
-  );
+  const copies = await readCopies(disk, names);
   const whole = copies.filter((copy) => copy !== undefined && copy !== 'damaged');
   const [one, two] = whole;
   if (one === undefined) {
@@ -62,12 +60,8 @@ export async function openStamp(
       throw new SynodError('DATA_LOSS', `both ${NAMES.join(' and ')} are damaged; restore one of them`);
     return firstStamp(disk, owner, () => ({ disk: draw(), key: drawKey?.() }), names);
   }
-  compare(one, owner);
-  if (two !== undefined) {
-    compare(two, owner);
-    if (two.disk !== one.disk)
-      throw new SynodError('DATA_LOSS', `${NAMES.join(' and ')} name different disks: ${one.disk} and ${two.disk}`);
-  }
+  for (const copy of whole) compare(copy, owner);
+  requireOneDisk(whole);
   const format = Math.max(...whole.map((copy) => copy.format));
   const stamp = { ...one, format, begun: whole.some((copy) => copy.begun) };
   // A copy that is damaged, missing, or outdated after a crash is written again from the good one.
@@ -103,6 +97,20 @@ export async function readStamp(disk: Disk): Promise<Stamp | undefined> {
     if (copy !== undefined && copy !== 'damaged') return copy;
   }
   return undefined;
+}
+
+/** Rejects as `openStamp` does if a copy of the stamp is no file, or belongs to another disk. It changes nothing. */
+export async function checkStamp(disk: Disk): Promise<void> {
+  requireOneDisk((await readCopies(disk, await disk.list())).filter((copy) => typeof copy === 'object'));
+}
+
+function readCopies(disk: Disk, names: readonly string[]): Promise<(Stamp | 'damaged' | undefined)[]> {
+  return Promise.all(NAMES.map((name) => (names.includes(name) ? readCopy(disk, name) : Promise.resolve(undefined))));
+}
+
+function requireOneDisk([one, two]: readonly Stamp[]): void {
+  if (one !== undefined && two !== undefined && two.disk !== one.disk)
+    throw new SynodError('DATA_LOSS', `${NAMES.join(' and ')} name different disks: ${one.disk} and ${two.disk}`);
 }
 
 /** Stamps a folder whose data was created without its process. Call it when all of the data is durable. */

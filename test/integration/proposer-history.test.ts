@@ -27,7 +27,11 @@ let client: SynodClient | undefined;
 
 // Each test has logs of its own.
 beforeAll(async () => {
-  cluster = await TestCluster.startAll();
+  // The tests count on the leader that they found, also after a stall of the machine.
+  cluster = await TestCluster.startAll(
+    {},
+    { 'round.timeout': '60s', 'peer.silence.min': '60s', 'peer.silence.max': '60s' },
+  );
 });
 afterEach(() => {
   client?.close();
@@ -53,29 +57,14 @@ async function ledLog(log: string): Promise<{ leader: number; other: number }> {
 
 describe('history', () => {
   test('of a forwarded proposal is told by the proposer that was asked, and by the leader', async () => {
-    const forward = async (log: string) => {
-      const { leader, other } = await ledLog(log);
-      const session = await cluster.openSession(other, log);
-      const answer = await cluster.propose(other, { log, client: CLIENT, session, sequence: 1 });
-      const wanted = { log, client: CLIENT, session, sequence: 1 };
-      const [[asked], [led]] = [(await ask(other, wanted)).records, (await ask(leader, wanted)).records];
-      return {
-        log,
-        leader,
-        other,
-        session,
-        answer,
-        asked,
-        led,
-        isSteady: answer.leader === leader && asked?.leader === leader,
-      };
-    };
-    let tried = await forward('forwarded');
-    // On a machine that stalls, the other proposer takes the log over.
-    for (let n = 0; !tried.isSteady && n < 10; n++) tried = await forward(`forwarded-${String(n)}`);
-    const { log, leader, other, session, answer, asked, led } = tried;
+    const { leader, other } = await ledLog('forwarded');
+    const session = await cluster.openSession(other, 'forwarded');
+    const answer = await cluster.propose(other, { log: 'forwarded', client: CLIENT, session, sequence: 1 });
+    const wanted = { client: CLIENT, session, sequence: 1 };
+    const [asked] = (await ask(other, wanted)).records;
+    const [led] = (await ask(leader, wanted)).records;
     const same: Partial<ProposalRecord> = {
-      log,
+      log: 'forwarded',
       kind: 3,
       client: CLIENT,
       session,

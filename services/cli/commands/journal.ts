@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { REPLACE_DISK } from '../../../shared/paxos/membership/refusals.ts';
 import {
+  checkStamp,
   dumpJournal,
   hasChanged,
   isObsolete,
@@ -108,6 +109,7 @@ async function damageBeside(
   if (owner !== undefined && !sameIdentity(owner, identityOf(stamp)))
     return `identity.json names acceptor ${String(stamp.id)} of cluster ${stamp.cluster}, disk ${stamp.disk}, and the segments belong to another journal. Files of two data folders were mixed: put back those of one`;
   try {
+    await checkStamp(disk);
     await requireUnrefused(disk);
     const { start } = await readRoster(disk, configuration);
     const state = await readConfigurations(disk);
@@ -116,7 +118,7 @@ async function damageBeside(
       await readRoster(disk, configuration, await tookPart(partOf(disk, configuration)));
     return hasChanged(stamp) && state.history.length === 0 ? lostConfigurationsError().message : undefined;
   } catch (error) {
-    if (error instanceof SynodError && error.code === 'DATA_LOSS') return error.message;
+    if (error instanceof SynodError && ['DATA_LOSS', 'FAILED_PRECONDITION'].includes(error.code)) return error.message;
     throw error;
   }
 }
@@ -144,7 +146,7 @@ function open(folder: string): Disk {
   if (!existsSync(folder) || !statSync(folder).isDirectory())
     throw new UsageError(`${folder} is not a folder: give the data folder of an acceptor, such as data/acceptor-1`);
   const inner = join(folder, 'journal');
-  return readFolder(existsSync(inner) && statSync(inner).isDirectory() ? inner : folder);
+  return readFolder(existsSync(join(inner, 'identity.json')) ? inner : folder);
 }
 
 async function stampedIdentity(disk: Disk): Promise<JournalReport['identity']> {

@@ -6,7 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http';
 import { createServer as createTcpServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
-import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { copyFileSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
@@ -40,7 +40,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../client/fakes.ts';
 import type { FakeLearner, FakeProposer } from '../client/fakes.ts';
-import { open as openJournalOn } from '../journal/support.ts';
+import { IDENTITY as JOURNAL, open as openJournalOn } from '../journal/support.ts';
 
 let log: FakeLog;
 let proposer: FakeProposer;
@@ -699,6 +699,22 @@ describe('operating', () => {
     expect(await verified()).toMatch(/^5 .*its promises and votes are gone/);
     await (await openJournalOn(disk)).journal.close();
     expect(await verified()).toMatch(/^5 .*belong to another journal/);
+  });
+
+  test('journal verify reads both copies of the identity, as a start does', async () => {
+    const root = mkdtempSync(join(tmpdir(), 'synod-cli-'));
+    cleanups.push(() => rmSync(root, { recursive: true }));
+    const [folder, other] = [join(root, 'own'), join(root, 'other')];
+    const owner = { cluster: JOURNAL.cluster, configuration: 'c2', role: 'acceptor', id: JOURNAL.acceptor };
+    const disk = await openFolder(folder);
+    await openStamp(disk, owner, () => JOURNAL.disk);
+    await openStamp(await openFolder(other), owner, () => 'd7'.repeat(16));
+    await (await openJournalOn(disk)).journal.close();
+    mkdirSync(join(folder, 'journal'));
+    expect((await synodctl(['journal', 'verify', folder])).code).toBe(0);
+    copyFileSync(join(other, 'identity.copy.json'), join(folder, 'identity.copy.json'));
+    const { code, err } = await synodctl(['journal', 'verify', folder]);
+    expect([code, err.join()]).toEqual([5, expect.stringContaining('name different disks')]);
   });
 
   test.each([

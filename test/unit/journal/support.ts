@@ -6,10 +6,11 @@ import type { Disk } from '../../../shared/ports/disk.ts';
 import type { Journal } from '../../../shared/ports/journal.ts';
 
 export const SEGMENT = 16 * 1024;
+export const IDENTITY = { cluster: 'test', acceptor: 1, disk: '0123456789abcdef0123456789abcdef' };
 
 export function options(change: Partial<JournalOptions> = {}): JournalOptions {
   return {
-    identity: { cluster: 'test', acceptor: 1, disk: '0123456789abcdef0123456789abcdef' },
+    identity: IDENTITY,
     create: true,
     segmentBytes: SEGMENT,
     bytesMax: 64 * SEGMENT,

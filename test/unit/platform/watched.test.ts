@@ -92,13 +92,17 @@ describe('the folder of an acceptor', () => {
     expect(looked()).toEqual([expect.stringContaining('0000000000.seg was removed or replaced')]);
   });
 
-  test('is not lost when its roster is removed, but that is said once', async () => {
+  test('is not lost when its file of configurations is removed, but that is said once', async () => {
     error.mockClear();
-    for (const name of ['roster', 'configuration-2.roster']) await writeSmallFile(data.disk, name, Uint8Array.of(1));
-    await data.disk.remove('configuration-2.roster');
+    for (const name of ['configurations', 'identity.json']) await writeSmallFile(data.disk, name, Uint8Array.of(1));
+    await data.disk.remove('identity.json');
     expect([looked(), error.mock.calls]).toEqual([[], []]);
-    rmSync(path('roster'));
-    expect([looked(), looked(), error.mock.calls]).toEqual([[], [], [[{ file: path('roster') }, expect.any(String)]]]);
+    rmSync(path('configurations'));
+    expect([looked(), looked(), error.mock.calls]).toEqual([
+      [],
+      [],
+      [[{ file: path('configurations') }, expect.any(String)]],
+    ]);
   });
 
   test('is lost when it is taken away as a whole', async () => {
