@@ -165,7 +165,7 @@ export function readState(number: number, row: Uint8Array): LogEntry | undefined
     entry.first = from.varint();
     entry.sum = new RowSum(from.varint(), from.varint());
     entry.bytes = from.varint();
-    if (!from.ended) entry.sessions = from.varint();
+    if (from.at < row.length) entry.sessions = from.varint();
   } catch (error) {
     if (entry === undefined) return undefined;
     const { message } = new Damage(entry.name, `is damaged: ${messageOf(error)}`);
