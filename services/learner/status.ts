@@ -1,7 +1,7 @@
 /** The status of a learner: its logs, links and queues. */
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { Host } from '../../shared/platform/host.ts';
-import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
+import { LIMITS, RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { MACHINE_LOG_PREFIX } from '../../shared/machine/machines.ts';
 import { SortedNames } from '../../shared/platform/shared-work.ts';
 import { bytesOf, ID_BYTES } from '../../shared/wire/codec/fields.ts';
@@ -38,7 +38,16 @@ export interface StatusOptions {
 
 const LOGS_MAX = 1_000;
 /** Stopped logs that a status names; the rest are counted, and `logs` has them. */
-const STOPPED_MAX = 1_000;
+const STOPPED_MAX = LIMITS.statusLogsMax;
+
+/** As many as a status names. Sorted, so that lists which are cut off can be compared; Synod's own first, because more depends on them. */
+export function namedInStatus(logs: readonly string[]): string[] {
+  const isOwn = (log: string): number => Number(log.startsWith(RESERVED_LOG_PREFIX));
+  return logs
+    .toSorted()
+    .sort((a, b) => isOwn(b) - isOwn(a))
+    .slice(0, STOPPED_MAX);
+}
 
 export class StatusPages {
   readonly #options: StatusOptions;
@@ -65,12 +74,8 @@ export class StatusPages {
       activity: undefined,
       stopped: stopped.list().slice(0, STOPPED_MAX),
       stoppedLogs: stopped.length,
-      // Sorted, so that lists which are cut off can be compared between learners.
-      lost: node
-        .lost(peers.links.map(({ id }) => id))
-        .sort()
-        .slice(0, STOPPED_MAX),
-      lacking: node.lacking().sort().slice(0, STOPPED_MAX),
+      lost: namedInStatus(node.lost(peers.links.map(({ id }) => id))),
+      lacking: namedInStatus(node.lacking()),
       stalled: this.#options
         .stalled()
         .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && stopped.of(log) === undefined)

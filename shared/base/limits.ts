@@ -6,6 +6,8 @@ export const LIMITS = {
   logNameBytesMax: 256,
   /** Logs of one cluster. */
   logsMax: 100_000,
+  /** Logs in each list of a learner's status. */
+  statusLogsMax: 1_000,
   /** Logs with the reserved prefix: those of probes, state machines and stores. Up to this number, `logsMax` does not refuse them. */
   ownLogsMax: 5_000,
   /** Logs that were ended. A few bytes of each stay at every acceptor and learner, for ever. */

@@ -1,7 +1,7 @@
 /** Whether the cluster can choose values now, by the quorum system in force: what an operator asks first. */
-import { STORES_LOG } from '../machine/machines.ts';
+import { MACHINE_LOG_PREFIX, STORES_LOG } from '../machine/machines.ts';
 import { SynodError } from '../base/errors.ts';
-import { isProbeLog } from '../base/limits.ts';
+import { isProbeLog, LIMITS } from '../base/limits.ts';
 import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
@@ -343,8 +343,9 @@ function missingValues(members: readonly Member[]): string | undefined {
   // Probes are no values.
   const atAll = (logs: readonly string[], byLearner: readonly ReadonlySet<string>[]): string[] =>
     [...new Set(logs)].filter((log) => !isProbeLog(log) && byLearner.every((each) => each.has(log)));
+  const isCut = statuses.some(({ lost, lacking }) => Math.max(lost.length, lacking.length) >= LIMITS.statusLogsMax);
   const dropped = (logs: readonly string[]): string =>
-    `what was dropped or damaged in ${logs.length === 1 ? `log ${logs.join()}` : `${String(logs.length)} logs`}, which can be neither read nor written`;
+    `what was dropped or damaged in ${lostText(logs, isCut)}, which can be neither read nor written`;
   const lost = atAll(
     statuses.flatMap((each) => each.lost),
     answers.map(unservedBy),
@@ -357,6 +358,13 @@ function missingValues(members: readonly Member[]): string | undefined {
   if (lacking.length === 0) return undefined;
   const whom = away.map(({ id }) => `learner ${String(id)}`).join(' or ') || 'a learner that had it';
   return `no learner that answers has ${dropped(lacking)}. Start ${whom} with its data folder`;
+}
+
+/** `isCut`: there may be more. The log of a state machine is named, because the remedy depends on it. */
+function lostText(logs: readonly string[], isCut: boolean): string {
+  if (logs.length === 1 && !isCut) return `log ${logs.join()}`;
+  const own = logs.find((log) => log.startsWith(MACHINE_LOG_PREFIX));
+  return `${isCut ? 'at least ' : ''}${String(logs.length)} logs${own === undefined ? '' : ` (among them ${own})`}`;
 }
 
 /** Earlier versions tell the name alone. */

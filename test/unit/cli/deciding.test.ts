@@ -3,6 +3,7 @@
  * member has a row. Method: what members say is given, as pure data.
  */
 import { describe, expect, test } from '@jest/globals';
+import { namedInStatus } from '../../../services/learner/status.ts';
 import { withConfigured } from '../../../shared/view/configured.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { gather } from '../../../shared/view/gather.ts';
@@ -14,6 +15,9 @@ import { whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import { diskOf, firstOf, memberOf } from '../configurations/support.ts';
+
+/** What a learner names of 2,001 lost logs. */
+const MANY = namedInStatus([...Array.from({ length: 2_000 }, (_, n) => `a${n}`), 'synod.machine.store.1']);
 
 const ROLE_NUMBERS = { proposer: 1, acceptor: 2, learner: 3 } as const;
 const UNANSWERED = 'acceptors: the last 3 probes were not answered by a quorum';
@@ -190,6 +194,12 @@ describe('the first line of status', () => {
       { refused: { a1: ['x'] } },
       true,
       'OK: values can be chosen, although acceptor 1 refuses new values for log x',
+    ],
+    [
+      'more logs are lost than a status names',
+      { lost: { l1: MANY, l2: MANY } },
+      true,
+      'VALUES MISSING: no learner has what was dropped or damaged in at least 1000 logs (among them synod.machine.store.1)',
     ],
     [
       'only probes are lost',

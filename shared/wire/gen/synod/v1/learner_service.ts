@@ -184,7 +184,7 @@ export interface LearnerServiceStatusResponse {
   keyHashes: Uint8Array[];
   /**
    * Logs that are damaged here, or lack values which acceptors have dropped, whether or not another learner can give them: the first
-   * 1,000 by name.
+   * 1,000 by name, and Synod's own before the others.
    */
   lacking: string[];
   /**
