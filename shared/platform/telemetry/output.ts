@@ -227,8 +227,11 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
   if (known !== undefined) return known;
   // What a library writes to a reader that is gone must not end the process.
   stream().on('error', () => undefined);
-  neverWait(stream());
   const stat = fstatSync(fd, { bigint: true });
+  const handle = handleOf(stream()) ?? (stat.isSocket() ? handleOfDatagrams(fd) : undefined);
+  // Node leaves a terminal as a descriptor on which a write waits.
+  const neverWait = (): unknown => handle?.setBlocking?.(false);
+  neverWait();
   const name = `${String(stat.dev)} ${String(stat.ino)}`;
   const same = ofFiles.get(name);
   if (same !== undefined) {
@@ -239,7 +242,7 @@ function outputOf(fd: number, stream: () => NodeJS.WriteStream): Output {
     file: stat.isFile() ? fileOf(fd, Number(stat.size)) : undefined,
     write: (bytes) => {
       // The mode belongs to the pipe: another Node process that shares it sets it back when it ends.
-      neverWait(stream());
+      neverWait();
       return writeSync(fd, bytes);
     },
   });
@@ -277,8 +280,23 @@ function fileOf(fd: number, sizeAtStart: number): OutputFile {
   };
 }
 
-/** Node leaves a terminal as a descriptor on which a write waits; a pipe or a socket, it does not. A file has no handle. */
-function neverWait(stream: NodeJS.WriteStream): void {
-  const { _handle: handle } = stream as { readonly _handle?: { readonly setBlocking?: (on: boolean) => number } };
-  handle?.setBlocking?.(false);
+interface Handle {
+  readonly setBlocking?: (on: boolean) => number;
+}
+
+/** A file has none. */
+function handleOf(stream: NodeJS.WriteStream): Handle | undefined {
+  return (stream as { readonly _handle?: Handle })._handle;
+}
+
+/** Node has no public way to make a datagram socket non-blocking. The handle of a pipe takes any descriptor. */
+function handleOfDatagrams(fd: number): Handle | undefined {
+  type Binding = (name: string) => { Pipe: new (type: 0) => Handle & { open: (fd: number) => number } };
+  try {
+    const pipe = new ((process as unknown as { binding: Binding }).binding('pipe_wrap').Pipe)(0);
+    return pipe.open(fd) === 0 ? pipe : undefined;
+  } catch {
+    // A later Node may lack it. Only a socket that nobody reads holds up the process then.
+    return undefined;
+  }
 }
