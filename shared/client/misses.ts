@@ -14,8 +14,6 @@ export class Misses {
   readonly #last = new Map<string, ClientError>();
   /** Consecutive attempts that found no member of the role. */
   #absent = 0;
-  /** Attempts that met another cluster. Not addresses: of a cluster that was replaced, some may never answer again. */
-  #foreign = 0;
   /** Attempts that ran out of time. */
   #late = 0;
 
@@ -26,7 +24,6 @@ export class Misses {
   add(connection: Connection, error: ClientError): void {
     this.#last.set(connection.address, error);
     if (isOtherRole(error)) this.#otherRoles.add(connection);
-    if (isOtherCluster(error)) this.#foreign++;
     if (error.code === 'DEADLINE_EXCEEDED') this.#late++;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
   }
@@ -36,7 +33,6 @@ export class Misses {
     this.#last.clear();
     this.#otherRoles.clear();
     this.#absent = 0;
-    this.#foreign = 0;
     this.#late = 0;
   }
 
@@ -47,8 +43,14 @@ export class Misses {
 
   /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */
   mayPass(last: ClientError): boolean {
-    if (isOtherCluster(last)) return this.#foreign < this.#routes.size;
+    if (isOtherCluster(last)) return [...this.#last.values()].filter(isOtherCluster).length < this.#routes.size;
     return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
+  }
+
+  /** The refusal of another cluster, if nobody else could be reached: the cluster may have been replaced. */
+  get onlyOtherCluster(): ClientError | undefined {
+    const said = [...this.#last.values()].filter((error) => !error.unreachable);
+    return said.every(isOtherCluster) ? said[0] : undefined;
   }
 
   /** What a learner said, if all were tried and the log is stopped at each one that could be reached. */

@@ -209,3 +209,34 @@ test.each([
   routes.close();
   expect(ended).toMatchObject(expected);
 });
+
+const FOREIGN = 'the message is for cluster "a", and this is "b"';
+
+test.each([
+  ['waits for its own member, which comes back', 6, 'done'],
+  [
+    'names that cluster if its own member stays away',
+    Infinity,
+    expect.stringMatching(/^not done within .*and this is "b"/),
+  ],
+])('a call that meets another cluster at one of two addresses %s', async (_, backAt, end) => {
+  let [now, tries] = [0, 0];
+  const after = (ms: number, run: () => void) => {
+    now += ms;
+    queueMicrotask(run);
+    return () => undefined;
+  };
+  const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
+  const times = { timeoutMs: 60_000, attemptMs: 20, timeoutName: 'timeoutMs', clock: { now: () => now, after } };
+  const call = withRetries(
+    { routes, log: 'a', ...times, failFast: false, random: { next: () => 0.5 }, connect: () => Promise.resolve() },
+    ({ connection: { address } }) => {
+      if (address !== ADDRESS)
+        return Promise.reject(new ClientError('FAILED_PRECONDITION', FOREIGN, 'none', { address }));
+      if (++tries >= backAt) return Promise.resolve('done');
+      return Promise.reject(new ClientError('UNAVAILABLE', 'refused', 'none', { address, unreachable: true }));
+    },
+  );
+  expect(await call.catch((error: unknown) => (error as Error).message)).toEqual(end);
+  routes.close();
+});
