@@ -47,10 +47,10 @@ export class Misses {
     return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
   }
 
-  /** The refusal of another cluster, if nobody else could be reached: the cluster may have been replaced. */
+  /** The refusal of another cluster, if all were tried and nobody else could be reached: the cluster may have been replaced. */
   get onlyOtherCluster(): ClientError | undefined {
     const said = [...this.#last.values()].filter((error) => !error.unreachable);
-    return said.every(isOtherCluster) ? said[0] : undefined;
+    return this.#last.size >= this.#routes.size && said.every(isOtherCluster) ? said[0] : undefined;
   }
 
   /** What a learner said, if all were tried and the log is stopped at each one that could be reached. */

@@ -479,9 +479,9 @@ export class ProposeStream {
   #onBroken(error: ClientError): void {
     if (this.#state.kind !== 'opening' && this.#state.kind !== 'up') return;
     this.#state.stream.cancel();
-    this.#trouble = error.message;
     const { routes, log, failFast } = this.#setup;
     this.#misses.add(this.#state.connection, error);
+    this.#trouble = (this.#misses.onlyOtherCluster ?? error).message;
     const isNobodyThere = failFast && !this.#wasUp && this.#misses.isNobodyThere(error);
     if (!this.#misses.mayPass(error) || isNobodyThere) return this.#end(error);
     routes.failed(log, this.#state.connection, error);

@@ -265,6 +265,7 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
     return [out.length, code, err.join().includes('is stopped at slot 30')];
   };
   expect(await show()).toEqual([29, 0, false]);
+  expect(await show('--from', '40')).toEqual([0, 0, false]);
   learner.store.onStopped({ log: 'x', slot: 30, reason: 'a command failed' });
   expect(await show()).toEqual([29, 1, true]);
   expect(await show('--tail', '3')).toEqual([3, 1, true]);
@@ -275,6 +276,8 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   endpoints += `,learner=${other.address}`;
   // The client begins at either learner.
   for (let n = 0; n < 6; n++) expect(await show()).toEqual([49, 0, false]);
+  other.store.onStopped({ log: 'x', slot: 50, reason: 'a command failed' });
+  for (let n = 0; n < 6; n++) expect((await show()).slice(0, 2)).toEqual([49, 1]);
 });
 
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {

@@ -22,50 +22,48 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
   let from = parseNumber(options.from ?? '0', '--from', 0);
   const tail = options.tail === undefined ? undefined : parseNumber(options.tail, '--tail', 1);
   let left = tail ?? (options.limit === undefined ? LIMIT : parseNumber(options.limit, '--limit', 1));
+  const isLocal = options.local === true;
   // The first page finds out where the end is. Another learner, which may be behind, has to come that far before it gives the rest.
+  // A local read goes on to an empty page instead: a stopped log seems to end where it stopped, and only a read from there says so.
   let end: number | undefined;
   return withClient(context, ['learner'], async (client) => {
     const read: Read = (range) =>
-      client.read(options.log, { linearizable: options.local !== true, all: options.all ?? false, ...range });
-    const local = options.local === true ? await localEnd(read) : undefined;
-    end = local?.end;
-    if (tail !== undefined) ({ from, end } = await lastOf(tail, read, end));
+      client.read(options.log, { linearizable: !isLocal, all: options.all ?? false, ...range });
+    if (tail !== undefined) ({ from, end } = await lastOf(tail, read, isLocal));
     for (;;) {
-      const page = await read({ from, limit: Math.min(left, 1_000), ...(end === undefined ? {} : { to: end }) });
-      end ??= page.applied;
+      const page = await read({
+        from,
+        limit: Math.min(left, 1_000),
+        ...(end === undefined || isLocal ? {} : { to: end }),
+      });
+      if (isLocal && page.applied < (end ?? 0))
+        context.io.err(`another learner answers now, which has only the slots below ${String(page.applied)}`);
+      end = isLocal ? page.applied : (end ?? page.applied);
       if (from < page.first)
         context.io.err(`the slots below ${String(page.first)} were dropped; see synodctl log kept`);
       for (const entry of page.entries) print(entry, options, context);
       left -= page.entries.length;
-      if (page.next >= end && local?.stop !== undefined) throw local.stop;
-      if (page.next >= end || page.next <= from) return OK;
+      if (page.next <= from || (page.next >= end && !isLocal)) return OK;
       from = page.next;
-      if (left <= 0) {
-        if (options.limit === undefined && tail === undefined)
-          context.io.err(`… and more: --from ${String(from)}, or --limit N for longer pages`);
-        return OK;
-      }
+      if (left > 0) continue;
+      if (options.limit !== undefined) return OK;
+      const hasMore = from < end || (await read({ from, limit: 1 })).next > from;
+      if (hasMore && tail === undefined)
+        context.io.err(`… and more: --from ${String(from)}, or --limit N for longer pages`);
+      return OK;
     }
   });
 }
 
 type Read = (range: ReadOptions) => Promise<Page>;
 
-/** A stopped log seems to end where it stopped. A read from there is refused with the reason, or goes to a learner that has more. */
-async function localEnd(read: Read): Promise<{ end: number; stop?: ClientError }> {
-  const { applied } = await read({ limit: 1, all: true });
-  try {
-    return { end: Math.max(applied, (await read({ from: applied, limit: 1, all: true })).applied) };
-  } catch (error) {
-    if (!(error instanceof ClientError)) throw error;
-    return { end: applied, stop: error };
-  }
-}
-
 /** Where the last `count` entries are. Not every slot has an entry that is shown, so this looks further and further back. */
-async function lastOf(count: number, read: Read, known?: number): Promise<{ from: number; end: number }> {
-  const { first, applied } = await read({ limit: 1, all: true });
-  const end = known ?? applied;
+async function lastOf(count: number, read: Read, isLocal: boolean): Promise<{ from: number; end: number }> {
+  const any = await read({ limit: 1, all: true });
+  // If the log is stopped at that learner, this goes to another one. If it is stopped at all, the last read says so.
+  const { first, applied: end } = isLocal
+    ? await read({ from: any.applied, limit: 1, all: true }).catch(() => any)
+    : any;
   let missing = count;
   for (let to = end, span = count; to > first; to -= span, span *= 2) {
     const slots: number[] = [];

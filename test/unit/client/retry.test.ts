@@ -214,11 +214,7 @@ const FOREIGN = 'the message is for cluster "a", and this is "b"';
 
 test.each([
   ['waits for its own member, which comes back', 6, 'done'],
-  [
-    'names that cluster if its own member stays away',
-    Infinity,
-    expect.stringMatching(/^not done within .*and this is "b"/),
-  ],
+  ['names that cluster if its own member stays away', Infinity, FOREIGN],
 ])('a call that meets another cluster at one of two addresses %s', async (_, backAt, end) => {
   let [now, tries] = [0, 0];
   const after = (ms: number, run: () => void) => {
