@@ -57,7 +57,7 @@ export async function countAll(
   // All keys exist, and every learner has its stream to the leader.
   await atOnce(atAll, put);
   // The learners compare the log once it rests, and the acceptors then write its floor.
-  await after(3 * SCENE_MS - (schedule.now % SCENE_MS));
+  await after(4 * SCENE_MS - (schedule.now % SCENE_MS));
   const scenes = {
     idle: async () => 0,
     '50 lone puts': () => alone(atOne[0] as Caller, put),
