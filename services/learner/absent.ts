@@ -64,7 +64,7 @@ export class AbsentDisks {
       const disk = answers.flatMap((disks) => disks ?? []).find((each) => !this.#present.has(each));
       if (disk !== undefined)
         return (
-          `more of log ${JSON.stringify(log)} is on the disk of a learner that DNS does not list: start that learner. ` +
+          `more of log ${JSON.stringify(log)}${logs.size > 1 ? ', and perhaps of others,' : ''} is on the disk of a learner that DNS does not list: start that learner. ` +
           `Only if its disk is lost for good, give the values up: synodctl learner forget ${disk} --force`
         );
       const answered = answers.reduce((set, disks, at) => (disks === undefined ? set : set | (1 << at)), 0);

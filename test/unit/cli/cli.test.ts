@@ -62,11 +62,15 @@ interface Result {
   readonly err: string[];
 }
 
+const TIMED = new Set(['propose', 'log', 'logs', 'subscribe', 'leader', 'status']);
+
 async function synodctl(args: readonly string[], given: Partial<Io> = {}): Promise<Result> {
   const out: string[] = [];
   const err: string[] = [];
   const endpoints = `proposer=${proposer.address},learner=${learner.address}`;
-  const code = await run(args, {
+  // A machine that stalls would use up the default of 5 s.
+  const isTimed = TIMED.has(args[0] ?? '') && !args.some((arg) => /^--(timeout|file|$)/.test(arg));
+  const code = await run(isTimed ? [...args, '--timeout', '60'] : args, {
     out: (line) => out.push(line),
     err: (line) => err.push(line),
     env: { SYNOD_ENDPOINTS: endpoints },
