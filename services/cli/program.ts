@@ -199,11 +199,13 @@ function valueCommands(program: Command, add: Add, cluster: Cluster): void {
     'synodctl log --log orders --tail 10',
   ]);
   reading(log, '0', '100')
-    .addOption(new Option('--tail <n>', 'show only the last n entries').conflicts(['from', 'limit']))
+    .addOption(
+      new Option('--tail <n>', 'show only the last n entries; not with --from or --limit').conflicts(['from', 'limit']),
+    )
     .option('--local', 'read what one learner has, without asking a quorum where the log ends')
     .action(cluster((_args, options, context) => showLog(options, context)));
   retentionCommands(log, add, cluster);
-  log.showHelpAfterError('(the name of a log follows --log; see --help)');
+  log.showHelpAfterError('(see --help; to name a log, use --log)');
   const following = add(program, 'subscribe', 'Show the new values of a log as they are applied, until Ctrl-C.', [
     'synodctl subscribe --log orders',
     'synodctl subscribe --log orders --from 0',

@@ -1,10 +1,10 @@
 /** The scaler as a program: `synod scaler --help`. */
-import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { z } from 'zod';
 import { securedBy } from '../../shared/client/tls.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
+import { listen } from '../../shared/platform/admin/http.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { commonSettings } from '../../shared/platform/config/common.ts';
 import { duration, hostPort, optional, text } from '../../shared/platform/config/values.ts';
@@ -55,7 +55,7 @@ runMain(async () => {
   const server = createServer((request, response) => {
     void answer(scaler, request).then(([status, body]) => response.writeHead(status).end(`${body}\n`));
   });
-  await once(server.listen(config.http), 'listening');
+  await listen(server, config.http);
   for (;;) {
     await scaler.round();
     await pause(realClock, ROUND_MS);

@@ -1,26 +1,62 @@
-/** Goal: the keys of a deleted store are removed. Method: a cluster with real gRPC in one process; every wait is for a condition. */
-import { afterEach, expect, test } from '@jest/globals';
+/** Goal: the keys of a deleted store are removed, and a store that cannot be served harms no other. Method: a cluster with real gRPC in one process; every wait is for a condition. */
+import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
+import { StoreServer } from '../../services/learner/etcd/server.ts';
+import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 
 let cluster: TestCluster;
-afterEach(() => cluster.end());
+afterEach(async () => {
+  jest.restoreAllMocks();
+  await cluster.end();
+});
+
+const SERVING = { 'etcd.listen': '127.0.0.1:0' };
+
+function store(command: string, name = 'two'): Promise<number> {
+  const io = { out: () => undefined, err: () => undefined, env: {}, signal: new AbortController().signal };
+  const at = ['--timeout', '60', '--endpoints', `learner=${cluster.at('learners', 1)}`];
+  return run(['store', command, name, ...at], io as unknown as Io);
+}
 
 test('a learner that serves no store ends the log of a deleted one, too', async () => {
   cluster = await TestCluster.startAll();
-  const io = { out: () => undefined, err: () => undefined, env: {}, signal: new AbortController().signal };
-  const at = ['--timeout', '60', '--endpoints', `learner=${cluster.at('learners', 1)}`];
-  const store = (command: string): Promise<number> => run(['store', command, 'two', ...at], io as unknown as Io);
   const log = storeLog(2);
   await cluster.stopLearner();
-  await cluster.startLearner({ 'etcd.listen': '127.0.0.1:0' });
+  await cluster.startLearner(SERVING);
   expect(await store('create')).toBe(0);
   await until(() => cluster.learner.store.progress(log) !== undefined);
   await cluster.stopLearner();
   await cluster.startLearner();
   expect(await store('delete')).toBe(0);
   await until(() => cluster.learner.store.isEnded(log));
+});
+
+test('the log of a deleted store is ended also if no learner has it', async () => {
+  cluster = await TestCluster.startAll();
+  // Nobody serves the store, so nothing is written to its log.
+  expect([await store('create'), await store('delete')]).toEqual([0, 0]);
+  jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue([storeLog(2)]);
+  await until(() => cluster.learner.store.isEnded(storeLog(2)));
+});
+
+test('a store that never begins holds up neither the start nor the next store', async () => {
+  cluster = await TestCluster.startAll();
+  for (const name of ['lost', 'sound']) expect(await store('create', name)).toBe(0);
+  await cluster.stopLearner();
+  jest.spyOn(StoreServer.prototype, 'begin').mockReturnValue(new Promise(() => undefined));
+  jest.spyOn(StoreServer.prototype, 'hasBegun', 'get').mockImplementation(function (this: StoreServer) {
+    return this.entry.name !== 'lost';
+  });
+  await cluster.startLearner(SERVING);
+  expect(cluster.learner.stores.places.map(({ url }) => url !== '')).toEqual([true, false, true]);
+});
+
+test('a learner does not start with an address for stores that its host lacks', async () => {
+  cluster = await TestCluster.start();
+  await cluster.stopLearner();
+  await expect(cluster.startLearner({ 'etcd.listen': '[fe80::1]:0' })).rejects.toThrow('(--etcd-listen)');
 });

@@ -339,6 +339,7 @@ function notesOf(said: Said, all: boolean): string[] {
         ),
         logsNote('STALLED', stalled, stalled.length),
         alarmNote(stores.filter(({ isFull }) => isFull).map(({ url }) => url)),
+        unservedNote(stores.filter(({ failure }) => failure !== '').length),
         subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
         ...unheard,
       ];
@@ -353,6 +354,11 @@ function alarmNote([first, ...rest]: readonly string[]): string {
   const more = rest.length === 0 ? '' : ` and ${String(rest.length)} more`;
   const endpoint = first === '' ? 'HOST:PORT' : showLine(shellText(first.replace(/^https?:\/\//, '')));
   return `NOSPACE in ${where}${more}: new data is refused (make room, then switch it off with synodctl kv alarm --off --endpoint ${endpoint})`;
+}
+
+function unservedNote(stores: number): string {
+  if (stores === 0) return '';
+  return `NOT SERVED here: ${stores === 1 ? 'a store' : `${String(stores)} stores`} (synodctl store list says why)`;
 }
 
 /** Names the first of `count` logs that are in this state at a learner; empty if there are none. */

@@ -127,12 +127,11 @@ export class StoreServer {
     this.#compact();
   }
 
-  /** Throws SynodError when it cannot listen, or when the cluster does not decide and the store has yet to begin. */
+  /** Call it once the store `hasBegun`. Throws SynodError when it cannot listen. */
   async serve(listen: HostPort): Promise<void> {
     const { host, node, storeBytes, others } = this.#ports;
     const store = this.#store;
     const { log } = store.node;
-    await this.#begin();
     if (this.#isStopped) throw new SynodError('CANCELLED', 'the learner is stopping');
     this.#server = await host.serveClients(listen, {
       ...storeServing(store, {
@@ -186,13 +185,17 @@ export class StoreServer {
     }
   }
 
-  /** Nobody may see a revision that a deleted store had. */
-  async #begin(): Promise<void> {
+  /** Nobody may see a revision that a deleted store had. Throws SynodError if the store cannot be read. */
+  get hasBegun(): boolean {
     const { from } = this.#entry;
     // Revisions never fall, so what is known here is enough. The default store is served also where it cannot be read, and says why.
-    if (from === DEFAULT_STORE.from || this.node.head.revision >= from) return;
+    return from === DEFAULT_STORE.from || this.node.head.revision >= from;
+  }
+
+  /** Raises the revision to the first one of this store. Throws SynodError when the cluster does not decide. */
+  async begin(): Promise<void> {
     await this.node.ready();
-    if (this.node.head.revision < from) await this.node.submit({ request: { $case: 'begin', value: BigInt(from) } });
+    if (!this.hasBegun) await this.node.submit({ request: { $case: 'begin', value: BigInt(this.#entry.from) } });
   }
 
   #compact(): void {

@@ -36,6 +36,8 @@ export class Stores {
   readonly #servers = new Map<string, StoreServer>();
   /** Stores that cannot be served here, by log, and why. */
   readonly #failed = new Map<string, string>();
+  /** Stores that wait for a quorum before they can be served. */
+  readonly #beginning = new Set<StoreServer>();
   /** Logs of deleted stores that could not be ended, and were warned of. */
   readonly #unended = new Set<string>();
   /** What the servers are as of: slots of the log that says which stores there are. −1: something is left to do. */
@@ -82,15 +84,23 @@ export class Stores {
     };
   }
 
-  /** `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are still ended. */
+  /** `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are still ended. Rejects with FAILED_PRECONDITION if this host has no such address. */
   async start(listen: HostPort | undefined): Promise<void> {
     const { host, node } = this.#ports;
-    if (listen !== undefined) this.#default.start();
+    if (listen !== undefined) {
+      this.#default.start();
+      await this.#default.serve(listen).catch((error: unknown) => {
+        // A port that is in use may become free.
+        if (!(error instanceof SynodError) || error.code === 'FAILED_PRECONDITION') throw error;
+      });
+    }
     await this.#update(listen, false);
     this.#unlisten = node.waiting.listen(STORES_LOG, () => {
       void this.#update(listen);
     });
     host.every(LOOK_MS, () => {
+      // A log that no learner has shows only after the acceptors have named it. Its store may be deleted.
+      if (node.lacking().some((log) => storeNumber(log) !== undefined && !this.#servers.has(log))) this.#seen = -1;
       void this.#update(listen);
       if (listen !== undefined) for (const server of this.#servers.values()) void server.publish();
     });
@@ -160,26 +170,49 @@ export class Stores {
   async #serve(
     server: StoreServer,
     entry: StoreEntry,
-    { host, port }: HostPort,
+    listen: HostPort,
     all: ReadonlyMap<string, StoreEntry>,
   ): Promise<boolean> {
-    const { log } = this.#ports.host;
+    const { host, port } = listen;
     try {
       const own = port === 0 ? 0 : port + entry.port;
       if (own > PORT_MAX)
         throw new SynodError('FAILED_PRECONDITION', `its port would be ${String(own)}: choose a lower etcd.listen`);
       // The port of the default store is the operator's choice.
       if (own !== port) this.#requireUnclaimed(server.urlAt(hostPortText({ host, port: own })), entry, all);
+      if (!server.hasBegun) {
+        void this.#begin(server, listen);
+        return false;
+      }
       await server.serve({ host, port: own });
       this.#failed.delete(server.node.log);
       return true;
     } catch (error) {
-      const reason = messageOf(error);
-      if (this.#failed.get(server.node.log) !== reason)
-        log.warn({ store: entry.name, reason }, 'a store cannot be served here yet; it is tried again');
-      this.#failed.set(server.node.log, reason);
+      this.#fail(server, error);
       return false;
     }
+  }
+
+  /** Nobody waits for this: a store whose log is lost never begins, and must hold up neither the others nor the start. */
+  async #begin(server: StoreServer, listen: HostPort): Promise<void> {
+    if (this.#beginning.has(server)) return;
+    this.#beginning.add(server);
+    try {
+      await server.begin();
+    } catch (error) {
+      if (!this.#isStopped && this.#servers.get(server.node.log) === server) this.#fail(server, error);
+      return;
+    } finally {
+      this.#beginning.delete(server);
+    }
+    await this.#update(listen);
+  }
+
+  #fail({ node, entry }: StoreServer, error: unknown): void {
+    const reason = messageOf(error);
+    if (this.#failed.get(node.log) !== reason)
+      this.#ports.host.log.warn({ store: entry.name, reason }, 'a store cannot be served here yet; it is tried again');
+    this.#failed.set(node.log, reason);
   }
 
   /** The port of a learner on the same host is free while that one restarts. Its clients would write to the wrong store here. */
@@ -211,7 +244,7 @@ export class Stores {
     const { node, propose, versionOf } = this.#ports;
     // A store with a higher number is one that this learner has not heard of yet.
     const isDeleted = (log: string): boolean => !wanted.has(log) && (storeNumber(log) ?? Infinity) <= last;
-    const deleted = [...node.store.names()].filter(isDeleted);
+    const deleted = [...new Set([...node.store.names(), ...node.lacking()])].filter(isDeleted);
     for (const log of deleted)
       try {
         const command = retention.check(encodeJson({ end: log }), versionOf('retention'));

@@ -744,6 +744,7 @@ describe('operating', () => {
   test('status tells of stores that do not go on or are full, although it hides the logs of stores', async () => {
     const { status, logs } = LearnerServiceService;
     const stores = [false, true].map((isFull, i) => ({ number: i + 1, url: `http://s${i}`, failure: '', isFull }));
+    stores.push({ number: 3, url: '', failure: 'its port is in use', isFull: false });
     const said = {
       ...LearnerServiceStatusResponse.decode(new Uint8Array(0)),
       stalled: ['synod.machine.store.1'],
@@ -755,6 +756,7 @@ describe('operating', () => {
     cleanups.push(() => void server.close(0));
     const { out } = await synodctl(['status', '--json', '--endpoints', `learner=${server.address}`]);
     expect(out.join()).toContain('STALLED here: synod.machine.store.1');
+    expect(out.join()).toContain('NOT SERVED here: a store');
     expect(out.join()).toContain('NOSPACE in the store at http://s1: new data is refused');
     expect(out.join()).toContain('kv alarm --off --endpoint s1)');
   });
