@@ -35,7 +35,7 @@ test('a learner that serves no store ends the log of a deleted one, too', async 
   await until(() => cluster.learner.store.isEnded(log));
 });
 
-test('the log of a deleted store is ended also if no learner has it', async () => {
+test('the log of a deleted store is ended also if the learner only lacks it', async () => {
   cluster = await TestCluster.startAll();
   // Nobody serves the store, so nothing is written to its log.
   expect([await store('create'), await store('delete')]).toEqual([0, 0]);
@@ -53,6 +53,21 @@ test('a store that never begins holds up neither the start nor the next store', 
   });
   await cluster.startLearner(SERVING);
   expect(cluster.learner.stores.places.map(({ url }) => url !== '')).toEqual([true, false, true]);
+});
+
+test('a store that another learner has begun is served, whatever becomes of the attempt here', async () => {
+  cluster = await TestCluster.startAll();
+  expect(await store('create')).toBe(0);
+  await cluster.stopLearner();
+  let fail: (error: Error) => void = () => undefined;
+  jest.spyOn(StoreServer.prototype, 'begin').mockReturnValue(new Promise((_, reject) => (fail = reject)));
+  const hasBegun = jest.spyOn(StoreServer.prototype, 'hasBegun', 'get').mockReturnValue(false);
+  await cluster.startLearner(SERVING);
+  hasBegun.mockRestore();
+  await until(() => cluster.learner.stores.places.every(({ url }) => url !== ''));
+  fail(new Error('not chosen in time'));
+  await new Promise(setImmediate);
+  expect(cluster.learner.stores.places.map(({ failure }) => failure)).toEqual(['', '']);
 });
 
 test('a learner does not start with an address for stores that its host lacks', async () => {

@@ -72,13 +72,14 @@ async function eachJournal(
     return EXIT.damaged;
   }
   let code: number = EXIT.ok;
+  let left = found.length;
   for (const number of found.length === 0 ? [1] : found) {
     if (json !== true && (found.length > 1 || number > 1)) io.out(`the journal of configuration ${String(number)}`);
     try {
       code = Math.max(code, await run(number));
     } catch (error) {
       // An acceptor that runs makes one journal and deletes another during a change.
-      if (found.length < 2 || !(error instanceof SynodError) || error.code !== 'NOT_FOUND') throw error;
+      if (--left <= 0 || !(error instanceof SynodError) || error.code !== 'NOT_FOUND') throw error;
       io.err(`the journal of configuration ${String(number)} was deleted meanwhile, or has not begun`);
     }
   }

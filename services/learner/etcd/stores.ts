@@ -84,14 +84,15 @@ export class Stores {
     };
   }
 
-  /** `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are still ended. Rejects with FAILED_PRECONDITION if this host has no such address. */
+  /** `listen`: the address of the default store. Without one, nothing is served, but the logs of deleted stores are still ended. Rejects with UNAVAILABLE if it cannot be bound for another reason than that its port is in use. */
   async start(listen: HostPort | undefined): Promise<void> {
     const { host, node } = this.#ports;
     if (listen !== undefined) {
       this.#default.start();
       await this.#default.serve(listen).catch((error: unknown) => {
-        // A port that is in use may become free.
-        if (!(error instanceof SynodError) || error.code === 'FAILED_PRECONDITION') throw error;
+        if (!(error instanceof SynodError)) throw error;
+        // A port that is in use is tried again. An address may come later, too, so a supervisor should start the learner again.
+        if (error.code === 'FAILED_PRECONDITION') throw new SynodError('UNAVAILABLE', error.message, 'none', error);
       });
     }
     await this.#update(listen, false);
@@ -200,10 +201,14 @@ export class Stores {
     try {
       await server.begin();
     } catch (error) {
-      if (!this.#isStopped && this.#servers.get(server.node.log) === server) this.#fail(server, error);
+      // Another learner may have begun it meanwhile.
+      if (!this.#isStopped && !server.isServed && this.#servers.get(server.node.log) === server)
+        this.#fail(server, error);
       return;
     } finally {
       this.#beginning.delete(server);
+      // The store may have been deleted before its log had this first entry.
+      this.#seen = -1;
     }
     await this.#update(listen);
   }
