@@ -61,8 +61,15 @@ export class Reads {
     }
     const limit = request.limit === 0 ? ENTRIES_MAX : Math.min(request.limit, ENTRIES_MAX);
     const page = this.#page(log, firstSlot(store, log, from), to, limit, request.all);
-    // A reader must not mistake the slot where a log stopped for its end.
-    if (page.entries.length === 0 && page.next >= page.applied) stopped.require(log, to);
+    // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
+    if (page.entries.length > 0 || page.next < page.applied) return page;
+    stopped.require(log, to);
+    const [status] = this.#node.machine.status([log]);
+    if (status !== undefined && status.next < status.floor && (to ?? Infinity) > page.applied)
+      throw new SynodError(
+        'UNAVAILABLE',
+        `log "${log}" does not end at this learner's last slot: ${this.#node.waitsFor(log)}`,
+      );
     return page;
   }
 

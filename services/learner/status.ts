@@ -160,15 +160,15 @@ export class StatusPages {
     return [...this.#options.node.store.names(), ...this.#neverApplied()];
   }
 
-  /** A log may stop before anything of it is applied. */
+  /** A log may stop, or be lost, before anything of it is applied. */
   #neverApplied(): string[] {
-    const { store, stopped } = this.#options.node;
-    return stopped.list().flatMap(({ log }) => (store.progress(log) === undefined ? log : []));
+    const { node } = this.#options;
+    const logs = new Set([...node.stopped.list().map(({ log }) => log), ...node.lacking()]);
+    return [...logs].filter((log) => node.store.progress(log) === undefined);
   }
 
   #has(log: string): boolean {
-    const { store, stopped } = this.#options.node;
-    return store.progress(log) !== undefined || stopped.list().some((each) => each.log === log);
+    return this.#options.node.store.progress(log) !== undefined || this.#neverApplied().includes(log);
   }
 
   #queues(): Queue[] {

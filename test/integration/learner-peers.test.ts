@@ -280,6 +280,20 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   for (let n = 0; n < 6; n++) expect((await show()).slice(0, 2)).toEqual([49, 1]);
 });
 
+test('a local read does not take the slot from which a log is missing for its end', async () => {
+  cluster = await TestCluster.start(1);
+  const learner = await cluster.startLearner(1);
+  voteMany(30);
+  await until(() => applied(learner) === 30);
+  const read = () => cluster.client(learner).unary(service.read, { ...request, from: 30, linearizable: false }, call);
+  expect((await read()).entries).toEqual([]);
+  for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 40);
+  cluster.vote('x', 40, [command(0, 40, 'v', 39)]);
+  const status = () => cluster.client(learner).unary(service.status, { header: undefined }, call);
+  while ((await status()).lacking.length === 0);
+  await expect(read()).rejects.toThrow('slot 30 is below the floor 40');
+});
+
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {
   cluster = await TestCluster.start(2);
   const [first, second] = [await cluster.startLearner(1), await cluster.startLearner(2)];

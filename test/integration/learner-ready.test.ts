@@ -74,6 +74,10 @@ test('an empty learner is not ready while acceptors know the disk of a learner t
   const request = { header: undefined, learnerDisk: Buffer.from(disk, 'hex'), learner: 0, force: true };
   await cluster.client(empty).unary(service.forgetLearner, request, CALL);
   expect(await saidOnce(({ why }) => why === '')).toEqual({ lost: ['x'], why: '' });
+  const page = { header: undefined, log: 'x', after: '', limit: 0, all: false };
+  expect((await cluster.client(empty).unary(service.logs, page, CALL)).logs).toMatchObject([
+    { log: 'x', waitsFor: expect.stringContaining('slot 0 is below the floor 2') },
+  ]);
 });
 
 test('a log that goes on at no learner stops counting as lag once the other one has said so', async () => {

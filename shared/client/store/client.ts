@@ -60,6 +60,9 @@ export interface Persistence extends CallOptions {
   readonly attemptMs?: number;
 }
 
+/** Methods that change nothing, however they end. */
+const READS = /\/(Range|MemberList|Status|HashKV|LeaseTimeToLive|LeaseLeases)$/;
+
 /** One attempt. `outcome` is that of the attempts before it. */
 type Attempt<T> = (connection: Connection, tuning: CallTuning, outcome: Outcome) => Promise<T>;
 
@@ -132,7 +135,11 @@ export class StoreClient {
   call<Req, Res>(method: Method<Req, Res>, request: Req, options: StoreCall = {}): Promise<Res> {
     const { timeoutMs = this.#place.timeoutMs, signal } = options;
     const tuning = signal === undefined ? { timeoutMs } : { timeoutMs, signal };
-    return this.using((connection) => connection.unary(method, request, tuning), options.repeatable);
+    return this.using((connection) => connection.unary(method, request, tuning), options.repeatable).catch(
+      (error: unknown) => {
+        throw error instanceof ClientError && READS.test(method.path) ? error.withOutcome('none') : error;
+      },
+    );
   }
 
   /**

@@ -268,6 +268,7 @@ test('the list of logs is right when one ends while another begins', () => {
       stopped: { list: () => [], of: NOTHING },
       machine: { seen: () => 0 },
       waitsFor: () => '',
+      lacking: () => [],
       agreement: { agreed: () => 0 },
     },
   } as unknown as StatusOptions);
