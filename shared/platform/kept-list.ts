@@ -2,11 +2,12 @@
 import { lstatSync, readFileSync } from 'node:fs';
 import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
+import { getHeapStatistics } from 'node:v8';
 import { messageOf } from '../base/errors.ts';
 import type { Log } from '../ports/telemetry.ts';
 
-/** A list is read in one piece at the start, so a huge file would hold the role up. */
-const BYTES_MAX = 256 * 1024 * 1024;
+/** A list is parsed in one piece at the start, and JSON can take twenty times its size of the heap. */
+const BYTES_MAX = Math.min(256 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 32));
 
 export interface ListKind<Row> {
   readonly file: string;

@@ -1,7 +1,13 @@
 /** What is wrong with a log at a learner, for the learner and for people. */
 import { SynodError } from '../base/errors.ts';
-import { MACHINE_LOG_PREFIX, STORES_LOG } from '../machine/machines.ts';
+import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import type { Stopped } from './types.ts';
+
+/** What it means for other logs if one of these is stopped. */
+const CONSEQUENCES = new Map([
+  [STORES_LOG, 'but created stores may not be served here'],
+  [RETENTION_LOG, 'and other logs go on, but none is trimmed or ended here, so the disk fills'],
+]);
 
 /** Stored data of a log is missing or was changed. The log stops at this learner, and no other log does. */
 export class Damage extends Error {
@@ -49,7 +55,7 @@ export function stoppedError({ log, slot, reason, isDamaged, isEnded }: Stopped)
   // The check of the disk stops a log at its end, wherever the damage is.
   const below = `what stands below can still be read${isDamaged === true ? ', up to the first damaged slot' : ''} (synodctl log --local)`;
   const readable = log.startsWith(MACHINE_LOG_PREFIX) ? 'reads of its state can fail' : below;
-  const others = log === STORES_LOG ? 'but created stores may not be served here' : 'and other logs go on';
+  const others = CONSEQUENCES.get(log) ?? 'and other logs go on';
   return new SynodError(
     isDamaged === true ? 'UNAVAILABLE' : 'FAILED_PRECONDITION',
     `log "${log}" is stopped at slot ${String(slot)} of this learner; ${readable}, ${others}. The reason: ${reason}`,

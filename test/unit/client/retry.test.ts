@@ -236,3 +236,9 @@ test.each([
   expect(await call.catch((error: unknown) => (error as Error).message)).toEqual(end);
   routes.close();
 });
+
+test('the error of the stopped log of limits says what that means for other logs', () => {
+  const said = (log: string): string => stoppedError({ log, slot: 1, reason: 'a damaged row' }).message;
+  expect(said('synod.machine.retention')).toContain('none is trimmed or ended here');
+  expect(said('orders')).not.toContain('trimmed');
+});
