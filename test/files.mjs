@@ -112,11 +112,15 @@ export const LONG = {
   'test/unit/platform/strangers.test.ts': 5,
   'test/unit/store/clock.test.ts': 6,
   'test/unit/views.test.ts': 9,
+  'test/deploy/manifests.test.ts': 8,
+  'test/integration/learner-machines.test.ts': 5,
+  'test/integration/learner-peers.test.ts': 8,
+  'test/integration/deleted-store.test.ts': 8,
+  'test/unit/learner-store/damaged-file.test.ts': 5,
 };
 
 /** Files of `npm test` that take more than a few seconds. */
 export const USUAL = {
-  'test/deploy/manifests.test.ts': 8,
   'test/e2e/start.test.ts': 48,
   'test/etcd/greedy.test.ts': 2,
   'test/etcd/watch-answers.test.ts': 3,
@@ -126,8 +130,6 @@ export const USUAL = {
   'test/integration/acceptor.test.ts': 2,
   'test/integration/client-cluster.test.ts': 4,
   'test/integration/learner-acceptors.test.ts': 2,
-  'test/integration/learner-machines.test.ts': 5,
-  'test/integration/learner-peers.test.ts': 8,
   'test/integration/learner.test.ts': 4,
   'test/integration/platform-grpc-js.test.ts': 3,
   'test/integration/platform-grpc.test.ts': 4,
@@ -172,7 +174,6 @@ export const USUAL = {
   'test/unit/journal/restored.test.ts': 1,
   'test/unit/journal/scan.test.ts': 1,
   'test/unit/learner-store/careless.test.ts': 4,
-  'test/unit/learner-store/damaged-file.test.ts': 5,
   'test/unit/learner-store/machine.test.ts': 2,
   'test/unit/learner-store/repairs.test.ts': 4,
   'test/unit/learner/applier.test.ts': 3,

@@ -10,6 +10,8 @@ const args = kind === 'usual' ? given : given.slice(1);
 
 await prepare();
 become([
+  // Fewer collections of young objects.
+  '--max-semi-space-size=64',
   '--experimental-vm-modules',
   '--disable-warning=ExperimentalWarning',
   'node_modules/jest/bin/jest.js',
