@@ -59,8 +59,8 @@ export class Keeping {
   }
 
   /**
-   * Drops old entries of logs with a state machine: its rows say all that they said. Probes say nothing. The latest ones stay for learners that are only a
-   * little behind, and for those that are copying the rows of a state machine.
+   * Drops old probes, and old entries of logs with a state machine, whose rows hold their effect. The latest entries stay for learners
+   * that are only a little behind, and for those that are copying the rows of a state machine.
    */
   dropEntries(): void {
     const needed = this.#parts.copies.needed();

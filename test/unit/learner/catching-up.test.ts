@@ -897,13 +897,19 @@ test('a learner that counts a damaged log as lost still gives the rows that mend
   expect([first.lacking(), second.lacking()]).toEqual([[], []]);
 });
 
-test('learners with the same damage find that out without a copy of the log', async () => {
+/** Two learners with 100 slots, which have both found this one damaged. */
+async function damagedAtBoth(slot: number) {
   const learners = new Learners();
   const disks = [new MemoryDisk(), new MemoryDisk()] as const;
   const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
   await learners.choose(nodes, 100, 'plain');
-  for (const disk of disks) damageSlot(disk, 90);
-  for (const { store } of nodes) expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 90');
+  for (const disk of disks) damageSlot(disk, slot);
+  for (const { store } of nodes) expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow(`slot ${slot}`);
+  return { learners, nodes };
+}
+
+test('learners with the same damage find that out without a copy of the log', async () => {
+  const { learners, nodes } = await damagedAtBoth(90);
   const copyIn = jest.spyOn(nodes[0].store, 'copyIn');
   let parts = 0;
   learners.beforePart = (part) => void (parts = Math.max(parts, part));
@@ -923,12 +929,7 @@ test.each([
 });
 
 test('a log with the same damage at both learners stays lost while they ask one another again', async () => {
-  const learners = new Learners();
-  const disks = [new MemoryDisk(), new MemoryDisk()] as const;
-  const nodes = [await learners.start(1, disks[0]), await learners.start(2, disks[1])] as const;
-  await learners.choose(nodes, 100, 'plain');
-  for (const disk of disks) damageSlot(disk, 50);
-  for (const { store } of nodes) expect(() => store.readBatches('plain', 0, 100, Infinity)).toThrow('slot 50');
+  const { learners, nodes } = await damagedAtBoth(50);
   await learners.pass(3_000);
   const toCopy = new Set<number>();
   learners.beforePart = () => void toCopy.add(nodes[0].toCopy([2]));
