@@ -42,15 +42,13 @@ function contents(folder) {
 
 function checkGenerated(generated, template) {
   const folder = mkdtempSync(join(tmpdir(), 'synod-gen-'));
-  try {
-    buf('the code cannot be generated', ['generate', '--template', template, '-o', folder]);
-    const now = contents(join(root, generated));
-    const fresh = contents(join(folder, generated));
-    const wrong = [...new Set([...now.keys(), ...fresh.keys()])].filter((name) => now.get(name) !== fresh.get(name));
-    if (wrong.length > 0) fail(`${generated} is out of date, run npm run gen: ${wrong.join(', ')}`);
-  } finally {
-    rmSync(folder, { recursive: true });
-  }
+  // `fail` ends the process, which runs no `finally`.
+  process.on('exit', () => rmSync(folder, { recursive: true }));
+  buf('the code cannot be generated', ['generate', '--template', template, '-o', folder]);
+  const now = contents(join(root, generated));
+  const fresh = contents(join(folder, generated));
+  const wrong = [...new Set([...now.keys(), ...fresh.keys()])].filter((name) => now.get(name) !== fresh.get(name));
+  if (wrong.length > 0) fail(`${generated} is out of date, run npm run gen: ${wrong.join(', ')}`);
 }
 
 buf('the .proto files break a rule of style', ['lint']);

@@ -37,7 +37,7 @@ export function logsSummary(rows: readonly LogRow[], isCut = false): string {
 const LEADER_TEXTS: Readonly<Record<LogRow['state'], string>> = {
   led: 'unknown',
   'fast-open': 'fast-open',
-  closed: 'none yet',
+  closed: 'none now',
   unknown: 'unknown',
 };
 

@@ -36,7 +36,10 @@ import { BALLOT, IDENTITY, batchesOf, clientOf, someLog } from './support.ts';
 const folder = mkdtempSync(join(tmpdir(), 'synod-full-'));
 const ballast = join(folder, 'ballast');
 const canMount = spawnSync('mount', ['-t', 'tmpfs', '-o', 'size=8m', 'none', folder], { stdio: 'ignore' }).status === 0;
-if (!canMount) process.stderr.write('skipped: a full disk takes root, to mount a small file system\n');
+if (!canMount) {
+  rmSync(folder, { recursive: true });
+  process.stderr.write('skipped: a full disk takes root, to mount a small file system\n');
+}
 
 /** Leaves less than a transaction needs, and more than the files that are open. */
 function fill(left = 256 * 1024): void {
@@ -50,6 +53,7 @@ function fill(left = 256 * 1024): void {
   });
   afterAll(() => {
     execFileSync('umount', ['-l', folder]);
+    rmSync(folder, { recursive: true });
   });
 
   test('a learner warns once, with the free space and the folder, when its disk is nearly full', async () => {
