@@ -196,7 +196,7 @@ export class Peers {
 
   /** What is kept of a learner rises only to the version of all, and falls only to what that learner says. Call it now and then. */
   keepVersions(): void {
-    if (this.#directory.isSettled) for (const id of this.#unlisted()) this.#kept.forget(id);
+    if (this.#directory.isSettled) this.#kept.forget(this.#unlisted());
     const heard = this.links.filter(({ machines }) => machines.size > 0);
     for (const machine of this.#machines.keys()) {
       const ofAll = this.#directory.isSettled ? this.versionOf(machine) : 1;

@@ -3,6 +3,7 @@
  * back to version 1 when they restart. Except for the store, only a version that all learners had is kept,
  * because from that one none may go back.
  */
+import { ID_MAX } from '../../shared/platform/config/common.ts';
 import { KeptList } from '../../shared/platform/kept-list.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 
@@ -13,51 +14,73 @@ type Row = readonly [learner: number, machine: string, version: number];
 
 export class KeptVersions {
   readonly #list: KeptList<Row>;
+  /** The same rows, by learner and machine. */
+  readonly #versions = new Map<number, Map<string, number>>();
 
   /** The caller holds the folder's lock. A file that is missing or damaged says nothing. So does no folder. */
   constructor(folder: string | undefined, log: Log) {
     this.#list = new KeptList(folder, { file: FILE, what: 'the versions of other learners', isRow }, log);
+    for (const [learner, machine, version] of this.#list.rows) this.#set(learner, machine, version);
   }
 
   of(learner: number, machine: string): number {
-    return Math.max(1, this.#row(learner, machine)?.[2] ?? 1);
+    return Math.max(1, this.#get(learner, machine) ?? 1);
   }
 
   has(learner: number, machine: string): boolean {
-    return this.#row(learner, machine) !== undefined;
+    return this.#get(learner, machine) !== undefined;
   }
 
   /** Whether the learner had no such machine when it was last heard. */
   lacked(learner: number, machine: string): boolean {
-    return this.#row(learner, machine)?.[2] === 0;
-  }
-
-  #row(learner: number, machine: string): Row | undefined {
-    return this.#list.rows.find((row) => row[0] === learner && row[1] === machine);
+    return this.#get(learner, machine) === 0;
   }
 
   /** Those that were heard, and not forgotten since. */
   get learners(): ReadonlySet<number> {
-    return new Set(this.#list.rows.map((row) => row[0]));
+    return new Set(this.#versions.keys());
   }
 
   /** Also version 1 is kept: it says that there is such a learner. */
   keep(learner: number, machine: string, version: number): void {
-    const isIt = (row: Row): boolean => row[0] === learner && row[1] === machine;
-    if (this.#list.rows.find(isIt)?.[2] === version && !this.#list.hasFailed) return;
-    this.#list.set([...this.#list.rows.filter((row) => !isIt(row)), [learner, machine, version]]);
+    if (this.#get(learner, machine) === version && !this.#list.hasFailed) return;
+    this.#set(learner, machine, version);
+    this.#save();
   }
 
-  forget(learner: number): void {
-    this.#list.set(this.#list.rows.filter((row) => row[0] !== learner));
+  forget(learners: readonly number[]): void {
+    for (const learner of learners) this.#versions.delete(learner);
+    if (learners.length > 0) this.#save();
   }
 
   /** Nothing is written to the folder once this has resolved. */
   close(): Promise<void> {
     return this.#list.close();
   }
+
+  #get(learner: number, machine: string): number | undefined {
+    return this.#versions.get(learner)?.get(machine);
+  }
+
+  #set(learner: number, machine: string, version: number): void {
+    const machines = this.#versions.get(learner) ?? new Map<string, number>();
+    this.#versions.set(learner, machines.set(machine, version));
+  }
+
+  #save(): void {
+    const rows: Row[] = [];
+    for (const [learner, machines] of this.#versions)
+      for (const [machine, version] of machines) rows.push([learner, machine, version]);
+    this.#list.set(rows);
+  }
 }
 
 function isRow(row: unknown): row is Row {
-  return Array.isArray(row) && Number.isSafeInteger(row[2]) && (row[2] as number) >= 0;
+  if (!Array.isArray(row)) return false;
+  const [learner, machine, version] = row as unknown[];
+  return isWithin(learner, 1, ID_MAX) && typeof machine === 'string' && isWithin(version, 0, Infinity);
+}
+
+function isWithin(given: unknown, min: number, max: number): boolean {
+  return typeof given === 'number' && Number.isSafeInteger(given) && given >= min && given <= max;
 }

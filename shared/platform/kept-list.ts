@@ -4,10 +4,14 @@ import { rename, rm, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { getHeapStatistics } from 'node:v8';
 import { messageOf } from '../base/errors.ts';
+import { LIMITS } from '../base/limits.ts';
 import type { Log } from '../ports/telemetry.ts';
 
 /** A list is parsed in one piece at the start, and JSON can take twenty times its size of the heap. */
 const BYTES_MAX = Math.min(256 * 1024 * 1024, Math.floor(getHeapStatistics().heap_size_limit / 32));
+
+/** Its users go through a list every second. None has more than a row for each log. */
+const ROWS_MAX = LIMITS.logsMax + LIMITS.ownLogsMax;
 
 export interface ListKind<Row> {
   readonly file: string;
@@ -23,7 +27,9 @@ export function readList<Row>(folder: string, { file, isRow }: ListKind<Row>): R
   // A pipe would be waited for.
   if (stat?.isFile() !== true) return [];
   if (stat.size > BYTES_MAX) throw new Error(`it has ${String(stat.size)} bytes; the limit is ${String(BYTES_MAX)}`);
-  return (JSON.parse(readFileSync(path, 'utf8')) as unknown[]).filter(isRow);
+  const rows = (JSON.parse(readFileSync(path, 'utf8')) as unknown[]).filter(isRow);
+  if (rows.length > ROWS_MAX) throw new Error(`it has ${String(rows.length)} rows; the limit is ${String(ROWS_MAX)}`);
+  return rows;
 }
 
 export class KeptList<Row> {

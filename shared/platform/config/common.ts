@@ -19,6 +19,9 @@ import {
   yesNo,
 } from './values.ts';
 
+/** The greatest id of a process within its role. */
+export const ID_MAX = 65_535;
+
 /** Settings of every role: spread them into the role's schema, with those of `addressBook` that it needs. */
 export const commonSettings = {
   cluster: text({
@@ -26,7 +29,7 @@ export const commonSettings = {
     pattern: /^[A-Za-z0-9._-]{1,64}$/,
     must: '1 to 64 letters, digits, dots, dashes or underscores',
   }),
-  id: integer({ describe: 'the number of this process within its role', min: 1, max: 65_535 }),
+  id: integer({ describe: 'the number of this process within its role', min: 1, max: ID_MAX }),
   listen: hostPort({ describe: 'the address for gRPC' }),
   http: optional(
     hostPort({ describe: 'the address for metrics and health (default: the gRPC host, and the gRPC port + 1000)' }),

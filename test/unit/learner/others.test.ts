@@ -14,6 +14,7 @@ import { KeptVersions } from '../../../services/learner/versions.ts';
 import type { StateMachine } from '../../../shared/machine/state-machine.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import type { Directory } from '../../../shared/platform/discovery/directory.ts';
+import { KeptList } from '../../../shared/platform/kept-list.ts';
 import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
 import { MemberStream } from '../../../shared/platform/member.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
@@ -207,6 +208,18 @@ test('after a restart, a learner that DNS does not list holds the version back u
 test.each(['', '{}', '[[2,"seats","2"],null]'])('a file of versions that holds %j says nothing', async (text) => {
   writeFileSync(join(folder, 'versions.json'), text);
   expect(await run({ 2: 0 })).toBe(1);
+});
+
+test('any number of learners are forgotten with one write, and rows of no learner are not read', async () => {
+  const many = Array.from({ length: 70_000 }, (_, at) => [at + 1, 'seats', 1]);
+  writeFileSync(join(folder, 'versions.json'), JSON.stringify([...many, [null, 'seats', 1], [2, {}, 1]]));
+  const { peers, kept } = learner([2]);
+  expect(kept.learners.size).toBe(65_535);
+  const set = jest.spyOn(KeptList.prototype, 'set');
+  peers.keepVersions();
+  expect(set.mock.calls).toEqual([[[[2, 'seats', 1]]]]);
+  set.mockRestore();
+  await kept.close();
 });
 
 test('a pipe in the place of the draft of the versions is not written to', async () => {

@@ -59,6 +59,8 @@ test('a list that is far too long is not read', () => {
   try {
     writeFileSync(join(folder, DISPUTED.file), '[]');
     expect(readList(folder, DISPUTED)).toEqual([]);
+    writeFileSync(join(folder, DISPUTED.file), JSON.stringify(Array<unknown>(105_001).fill(['a', 1])));
+    expect(() => readList(folder, DISPUTED)).toThrow('it has 105001 rows; the limit is 105000');
     truncateSync(join(folder, DISPUTED.file), 300_000_000);
     expect(() => readList(folder, DISPUTED)).toThrow('it has 300000000 bytes; the limit is');
   } finally {
