@@ -129,7 +129,7 @@ function keyCommands(kv: Command, add: Add, store: Store): void {
     .option('--rev <revision>', 'as it was at this revision')
     .option('--limit <n>', 'maximum number of keys')
     .option('--keys-only', 'without the values')
-    .option('--local', 'read what one learner has, without asking a quorum')
+    .option('--local', 'read what one learner has; only a login, and the first read after its start, need a quorum')
     .action(store(([key = ''], options, context) => getKeys(key, options, context)));
   formOptions(
     storeOptions(

@@ -217,7 +217,10 @@ export interface Page {
 
 /** The options of `ask`. */
 export interface AskOptions extends CallOptions {
-  /** The answer includes every command that was answered before this call (R13). Default true. */
+  /**
+   * The answer includes every command that was answered before this call (R13). Default true. The first question after a learner's start
+   * is always linearizable, so it needs a quorum.
+   */
   readonly linearizable?: boolean;
 }
 

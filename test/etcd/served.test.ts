@@ -400,18 +400,18 @@ test('the status names no leader while the cluster does not decide', async () =>
 
 test('pages for monitors say whether this learner is alive, and whether the cluster decides', async () => {
   const codeOf = async (path: string): Promise<number> => (await fetch(`http://${store.address}${path}`)).status;
-  const alive = [
-    '/livez',
-    '/readyz?exclude=linearizable_read',
-    '/readyz/serializable_read',
-    '/health?serializable=true',
-  ];
+  const alive = ['/livez', '/health?serializable=true'];
+  const reading = ['/readyz?exclude=linearizable_read', '/readyz/serializable_read'];
   const deciding = ['/readyz', '/readyz/linearizable_read', '/health'];
   const codes = async (paths: readonly string[]): Promise<number[]> => Promise.all(paths.map(codeOf));
-  expect(await codes([...alive, ...deciding])).toEqual([200, 200, 200, 200, 200, 200, 200]);
-  store.node.look = () => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
-  expect(await codes(alive)).toEqual([200, 200, 200, 200]);
-  expect(await codes(deciding)).toEqual([503, 503, 503]);
+  expect(await codes([...alive, ...reading, ...deciding])).toEqual([200, 200, 200, 200, 200, 200, 200]);
+  const look = store.node.look.bind(store.node);
+  const fail = (): Promise<never> => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
+  store.node.look = (isSerializable, ...rest) => (isSerializable ? look(true, ...rest) : fail());
+  expect(await codes([...alive, ...reading, ...deciding])).toEqual([200, 200, 200, 200, 503, 503, 503]);
+  // As after a start without a quorum.
+  store.node.look = fail;
+  expect(await codes([...alive, ...reading])).toEqual([200, 200, 503, 503]);
 });
 
 test('a lease that was just granted has less time left than was asked for', async () => {

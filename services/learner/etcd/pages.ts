@@ -1,7 +1,7 @@
 /** What monitors of etcd ask for by HTTP. */
 import type { Page, Pages } from './gateway.ts';
 import { ETCD_VERSION } from './maintenance.ts';
-import type { ServedStore } from './served-store.ts';
+import type { HealthCheck, ServedStore } from './served-store.ts';
 
 export interface Metrics {
   readonly contentType: string;
@@ -11,33 +11,34 @@ export interface Metrics {
 export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
   const json = (body: object): Page => ({ type: 'application/json', body: JSON.stringify(body) });
   // Anybody may ask, and need not wait for the answer. So callers share a look at the cluster, and leave its places to reads.
-  const looks = new Map<boolean, Promise<string>>();
-  const whyUnhealthy = (isAlone: boolean, mayBeFull: boolean): Promise<string> => {
-    if (isAlone) return store.whyUnhealthy({ isAlone, mayBeFull });
-    const look = looks.get(mayBeFull) ?? store.whyUnhealthy({ mayBeFull }).finally(() => looks.delete(mayBeFull));
-    looks.set(mayBeFull, look);
+  const looks = new Map<string, Promise<string>>();
+  const whyUnhealthy = (check: HealthCheck, mayBeFull: boolean): Promise<string> => {
+    const key = `${check} ${String(mayBeFull)}`;
+    const look = looks.get(key) ?? store.whyUnhealthy(check, mayBeFull).finally(() => looks.delete(key));
+    looks.set(key, look);
     return look;
   };
-  const check = async (isAlone: boolean): Promise<Page> => {
-    const reason = await whyUnhealthy(isAlone, true);
+  const page = async (check: HealthCheck): Promise<Page> => {
+    const reason = await whyUnhealthy(check, true);
     return { type: 'text/plain', body: `${reason || 'ok'}\n`, code: reason === '' ? 200 : 503 };
   };
-  const alone = (): Promise<Page> => check(true);
+  const alive = (): Promise<Page> => page('alive');
   return {
     '/version': () =>
       Promise.resolve(json({ etcdserver: ETCD_VERSION, etcdcluster: ETCD_VERSION, storage: ETCD_VERSION })),
     '/metrics': async () => ({ type: metrics.contentType, body: await metrics.scrape() }),
-    '/livez': alone,
-    '/livez/serializable_read': alone,
-    '/readyz': (query) => check(query.getAll('exclude').includes('linearizable_read')),
-    '/readyz/linearizable_read': () => check(false),
+    '/livez': alive,
+    '/livez/serializable_read': alive,
+    '/readyz': (query) => page(query.getAll('exclude').includes('linearizable_read') ? 'serializable' : 'linearizable'),
+    '/readyz/linearizable_read': () => page('linearizable'),
+    '/readyz/serializable_read': () => page('serializable'),
     // All that this learner needs for these is its store.
-    '/readyz/serializable_read': alone,
-    '/readyz/data_corruption': alone,
-    '/readyz/non_learner': alone,
+    '/readyz/data_corruption': alive,
+    '/readyz/non_learner': alive,
     '/health': async (query) => {
       const mayBeFull = query.getAll('exclude').includes('NOSPACE');
-      const reason = await whyUnhealthy(query.get('serializable') === 'true', mayBeFull);
+      // Liveness probes use this page with `serializable`.
+      const reason = await whyUnhealthy(query.get('serializable') === 'true' ? 'alive' : 'linearizable', mayBeFull);
       return { ...json({ health: String(reason === ''), reason }), code: reason === '' ? 200 : 503 };
     },
   };

@@ -60,6 +60,9 @@ const NOBODY: Asker = { user: '', revision: 0 };
 /** Runs one renewal of a lease, at once or later. */
 export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
 
+/** A read of that kind. `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. */
+export type HealthCheck = 'alive' | 'serializable' | 'linearizable';
+
 export type Change = NonNullable<Request['request']>;
 
 /**
@@ -266,11 +269,12 @@ export class ServedStore {
     await this.#alarm;
   }
 
-  /** Why the store cannot do its job; empty if it can. `isAlone`: only what this learner can do without the others. */
-  async whyUnhealthy({ isAlone = false, mayBeFull = false } = {}): Promise<string> {
+  /** Why the store fails this check; empty if it passes. */
+  async whyUnhealthy(check: HealthCheck, mayBeFull: boolean): Promise<string> {
     const isFull = (rows: ReadableRows): boolean => readHead(rows).full > 0;
     try {
-      const full = isAlone ? this.node.view(isFull) : await this.node.look(false, HEALTH_MS, isFull);
+      const full =
+        check === 'alive' ? this.node.view(isFull) : await this.node.look(check === 'serializable', HEALTH_MS, isFull);
       return full && !mayBeFull ? 'ALARM NOSPACE' : '';
     } catch (error) {
       return messageOf(error);

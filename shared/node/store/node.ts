@@ -330,12 +330,9 @@ export class StoreNode {
 
   /** Everything that a reader must see is applied here. */
   async #arrive(serializable: boolean, timeoutMs: number): Promise<void> {
-    const { learner } = this.#ports;
-    if (serializable) await this.ready();
-    else {
-      await learner.barrier.linearizable(this.log, Infinity, timeoutMs);
-      this.#isCurrent = true;
-    }
+    if (serializable && this.#isCurrent) return;
+    await this.#ports.learner.barrier.linearizable(this.log, Infinity, timeoutMs);
+    this.#isCurrent = true;
   }
 
   /** Resolves once this learner shows nothing that is older than what it showed before its start. Rejects if that takes long. */

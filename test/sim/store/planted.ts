@@ -39,7 +39,7 @@ export const PLANTED_IN_STORE: readonly PlantedFault[] = [
   {
     name: 'a learner that is cut off answers linearizable reads (etcd 20418)',
     file: NODE,
-    find: 'await learner.barrier.linearizable(this.log, Infinity, timeoutMs);',
+    find: 'await this.#ports.learner.barrier.linearizable(this.log, Infinity, timeoutMs);',
     replace: 'await this.ready();',
   },
   {

@@ -204,6 +204,27 @@ test('while a command that was given up is not applied, no other is proposed', a
   learner.node.stop();
 });
 
+test('only the first serializable read after a start waits for a quorum, and no longer than its caller', async () => {
+  const learner = await new StoreLog(realClock).join(1);
+  const { store, results, stopped, waiting } = learner;
+  const waited: number[] = [];
+  const linearizable = (_log: string, _to: number, timeoutMs: number): Promise<number> =>
+    waited.push(timeoutMs) === 1 ? Promise.reject(new SynodError('UNAVAILABLE', 'no quorum')) : Promise.resolve(0);
+  const unused = (): Promise<never> => Promise.reject(new Error('nothing is written'));
+  const node = new StoreNode(storeLog(1), 1, {
+    learner: { store, results, stopped, waiting, barrier: { applied: unused, linearizable } },
+    clock: realClock,
+    soon: setImmediate,
+    version: () => 3,
+    others: () => [],
+    propose: unused,
+  });
+  await expect(node.look(true, 100, () => 'read')).rejects.toThrow('no quorum');
+  for (const timeoutMs of [200, 300]) expect(await node.look(true, timeoutMs, () => 'read')).toBe('read');
+  expect(waited).toEqual([100, 200]);
+  learner.node.stop();
+});
+
 test('one caller gets half of the places, and others the rest', () => {
   const places = new Shares(5);
   expect([1, 2, 3, 4].map(() => places.take('greedy'))).toEqual([true, true, true, false]);
