@@ -480,6 +480,13 @@ describe('a whole store', () => {
     await there.call(AuthService.userAdd, { name: 'bob', password: '', options: undefined, hashedPassword: '' });
     const again = await synodctl(['snapshot', 'restore', file, '--replace'], {}, other);
     expect(again.out.at(-1)).toContain('keep their rights here: bob (');
+    // The store says whether it is open, whatever the flags are.
+    const asRoot = async (): Promise<string> =>
+      (await synodctl(['snapshot', 'restore', file, '--replace', '--user', 'root:new'], {}, other)).out.join('\n');
+    expect(await asRoot()).toContain('whether users must log in: they need not');
+    await there.call(AuthService.userChangePassword, { name: 'root', password: 'new', hashedPassword: '' });
+    await there.call(AuthService.authEnable, {});
+    expect(await asRoot()).toMatch(/^(?![^]*must log in)[^]*passwords of ann, root/);
     there.close();
   });
 

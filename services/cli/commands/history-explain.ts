@@ -74,7 +74,8 @@ export async function explain(
   const shown = row?.id ?? idText(id);
   if (context.json) {
     const proposal = row === undefined ? null : historyJson(row);
-    context.io.out(JSON.stringify({ id: shown, log, slot, proposal, learners, acceptors }));
+    const proposers = told.map(({ proposer, trouble }) => ({ proposer, trouble: trouble ?? null }));
+    context.io.out(JSON.stringify({ id: shown, log, slot, proposal, proposers, learners, acceptors }));
     return OK;
   }
   const out = (line: string): void => {
@@ -86,6 +87,7 @@ export async function explain(
     ? told.map(keptText)
     : row.sendings.map((each) => sendingText(each, row.protocol)))
     out(`  ${line}`);
+  if (row !== undefined) for (const each of told) if (each.last === undefined) out(`  ${keptText(each)}`);
   out(verdict(row, slot, learners));
   for (const learner of learners) out(`  ${learnerText(learner, slot)}`);
   for (const acceptor of acceptors) out(`  ${acceptorText(acceptor, slot)}`);
@@ -133,10 +135,13 @@ function verdict(row: HistoryRow | undefined, slot: number | null, learners: rea
   if (row?.best.othersValue === true) return 'The value of another was chosen in this decree, and not this one.';
   if (applied) return `It is chosen in slot ${String(slot)} and applied, once.`;
   if (found.length > 0)
-    return `It is chosen in slot ${String(slot)}, where learners refused it: it had no effect and never will.`;
+    return `It is chosen in slot ${String(slot)}, where learners refused it: it had no effect in that slot.`;
   if (slot !== null) return `It is chosen in slot ${String(slot)}; no learner that answers shows it.`;
-  if (row?.best.outcome === 'none') return 'It had no effect and never will.';
-  return 'Its outcome is not known: no learner that answers shows it, up to where it has applied. It may be chosen yet.';
+  const unseen = 'no learner that answers shows it in the slots that were searched';
+  // Its client may have sent it again, to a proposer that does not answer or has no record of it.
+  if (row?.best.outcome === 'none')
+    return `These attempts had no effect. If its client sent it again, the outcome is not known: ${unseen}.`;
+  return `Its outcome is not known: ${unseen}. It may have been chosen, or may be yet.`;
 }
 
 // ── learners ────────────────────────────────────────────────────────────────────────────────────────────────────────────

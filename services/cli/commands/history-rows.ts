@@ -87,7 +87,9 @@ function rowOf(record: ProposalRecord, unsorted: readonly Sending[]): HistoryRow
   const client = Buffer.from(record.client).toString('hex');
   const asked = sendings.filter((each) => each.forwardedBy === null);
   const order = [...asked.reverse(), ...sendings];
-  const best = ENDS.flatMap((end) => order.filter((each) => each.end === end))[0] as Sending;
+  const ranked = ENDS.flatMap((end) => order.filter((each) => each.end === end));
+  // A sending without effect says nothing of the others.
+  const best = (ranked.find(({ outcome }) => outcome !== 'none') ?? ranked[0]) as Sending;
   return {
     id: formatProposalId({ client, session, sequence }),
     client,
@@ -106,7 +108,7 @@ function lastOf(row: HistoryRow): number {
   return row.sendings[row.sendings.length - 1]?.at ?? 0;
 }
 
-/** A row for scripts: what is known of the proposal over all sendings, what its client was told, and each sending. */
+/** A row for scripts: what is known of the proposal from the sendings that proposers remember, what its client was told, and each sending. */
 export function historyJson({ id, log, kind, protocol, best, told, sendings }: HistoryRow): object {
   return { id, log, kind, protocol, ...best, told: told?.end ?? null, sendings };
 }

@@ -22,6 +22,18 @@ export function stoppedUnseen(rows: readonly LogRow[], members: readonly Member[
   return `${STOPPED}: ${showName(first)}${more}, not shown here; see --all, --limit or --log`;
 }
 
+/** `isCertain`: acceptors of a working cluster have answered. In an outage, "no logs" would read as "all is lost". */
+export function noLogsText(isCertain: boolean, wanted?: string): string {
+  if (wanted === undefined)
+    return isCertain
+      ? 'No logs yet: the first proposal to a log creates it.'
+      : 'The members that answer know no logs; others may.';
+  const log = JSON.stringify(wanted);
+  return isCertain
+    ? `There is no log ${log}: synodctl logs lists all, and the first proposal to a log creates it, unless it was ended.`
+    : `The members that answer know no log ${log}; others may.`;
+}
+
 /** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these, and nothing is said of those. */
 export function logsSummary(rows: readonly LogRow[], isCut = false): string {
   const all = `${countText(rows.length, 'log')}${isCut ? ' shown' : ''}`;

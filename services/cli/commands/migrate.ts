@@ -195,11 +195,11 @@ function report({ done, target }: StoreWriter, context: StoreContext): number {
   return code;
 }
 
-function print(done: Written, { io, json, place }: StoreContext): number {
-  const { keys, written, deleted, bytes, leases, ended, users, otherUsers, keptRoot, refused } = done;
+function print(done: Written, { io, json }: StoreContext): number {
+  const { keys, written, deleted, bytes, leases, ended, users, otherUsers, keptRoot, isOpen, refused } = done;
   const code = refused.length === 0 ? OK : EXIT.refused;
   if (json) {
-    io.out(JSON.stringify({ keys, written, deleted, bytes, leases, ended, users, otherUsers, keptRoot, refused }));
+    io.out(JSON.stringify(done));
     return code;
   }
   io.out(
@@ -216,9 +216,13 @@ function print(done: Written, { io, json, place }: StoreContext): number {
     ...(users.length === 0
       ? []
       : [`passwords of ${listed(users)}: users that are new here need one (etcdctl user passwd NAME)`]),
-    ...(users.length === 0 || place.user !== undefined
+    ...(users.length === 0 || isOpen === false
       ? []
-      : ['whether users must log in: they need not, until you switch it on (etcdctl auth enable)']),
+      : [
+          isOpen === null
+            ? 'whether users must log in: see etcdctl auth status'
+            : 'whether users must log in: they need not, until you switch it on (etcdctl auth enable)',
+        ]),
     ...refused.slice(0, LINES_MAX),
     ...(refused.length > LINES_MAX ? [`and ${String(refused.length - LINES_MAX)} more (--json lists all)`] : []),
   ];

@@ -21,7 +21,7 @@ import type { Member, Said } from '../../../shared/view/gather.ts';
 import { isHeard } from '../../../shared/view/hearing.ts';
 import { laterOf, numberOf, waitingSpares } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
-import { logsSummary, printLogs, stoppedUnseen } from './log-rows.ts';
+import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
 
 export interface StatusOptions extends CommonOptions {
@@ -83,7 +83,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
       context.io.out(showLine(`  ${command}`));
     }
     sheet.say('');
-    if (logs.length === 0) sheet.say(noLogs(options.log));
+    if (logs.length === 0) sheet.say(noLogs(options.log, members, canDecide));
     else printLogs(sheet, logs);
     const known = Math.max(...rows.map((row) => row.logs ?? 0));
     if (options.log === undefined && known > logsMax)
@@ -102,14 +102,14 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   const rows = logRows(members).slice(0, logsMax);
   const isCut = rows.length === logsMax;
   const unseen = stoppedUnseen(rows, members);
+  const { canDecide, summary } = decidingOf(members, context.endpoints.notFound);
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
   else {
     const sheet = new Sheet(context.io);
     // Logs still show their leaders while nothing can be chosen.
-    const { canDecide, summary } = decidingOf(members, context.endpoints.notFound);
     if (canDecide === false) sheet.say(summary);
     if (unseen !== undefined) sheet.say(unseen);
-    else if (rows.length === 0) sheet.say(noLogs(undefined));
+    else if (rows.length === 0) sheet.say(noLogs(undefined, members, canDecide));
     if (rows.length > 0) {
       sheet.say(logsSummary(rows, isCut || unseen !== undefined));
       sheet.say('');
@@ -121,13 +121,13 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   for (const { place, said, spare } of members)
     if (typeof said === 'string' && spare === undefined)
       context.io.err(showLine(`without ${place.role} ${String(place.id)}: ${said}`));
-  return OK;
+  // A script must not take an outage for an empty cluster.
+  return rows.length === 0 && canDecide === false ? EXIT.refused : OK;
 }
 
-function noLogs(wanted: string | undefined): string {
-  return wanted === undefined
-    ? 'No logs yet: the first proposal to a log creates it.'
-    : `There is no log ${JSON.stringify(wanted)}: synodctl logs lists all, and the first proposal to a log creates it, unless it was ended.`;
+function noLogs(wanted: string | undefined, members: readonly Member[], canDecide: boolean | null): string {
+  const hasAcceptor = members.some(({ said }) => typeof said !== 'string' && said.role === 'acceptor');
+  return noLogsText(hasAcceptor && canDecide === true, wanted);
 }
 
 /** The end of a command that no member answered. */

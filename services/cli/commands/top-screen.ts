@@ -1,8 +1,9 @@
 /** The lines of `synodctl top`: everything in 80 columns, and in as many lines as there are. */
 import { painted } from '../sheet.ts';
 import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/view/text.ts';
+import { noLogsText } from './log-rows.ts';
 import { ENDS } from './top-view.ts';
-import type { LogView, Quantiles, Row, View } from './top-view.ts';
+import type { Quantiles, Row, View } from './top-view.ts';
 
 /** Widths of columns, each with one space before it but the first; negative: to the left. */
 type Widths = readonly number[];
@@ -28,7 +29,7 @@ export interface Size {
 export function screenOf(view: View, at: number, { columns, rows, live, color }: Size): string[] {
   const lines = [...headLines(view, at, columns, live), ...memberLines(view)];
   const left = Math.max(2, rows - lines.length);
-  if (view.logs.length > 0 || isAnybodyUp(view)) lines.push(...logLines(view.logs, left));
+  if (view.logs.length > 0 || isAnybodyUp(view)) lines.push(...logLines(view, left));
   const shown = lines.slice(0, rows).map((line) => cutTo(showLine(line), columns));
   return color === true ? shown.map((line) => line.replace(STATE, painted)) : shown;
 }
@@ -94,8 +95,9 @@ function isAnybodyUp({ proposers, acceptors, learners }: View): boolean {
   return [...proposers, ...acceptors, ...learners].some(({ state }) => state !== 'down');
 }
 
-function logLines(logs: readonly LogView[], rows: number): string[] {
-  if (logs.length === 0) return ['No logs yet: the first proposal to a log creates it.'];
+function logLines({ logs, acceptors, deciding }: View, rows: number): string[] {
+  const hasAcceptor = acceptors.some(({ state }) => state !== 'down');
+  if (logs.length === 0) return [noLogsText(hasAcceptor && deciding.canDecide === true)];
   const shown = logs.length + 1 <= rows ? logs.length : Math.max(0, rows - 2);
   const more = logs.length - shown;
   return [

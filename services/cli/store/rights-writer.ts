@@ -19,7 +19,7 @@ const FOR_GOOD = /too large|larger than max|^(too many users|role name not found
 
 export class RightsWriter {
   /** Those of the records, so far. */
-  readonly users = new Set<string>();
+  readonly #users = new Set<string>();
   readonly #client: StoreClient;
   readonly #done: Notes;
 
@@ -48,7 +48,7 @@ export class RightsWriter {
 
   async addUser({ name: bytes, roles, options }: User): Promise<void> {
     const name = decodeText(bytes);
-    this.users.add(name);
+    this.#users.add(name);
     const noPassword = options?.noPassword ?? false;
     // Nobody knows it: the user cannot log in before it gets another one.
     const password = noPassword ? '' : randomBytes(32).toString('base64url');
@@ -64,6 +64,17 @@ export class RightsWriter {
         `role ${role} of user ${name}`,
         this.#client.call(AuthService.userGrantRole, { user: name, role }),
       );
+  }
+
+  /** What the store says of its rights now. Whoever copies may not be allowed to ask; `isOpen` is null then. */
+  async look(): Promise<{ readonly isOpen: boolean | null; readonly otherUsers: string[] }> {
+    const untold = (error: unknown): undefined => {
+      if (!(error instanceof ClientError)) throw error;
+    };
+    const status = await this.#client.call(AuthService.authStatus, {}, { repeatable: true }).catch(untold);
+    const list = await this.#client.call(AuthService.userList, {}, { repeatable: true }).catch(untold);
+    const otherUsers = (list?.users ?? []).filter((name) => !this.#users.has(name));
+    return { isOpen: status === undefined ? null : !status.enabled, otherUsers };
   }
 
   /** Awaits a call that adds a role, a user or a grant. Resolves to whether the store has it now; if not, the report names it. */

@@ -10,13 +10,7 @@ import { messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import {
-  AuthService,
-  KVService,
-  LeaseService,
-  PutRequest,
-  RangeRequest,
-} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, LeaseService, PutRequest, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { countText } from '../../../shared/view/text.ts';
@@ -47,6 +41,8 @@ export interface Written {
   otherUsers: string[];
   /** Users that keep the role root, although the records do not give it to them: without it, the copy could not go on. */
   readonly keptRoot: string[];
+  /** Whether the store serves callers who do not log in. Null: it did not say. */
+  isOpen: boolean | null;
   /** What the store refused, with its reason. */
   readonly refused: string[];
 }
@@ -94,6 +90,7 @@ export class StoreWriter {
     users: [],
     otherUsers: [],
     keptRoot: [],
+    isOpen: null,
     refused: [],
   };
   readonly #client: StoreClient;
@@ -171,13 +168,7 @@ export class StoreWriter {
     await this.#marker.remove();
     await this.#insist(() => this.#renew(this.#due()));
     this.#countLost();
-    try {
-      const { users } = await this.#client.call(AuthService.userList, {}, { repeatable: true });
-      this.done.otherUsers = users.filter((name) => !this.#rights.users.has(name));
-    } catch (error) {
-      // Everything is copied, perhaps by somebody who may not see the users.
-      if (!(error instanceof ClientError)) throw error;
-    }
+    Object.assign(this.done, await this.#rights.look());
   }
 
   /** Ends it. Resolves once nothing is on its way any more, so that `done` is all that was done. */

@@ -16,6 +16,7 @@ import { keptText } from '../../../services/cli/commands/retention.ts';
 import type { Context } from '../../../services/cli/context.ts';
 import { findEndpoints, parseEndpoints } from '../../../shared/view/endpoints.ts';
 import type { Io } from '../../../services/cli/io.ts';
+import { noLogsText } from '../../../services/cli/commands/log-rows.ts';
 import { run } from '../../../services/cli/program.ts';
 import { EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { table } from '../../../shared/view/table.ts';
@@ -666,13 +667,14 @@ describe('operating', () => {
     );
   });
 
-  test('status of a log that is not there says so, and not that there are no logs', async () => {
+  test('status says that a log is not there only if a working cluster says so', async () => {
     const acceptor = await fakeAcceptor('');
     cleanups.push(acceptor.stop);
     const endpoints = `acceptor=${acceptor.address}`;
-    expect((await synodctl(['status', '--endpoints', endpoints])).out.at(-1)).toMatch(/^No logs yet/);
+    expect((await synodctl(['status', '--endpoints', endpoints])).out.at(-1)).toMatch(/ know no logs; others may/);
     const named = await synodctl(['status', '--log', 'nope', '--endpoints', endpoints]);
-    expect(named.out.join('\n')).toMatch(/^There is no log "nope": synodctl logs lists all/m);
+    expect(named.out.join('\n')).toMatch(/^The members that answer know no log "nope"; others may/m);
+    expect([noLogsText(true), noLogsText(true, 'nope')].join('\n')).toMatch(/^No logs yet.*\nThere is no log "nope"/);
   });
 
   test('--version prints the version', async () => {

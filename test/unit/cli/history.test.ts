@@ -331,6 +331,19 @@ describe('history --id', () => {
     );
   });
 
+  test('does not take an attempt without effect for the outcome of all attempts', async () => {
+    const refused = record({ end: 3, slot: undefined, ballot: undefined, code: 14, outcome: 1, atMs: 2_000 });
+    const said = async (): Promise<string> => (await synodctl(['history', '--id', '0707:1:1'])).out.join();
+    one.records = [refused];
+    expect(await said()).toContain(
+      'These attempts had no effect. If its client sent it again, the outcome is not known',
+    );
+    two.records = [{ ...refused, outcome: 2, atMs: 1_000 }];
+    expect(await said()).toContain('Its outcome is not known');
+    two.stop();
+    expect(await said()).toContain('without proposer 2');
+  });
+
   test('that fits several proposals asks for more of it', async () => {
     one.records = [record(), record({ sequence: 2 })];
     const { code, err } = await synodctl(['history', '--id', '0707']);

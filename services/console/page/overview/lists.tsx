@@ -21,7 +21,14 @@ function More({ of: { shown, total } }: { readonly of: Some<unknown> }): VNode |
   return <p class="hint">{andMore(total - shown.length) + t(': see synodctl logs', '：见 synodctl logs')}</p>;
 }
 
-export function Logs({ logs }: Pick<Overview, 'logs'>): VNode {
+export function Logs({ overview: { logs, verdict, quorum, span } }: { readonly overview: Overview }): VNode {
+  const isCertain = span !== undefined || (verdict.canDecide === true && quorum.voting > 0);
+  if (logs.total === 0 && !isCertain)
+    return (
+      <p class="empty">
+        {t('The members that answer know no logs; others may.', '已应答的成员不知道任何日志；其他成员可能知道。')}
+      </p>
+    );
   if (logs.total === 0)
     return (
       <p class="empty">

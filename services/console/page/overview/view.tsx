@@ -58,7 +58,7 @@ function Body({ overview, at }: { readonly overview: Overview; readonly at: numb
         </Card>
         <div class="ov-side">
           <Card title={t('Who leads what', '谁领导什么')}>
-            <Logs logs={overview.logs} />
+            <Logs overview={overview} />
           </Card>
           {span === undefined && (
             <Card title={t('Waiting', '等待中')}>
