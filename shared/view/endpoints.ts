@@ -20,6 +20,8 @@ export interface Place {
   /** Its place among those of its role; its id, where ids are counted from 1. */
   readonly id: number;
   readonly address: string;
+  /** `host:port` by name, of a member that DNS lists. It outlasts `address`, which is that of a pod. */
+  readonly lasting?: string;
   /** False: known to be down. */
   readonly listening: boolean;
   /** A port that not every local cluster uses, so another program may have it. */
@@ -165,7 +167,9 @@ async function membersOf(role: RoleName, service: DnsName, lookup: MemberLookup)
     const found = await lookup.find(service);
     const places = found.flatMap(({ target, addresses: [address] }) => {
       const id = memberNumber(target);
-      return id === undefined || address === undefined ? [] : [{ role, id, address, listening: true }];
+      if (id === undefined || address === undefined) return [];
+      const lasting = nameWithin(service, target) + address.slice(address.lastIndexOf(':'));
+      return [{ role, id, address, lasting, listening: true }];
     });
     if (places.length > 0) return places.sort((a, b) => a.id - b.id);
     throw new SynodError(
@@ -178,6 +182,12 @@ async function membersOf(role: RoleName, service: DnsName, lookup: MemberLookup)
       unreachable: true,
     });
   }
+}
+
+/** Without the search domain that DNS has added, as the settings and the scaler name a member. */
+function nameWithin({ host }: DnsName, target: string): string {
+  const short = `${target.split('.')[0] ?? ''}.${host}`;
+  return target.startsWith(`${short}.`) ? short : target;
 }
 
 function serverOf(env: Surroundings['env']): HostPort | undefined {

@@ -24,14 +24,12 @@ export function spareAdvice(
   const { endpoints, io, tls } = context;
   const { portBase } = endpoints;
   const isLocal = portBase !== undefined;
-  // What DNS gives is the address of a pod, which does not last.
-  const isByName = /acceptors?=dns:/.test(options.endpoints ?? io.env['SYNOD_ENDPOINTS'] ?? '');
   const needsData =
     isLocal && tls === undefined && (io.env['SYNOD_SECRET'] ?? '') === '' && usualDataOf(endpoints) === undefined;
   const command = [
     isLocal && 'npx',
     `synodctl acceptor ${spare === 'lost' ? 'replace' : 'add'} ${String(id)}`,
-    spare !== 'lost' && !isLocal && !isByName && `--address ${shellText(place.address)}`,
+    spare !== 'lost' && !isLocal && `--address ${shellText(place.lasting ?? place.address)}`,
     options.endpoints !== undefined && `--endpoints ${shellText(options.endpoints)}`,
     isLocal && (portBase !== DEFAULT_PORT_BASE || options.portBase !== undefined) && `--port-base ${String(portBase)}`,
     needsData && '--data FOLDER',

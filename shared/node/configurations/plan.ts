@@ -80,7 +80,10 @@ function placeOf({ acceptor, address }: Newcomer, known: readonly Place[], befor
   if (address !== undefined) return { acceptor, address, isPinned };
   const place = known.find((each) => each.acceptor === acceptor);
   if (place !== undefined) return { acceptor, address: place.address, isPinned: place.isPinned };
-  throw new SynodError('INVALID_ARGUMENT', `the address of acceptor ${String(acceptor)} is not known: give it`);
+  throw new SynodError(
+    'INVALID_ARGUMENT',
+    `the address of acceptor ${String(acceptor)} is not known: give it as HOST:PORT (--address of synodctl)`,
+  );
 }
 
 async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Promise<ConfigurationMember> {

@@ -1,0 +1,17 @@
+/** Goal: what synodctl advises for a member that DNS lists still holds when its pod moves. Method: the answers of DNS are given. */
+import { expect, test } from '@jest/globals';
+import { spareAdvice } from '../../../services/cli/commands/spares.ts';
+import type { Context } from '../../../services/cli/context.ts';
+import { findEndpoints } from '../../../shared/view/endpoints.ts';
+
+test.each([
+  ['synod-acceptor-4.synod-acceptors.synod.svc.cluster.local', 'synod-acceptor-4.synod-acceptors:7101'],
+  ['host-4.elsewhere.test', 'host-4.elsewhere.test:7101'],
+])('the spare %s is added by its name, and not by its IP address', async (target, address) => {
+  const env = { SYNOD_ENDPOINTS: 'acceptor=dns:synod-acceptors:7101' };
+  const lookup = { find: () => Promise.resolve([{ target, addresses: ['[fd00::4]:7101'] }]) };
+  const endpoints = await findEndpoints({}, { env, lookup, listens: () => Promise.resolve(true) });
+  const spare = { id: 4, place: endpoints.places[0]!, said: '', spare: 'unlisted' as const };
+  const { command } = spareAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context);
+  expect(command).toBe(`synodctl acceptor add 4 --address ${address}`);
+});
