@@ -8,6 +8,7 @@ import { decodeText } from '../base/text.ts';
 import { diskErrorCode } from '../ports/disk.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
 import { align, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
+import { openDraft } from './small-file.ts';
 
 /** The owner of a journal. Every segment contains all three fields. */
 export interface JournalIdentity {
@@ -104,7 +105,7 @@ export interface Blank {
  */
 export async function prepareBlank(disk: Disk, number: number, size: number, seed: number): Promise<Blank> {
   const name = temporaryName(number);
-  const file = await disk.open(name, 'create');
+  const file = await openDraft(disk, name);
   try {
     await fill(file, 0, size, patternWord(seed, number));
   } catch (error) {

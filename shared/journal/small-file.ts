@@ -10,7 +10,7 @@ import { crc32 } from 'node:zlib';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
 import { isShortage } from '../ports/disk.ts';
-import type { Disk } from '../ports/disk.ts';
+import type { Disk, DiskFile } from '../ports/disk.ts';
 
 /** A roster of 65,535 acceptors is smaller than this. */
 const BYTES_MAX = 16 * 1024 * 1024;
@@ -64,13 +64,18 @@ async function makeSpare(disk: Disk, temporary: string): Promise<void> {
   }
 }
 
-async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, syncs: boolean): Promise<void> {
-  const file = await disk.open(temporary, 'create').catch(async (error: unknown) => {
+/** Opens a file that is renamed once it is written. Whatever else has its name gives way. */
+export function openDraft(disk: Disk, name: string): Promise<DiskFile> {
+  return disk.open(name, 'create').catch(async (error: unknown) => {
     if (!(error instanceof SynodError) || error.code !== 'FAILED_PRECONDITION') throw error;
-    // It is no file, and a draft has no value. A folder cannot be removed: then the second try says what to do.
-    await disk.remove(temporary).catch(() => undefined);
-    return disk.open(temporary, 'create');
+    // If this fails, the second try says what to do.
+    await disk.remove(name).catch(() => undefined);
+    return disk.open(name, 'create');
   });
+}
+
+async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, syncs: boolean): Promise<void> {
+  const file = await openDraft(disk, temporary);
   try {
     await file.write(0, bytes);
     await file.truncate(bytes.length);

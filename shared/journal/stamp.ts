@@ -8,6 +8,7 @@ import { isNoMatter } from '../base/no-matter.ts';
 import { decodeText } from '../base/text.ts';
 import type { Disk } from '../ports/disk.ts';
 import { journalOf } from './parts.ts';
+import { openDraft } from './small-file.ts';
 
 /** The identity that the process claims. */
 export interface StampOwner {
@@ -38,7 +39,7 @@ const CHANGED_FORMAT = 2;
 const NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
 /** Names that may be in a folder before its stamp: the lock, and the remains of an interrupted first start. */
-const BEFORE_STAMP = /^(lock\.|identity\.new$)/;
+const BEFORE_STAMP = /^(lock\.|identity\.new(\.moved-|$))/;
 
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns, and the key
@@ -169,7 +170,7 @@ function compare(stamp: Stamp, owner: StampOwner): void {
 async function write(disk: Disk, stamp: Stamp): Promise<void> {
   const bytes = new TextEncoder().encode(JSON.stringify({ ...stamp, check: checkOf(stamp) }, undefined, 2) + '\n');
   for (const name of NAMES) {
-    const file = await disk.open(TEMPORARY, 'create');
+    const file = await openDraft(disk, TEMPORARY);
     try {
       await file.truncate(0);
       await file.write(0, bytes);

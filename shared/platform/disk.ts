@@ -1,4 +1,5 @@
 /** The disk of a journal as a folder of real files. Files are 0600, the folder 0700. */
+import { randomBytes } from 'node:crypto';
 import * as fs from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -119,8 +120,11 @@ class FolderDisk implements Disk {
     return fs.promises.rename(join(this.#folder, from), join(this.#folder, to));
   }
 
-  remove(name: string): Promise<void> {
-    return fs.promises.unlink(join(this.#folder, name));
+  /** A folder with this name is somebody else's, so it only gets another name. */
+  async remove(name: string): Promise<void> {
+    const path = join(this.#folder, name);
+    if (!(await fs.promises.lstat(path)).isDirectory()) await fs.promises.unlink(path);
+    else await fs.promises.rename(path, `${path}.moved-${randomBytes(4).toString('hex')}`);
   }
 
   async syncFolder(): Promise<void> {

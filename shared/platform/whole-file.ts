@@ -58,6 +58,7 @@ export function notAFile(path: string): SynodError {
 /** Writes a file that only its owner reads, in the place of the one that was there. It is on disk when this returns. */
 export function writeWhole(file: string, text: string): void {
   // What has this name may be a pipe, or readable by others.
+  if (lstatSync(`${file}.tmp`, { throwIfNoEntry: false })?.isDirectory() === true) throw notAFile(`${file}.tmp`);
   rmSync(`${file}.tmp`, { force: true });
   writeFileSync(`${file}.tmp`, text, { mode: 0o600, flush: true });
   renameSync(`${file}.tmp`, file);

@@ -10,7 +10,7 @@ export interface Disk {
   open(name: string, mode: OpenMode): Promise<DiskFile>;
   /** Renames a file and replaces any file with the new name. Durable only after `syncFolder`. */
   rename(from: string, to: string): Promise<void>;
-  /** Removes the name. A file that is open stays readable until it is closed. Durable only after `syncFolder`. */
+  /** Removes the name. A file that is open stays readable until it is closed. A folder is renamed instead. Durable only after `syncFolder`. */
   remove(name: string): Promise<void>;
   /** Makes all creations, renames and removals in the folder durable. */
   syncFolder(): Promise<void>;

@@ -35,7 +35,7 @@ test.each(['folder', 'pipe', 'link'])(
   },
 );
 
-test('a broken link in place of the draft of a small file is replaced, and a folder is named', async () => {
+test('a broken link in place of the draft of a small file is replaced, and a folder is moved aside', async () => {
   for (const target of ['nowhere', 'small.new', 'file/x']) {
     rmSync(join(folder, 'small.new'), { force: true });
     symlinkSync(target, join(folder, 'small.new'));
@@ -43,7 +43,11 @@ test('a broken link in place of the draft of a small file is replaced, and a fol
   }
   expect(await readSmallFile(disk, 'small', (record) => [...record])).toEqual([7]);
   mkdirSync(join(folder, 'other.new'));
-  await expect(writeSmallFile(disk, 'other', Uint8Array.of(7))).rejects.toThrow('other.new is not a file');
+  writeFileSync(join(folder, 'other.new', 'kept'), 'x');
+  await writeSmallFile(disk, 'other', Uint8Array.of(8));
+  expect(await readSmallFile(disk, 'other', (record) => [...record])).toEqual([8]);
+  const moved = (await disk.list()).filter((name) => name.startsWith('other.new.moved-'));
+  expect(moved.map((name) => isThere(join(folder, name, 'kept')))).toEqual([true]);
 });
 
 test('a name that the system cannot look up is not taken for missing', () => {
