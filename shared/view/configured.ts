@@ -23,21 +23,39 @@ const TELLERS: Readonly<Record<RoleName, readonly RoleName[]>> = {
  * Adds the members of the roles that were asked for which no address led to, and leaves out ports that were only guessed and belong to
  * none. Those that do not answer get the ids under which the others know them.
  */
-export function withConfigured(members: readonly Member[], endpoints: Pick<Endpoints, 'roles' | 'source'>): Member[] {
+export function withConfigured(
+  members: readonly Member[],
+  endpoints: Pick<Endpoints, 'roles' | 'source'> & Partial<Pick<Endpoints, 'portBase'>>,
+): Member[] {
   return ROLES.flatMap((role) => {
     const ofRole = members.filter(({ place }) => place.role === role);
     if (!endpoints.roles.includes(role)) return ofRole;
     const known = knownOf(role, members);
     const later = role === 'acceptor' ? laterOf(members) : undefined;
+    // A list of addresses may just leave a member out. DNS and local ports show all, and those of a later configuration are all asked.
+    const isSearched =
+      later !== undefined ||
+      endpoints.portBase !== undefined ||
+      ofRole.some(({ place }) => place.lasting !== undefined);
+    const seen = { source: endpoints.source, isTold: isSearched || hasHearer(members) };
     const stray = role === 'acceptor' && members.some(namesAcceptors) ? ({ spare: 'unlisted' } as const) : {};
-    if (later === undefined)
-      return known === undefined ? ofRole : matched(role, ofRole, known, endpoints.source, stray);
+    if (later === undefined) return known === undefined ? ofRole : matched(role, ofRole, known, seen, stray);
     // R17: the settings, and members that are behind, may name acceptors that were removed.
     const present = later.members.map(
       ({ acceptor, address }) => [acceptor, known?.get(acceptor) ?? { address, heardBy: undefined }] as const,
     );
-    return matched(role, ofRole, new Map(present), endpoints.source, { spare: 'unlisted' });
+    return matched(role, ofRole, new Map(present), seen, { spare: 'unlisted' });
   });
+}
+
+/** The acceptors of which nothing is known: they were not asked, and nobody answers that would hear them. */
+export function unknownAcceptors(members: readonly Member[]): number[] {
+  if (hasHearer(members)) return [];
+  return members.flatMap(({ id, place, absent }) => (place.role === 'acceptor' && absent === 'not asked' ? id : []));
+}
+
+function hasHearer(members: readonly Member[]): boolean {
+  return members.some(({ said }) => typeof said !== 'string' && said.role !== 'acceptor');
 }
 
 /** An acceptor in another language may name none. */
@@ -47,12 +65,12 @@ function namesAcceptors({ said, spare }: Member): boolean {
   );
 }
 
-/** `stray`: how an address is marked at which nobody answers, and no member is expected. */
+/** `isTold`: a member that nobody hears is known to be away. `stray`: how an address is marked at which nobody answers, and no member is expected. */
 function matched(
   role: RoleName,
   members: readonly Member[],
   known: ReadonlyMap<number, Known>,
-  source: string,
+  { source, isTold }: { readonly source: string; readonly isTold: boolean },
   stray: Pick<Member, 'spare'> = {},
 ): Member[] {
   const left = new Map(known);
@@ -69,12 +87,11 @@ function matched(
   });
   const absent = [...left].map(([id, { address, heardBy }]): Member => {
     const why = `no address of it is found in ${source}`;
-    return {
-      place: { role, id, address, listening: false },
-      id,
-      said: heardBy === undefined ? `${why}, and no other member hears it` : `${why}; ${heardBy} hears it`,
-      absent: heardBy === undefined ? 'missing' : 'not asked',
-    };
+    const place = { role, id, address, listening: false };
+    if (heardBy !== undefined) return { place, id, said: `${why}; ${heardBy} hears it`, absent: 'not asked' };
+    return isTold
+      ? { place, id, said: `${why}, and no other member hears it`, absent: 'missing' }
+      : { place, id, said: why, absent: 'not asked' };
   });
   return [...found, ...absent].sort((a, b) => a.id - b.id);
 }

@@ -6,6 +6,7 @@ import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
+import { unknownAcceptors } from './configured.ts';
 import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
 import { isHeard, linkOf } from './hearing.ts';
@@ -73,15 +74,17 @@ function withRefusals(verdict: Deciding, members: readonly Member[]): Deciding {
   return although(verdict, refusal);
 }
 
-/** A learner that starts with a stopped list of stores serves only the default one, however sound the logs of the others are. */
+/** A learner that starts without a sound list of stores serves only the default one, however sound the logs of the others are. */
 function withStoppedList(verdict: Deciding, members: readonly Member[]): Deciding {
   const ids = members.flatMap(({ id, said }) =>
-    typeof said !== 'string' && said.role === 'learner' && said.status.stopped.some(({ log }) => log === STORES_LOG)
+    typeof said !== 'string' &&
+    said.role === 'learner' &&
+    [...said.status.lost, ...said.status.stopped.map(({ log }) => log)].includes(STORES_LOG)
       ? id
       : [],
   );
   if (ids.length === 0) return verdict;
-  const text = `the list of stores is stopped at learner ${ids.join(' and ')}, so created stores may not be served there (see docs/runbooks/log-stopped.md)`;
+  const text = `the list of stores is stopped or lost at learner ${ids.join(' and ')}, so created stores may not be served there (see docs/runbooks/log-stopped.md)`;
   return verdict.code === 'OK'
     ? although(verdict, text)
     : answer(verdict.canDecide, verdict.code, `${verdict.reason}. Also, ${text}`);
@@ -184,7 +187,10 @@ function verdictOf(all: readonly Member[]): Deciding {
     return answer(false, 'QUORUMS DIFFER', 'members with different quorum systems refuse one another; see below');
   if (quorum === undefined)
     return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
-  return judge(quorum, acceptors, members, said);
+  // It takes the unknown ones to be well, so only its "no" is certain.
+  const verdict = judge(quorum, acceptors, members, said);
+  if (verdict.canDecide === false || unknownAcceptors(members).length === 0) return verdict;
+  return answer(null, 'UNKNOWN', 'not all acceptors were asked, and no proposer or learner tells of them');
 }
 
 /** The acceptors and the quorum system, as the members tell them. */
@@ -227,7 +233,8 @@ export function votersOf(all: readonly Member[]): Voters {
   const { members, acceptors, quorum } = inForce(all);
   const ids = [...acceptors.keys()];
   const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
-  const able = ids.filter((id) => acceptors.get(id) === true && !full.includes(id));
+  const unable = [...full, ...unknownAcceptors(members)];
+  const able = ids.filter((id) => acceptors.get(id) === true && !unable.includes(id));
   const isEnough = (some: readonly number[]): boolean => quorum?.isPhase2(maskOf(ids, some)) ?? false;
   const proposers = reachedByProposers(members).map(({ id, reached, lacksLearner }) => {
     const own = able.filter((each) => reached.includes(each));

@@ -20,7 +20,7 @@ export interface Member {
   readonly said: Said | string;
   /**
    * Others are configured with it, and it has no address that could be asked: `missing` where none of them hears it either,
-   * `not asked` where one does.
+   * `not asked` where one does, or none could.
    */
   readonly absent?: 'missing' | 'not asked';
   /** An acceptor that is no member (R17): `lost` runs under a member's id on another disk, `unlisted` is new or was removed. */

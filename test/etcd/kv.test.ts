@@ -177,6 +177,11 @@ test('a store that is full says so, and goes on when it is told to', async () =>
   expect(await kv('put', 'a', '1')).toMatchObject({ code: 0 });
 });
 
+test('a look at the alarms that fails has changed nothing', async () => {
+  store.node.submit = () => Promise.reject(new SynodError('DEADLINE_EXCEEDED', 'too late', 'unknown'));
+  expect((await kv('alarm')).err.join()).toContain('outcome none');
+});
+
 describe('what is held', () => {
   /** Gives up at the first line that is printed. */
   const untilSaid = async (...args: string[]): Promise<Result> => {
@@ -382,6 +387,14 @@ describe('a whole store', () => {
     const again = await synodctl(['snapshot', 'restore', file, '--replace', '--json'], {}, other);
     expect(JSON.parse(again.out.at(-1)!)).toMatchObject({ keys: 6, written: 1, deleted: 1 });
     expect(await all(other)).toEqual(await all(store));
+  });
+
+  test('names a lease whose id a longer one has in the other store', async () => {
+    const lease = await fill();
+    const other = await another();
+    await synodctl(['kv', 'lease', 'grant', '9000', lease], {}, other);
+    const { out } = await synodctl(['import', '--from', store.address], {}, other);
+    expect(out.join('\n')).toContain(`so their keys last longer: ${lease}`);
   });
 
   test('keeps the time of a lease whose id a shorter one has in the other store', async () => {

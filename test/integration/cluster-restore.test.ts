@@ -660,7 +660,7 @@ test('journal verify finds what a start refuses beside a sound journal', async (
   await cluster.replace(3);
   const state = { ...NO_CHANGE, history: cluster.own(1).history };
   await writeConfigurations(await openFolder(join(into, 'acceptor-3')), state);
-  expect(await verified(3)).toEqual([0, expect.stringContaining('verdict: clean')]);
+  expect(await verified(3)).toEqual([0, expect.stringContaining('a start deletes it unread')]);
   // One copy is enough.
   expect(await verified(2)).toEqual([0, expect.stringContaining('verdict: clean')]);
   rmSync(join(into, 'acceptor-2', 'identity.copy.json'));

@@ -29,6 +29,7 @@ const PAGE = 1_000;
 /** Where a learner has the proposal. */
 interface Found {
   readonly slot: number;
+  readonly kind: Entry['kind'];
   readonly effect: Entry['effect'];
   readonly ballot: string | null;
 }
@@ -133,6 +134,8 @@ function verdict(row: HistoryRow | undefined, slot: number | null, learners: rea
   const found = learners.flatMap((each) => each.found);
   const applied = found.some(({ effect }) => effect !== 'refused');
   if (row?.best.othersValue === true) return 'The value of another was chosen in this decree, and not this one.';
+  if (row === undefined && applied && found[0]?.kind === 'session')
+    return `Slot ${String(slot)} opens a session of this client. For one of its values, give CLIENT:SESSION:SEQUENCE.`;
   if (applied) return `It is chosen in slot ${String(slot)} and applied, once.`;
   if (found.length > 0)
     return `It is chosen in slot ${String(slot)}, where learners refused it: it had no effect in that slot.`;
@@ -203,8 +206,8 @@ function isIt(entry: Entry, { client, session, sequence }: ProposalIdPrefix): bo
   return entry.kind === 'proposal' && entry.session === session && entry.sequence === sequence;
 }
 
-function foundAt({ slot, effect, ballot }: Entry): Found {
-  return { slot, effect, ballot: ballot === undefined ? null : formatBallot(ballot) };
+function foundAt({ slot, kind, effect, ballot }: Entry): Found {
+  return { slot, kind, effect, ballot: ballot === undefined ? null : formatBallot(ballot) };
 }
 
 function learnerText(

@@ -51,9 +51,13 @@ async function eachJournal(
   io: Io,
   run: (number: number) => Promise<number>,
 ): Promise<number> {
-  const found = await journalsOn(disk);
+  const all = await journalsOn(disk);
   // What is wrong with this file is told beside the journal.
   const state = await readConfigurations(disk).catch(() => undefined);
+  // A crash during a change can leave a part of an old journal.
+  const found = all.filter((number) => state === undefined || !isObsolete(state, number));
+  for (const number of all.filter((each) => !found.includes(each)))
+    io.err(`the journal of configuration ${String(number)} is no longer needed, and a start deletes it unread`);
   const newest = state?.history.at(-1)?.number;
   const needed = newest === undefined ? [] : (state?.journals ?? []).map(({ number }) => number);
   const lost = needed.find((number) => !found.includes(number));
@@ -61,6 +65,7 @@ async function eachJournal(
     io.err(`synodctl: ${folder}: the journal of configuration ${String(lost)} is missing. ${REPLACE_DISK}`);
     return EXIT.damaged;
   }
+  if (found.length === 0 && all.length > 0) return EXIT.ok;
   if (found.length === 0 && newest !== undefined)
     throw new SynodError(
       'NOT_FOUND',

@@ -117,8 +117,19 @@ export async function alarms({ off = false }: AlarmOptions, { io, json, place }:
   if (off) io.changing?.();
   const on = await withStore(place, async (client) => {
     const ask = async (action: AlarmRequest_AlarmAction, alarm: AlarmMember): Promise<AlarmMember[]> =>
-      (await client.call(MaintenanceService.alarm, { action, ...alarm })).alarms;
-    const present = await ask(AlarmRequest_AlarmAction.GET, { memberID: 0n, alarm: AlarmType.NONE });
+      (
+        await client.call(
+          MaintenanceService.alarm,
+          { action, ...alarm },
+          { repeatable: action === AlarmRequest_AlarmAction.GET },
+        )
+      ).alarms;
+    const present = await ask(AlarmRequest_AlarmAction.GET, { memberID: 0n, alarm: AlarmType.NONE }).catch(
+      (error: unknown) => {
+        // The same method also changes alarms, but this call only reads.
+        throw error instanceof ClientError ? error.withOutcome('none') : error;
+      },
+    );
     if (!off) return present;
     for (const alarm of present) await ask(AlarmRequest_AlarmAction.DEACTIVATE, alarm);
     return [];

@@ -196,7 +196,7 @@ function report({ done, target }: StoreWriter, context: StoreContext): number {
 }
 
 function print(done: Written, { io, json }: StoreContext): number {
-  const { keys, written, deleted, bytes, leases, ended, users, otherUsers, keptRoot, isOpen, refused } = done;
+  const { keys, written, deleted, bytes, leases, ended, longer, users, otherUsers, keptRoot, isOpen, refused } = done;
   const code = refused.length === 0 ? OK : EXIT.refused;
   if (json) {
     io.out(JSON.stringify(done));
@@ -213,6 +213,9 @@ function print(done: Written, { io, json }: StoreContext): number {
           'the order in locks whose keys are not NAME/LEASE, or that had waiters here before: two may hold such a lock',
         ]),
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease ended meanwhile`]),
+    ...(longer.length === 0
+      ? []
+      : [`the TTL of leases that were here with a greater one, so their keys last longer: ${listed(longer)}`]),
     ...(users.length === 0
       ? []
       : [`passwords of ${listed(users)}: users that are new here need one (etcdctl user passwd NAME)`]),
@@ -245,5 +248,5 @@ function print(done: Written, { io, json }: StoreContext): number {
 
 function listed(names: readonly string[]): string {
   const more = names.length - LINES_MAX;
-  return `${names.slice(0, LINES_MAX).join(', ')}${more > 0 ? ` and ${String(more)} users more` : ''}`;
+  return `${names.slice(0, LINES_MAX).join(', ')}${more > 0 ? ` and ${String(more)} more` : ''}`;
 }

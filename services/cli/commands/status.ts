@@ -86,8 +86,8 @@ export async function status(options: StatusOptions, context: Context): Promise<
     if (logs.length === 0) sheet.say(noLogs(options.log, members, canDecide));
     else printLogs(sheet, logs);
     const known = Math.max(...rows.map((row) => row.logs ?? 0));
-    if (options.log === undefined && known > logsMax)
-      context.io.out(`… of ${String(known)} logs; see --limit, --log or synodctl logs`);
+    if (options.log === undefined && logs.length === logsMax && known > logsMax)
+      context.io.out(`… of ${String(known)} logs; see --limit, --log, --all or synodctl logs`);
     else if (options.log === undefined && options.all !== true && known > logs.length)
       context.io.out(`and ${String(known - logs.length)} of Synod's own logs (--all)`);
   }

@@ -35,6 +35,8 @@ export interface Written {
   leases: number;
   /** Whose leases have ended meanwhile. */
   ended: number;
+  /** Leases that the store had already, with a greater TTL than the records give them. */
+  readonly longer: string[];
   /** They need new passwords. */
   readonly users: string[];
   /** Users of the store that the records do not have. They stay: the one who writes may be among them. */
@@ -87,6 +89,7 @@ export class StoreWriter {
     bytes: 0,
     leases: 0,
     ended: 0,
+    longer: [],
     users: [],
     otherUsers: [],
     keptRoot: [],
@@ -360,6 +363,8 @@ export class StoreWriter {
         await this.#revoke(id);
         return this.#grant(lease);
       }
+      // It stays: it may be the copied one, which the store has raised to its minimum.
+      if (here.grantedTTL > grantedTtl) this.done.longer.push(leaseText(id));
       // Somebody has renewed it since it was copied.
       if (here.TTL + 1n < ttl) await this.#insist(() => renewLeases(this.#client, [id], PATIENCE_MS));
       ttlMs = 1_000 * Number(here.TTL);

@@ -61,7 +61,7 @@ export interface Persistence extends CallOptions {
 }
 
 /** Methods that change nothing, however they end. */
-const READS = /\/(Range|MemberList|Status|HashKV|LeaseTimeToLive|LeaseLeases)$/;
+const READS = /\/(Range|MemberList|Status|HashKV|LeaseTimeToLive|LeaseLeases|AuthStatus|(User|Role)(Get|List))$/;
 
 /** One attempt. `outcome` is that of the attempts before it. */
 type Attempt<T> = (connection: Connection, tuning: CallTuning, outcome: Outcome) => Promise<T>;

@@ -25,7 +25,7 @@ import { linesOf, parseValue, showValue } from '../../../shared/view/values.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';
-import { markBegun, openStamp } from '../../../shared/journal/index.ts';
+import { markBegun, openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
@@ -41,6 +41,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { BALLOT_TEXT, FakeLog, deadAddress, fakeAcceptor, fakeLearner, fakeProposer } from '../client/fakes.ts';
 import type { FakeLearner, FakeProposer } from '../client/fakes.ts';
+import { firstOf, nextOf } from '../configurations/support.ts';
 import { IDENTITY as JOURNAL, open as openJournalOn } from '../journal/support.ts';
 
 let log: FakeLog;
@@ -667,6 +668,13 @@ describe('operating', () => {
     );
   });
 
+  test("status does not take many of Synod's own logs for a table that is cut", async () => {
+    const acceptor = await fakeAcceptor('', undefined, { logs: 24 });
+    cleanups.push(acceptor.stop);
+    const { out } = await synodctl(['status', '--endpoints', `acceptor=${acceptor.address}`]);
+    expect(out.at(-1)).toBe("and 24 of Synod's own logs (--all)");
+  });
+
   test('status says that a log is not there only if a working cluster says so', async () => {
     const acceptor = await fakeAcceptor('');
     cleanups.push(acceptor.stop);
@@ -705,6 +713,20 @@ describe('operating', () => {
     expect(await verified()).toMatch(/^5 .*its promises and votes are gone/);
     await (await openJournalOn(disk)).journal.close();
     expect(await verified()).toMatch(/^5 .*belong to another journal/);
+  });
+
+  test('journal verify does not judge a journal that a start does not read (R17)', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'synod-cli-'));
+    cleanups.push(() => rmSync(folder, { recursive: true }));
+    const disk = await openFolder(folder);
+    const owner = { cluster: JOURNAL.cluster, configuration: 'c2', role: 'acceptor', id: JOURNAL.acceptor };
+    await openStamp(disk, owner, () => JOURNAL.disk);
+    const verified = () => synodctl(['journal', 'verify', folder]).then(({ code, err }) => `${code} ${err.join()}`);
+    writeFileSync(join(folder, '0000000001.seg'), 'damaged');
+    expect(await verified()).toMatch(/^5 /);
+    const history = [firstOf(), nextOf(firstOf(), [1, 2, 4])];
+    await writeConfigurations(disk, { ...(await readConfigurations(disk)), history, journals: [] });
+    expect(await verified()).toMatch(/^0 the journal of configuration 1 is no longer needed/);
   });
 
   test('journal verify reads both copies of the identity, as a start does', async () => {

@@ -124,6 +124,18 @@ function cluster({
 describe('the first line of status', () => {
   test.each<[string, World, boolean | null, string]>([
     ['all are there', {}, true, 'OK: values can be chosen'],
+    [
+      'only one acceptor is asked',
+      { unnamed: ['a2', 'a3', 'p1', 'p2', 'l1', 'l2'] },
+      null,
+      'UNKNOWN: not all acceptors were asked',
+    ],
+    [
+      'the list of stores is lost',
+      { lost: { l1: ['synod.machine.stores'], l2: ['synod.machine.stores'] } },
+      true,
+      'VALUES MISSING: no learner has what was dropped or damaged in log synod.machine.stores, which can be neither read nor written. Put back the data folder of a learner that had it. Also, the list of stores is stopped or lost at learner 1 and 2',
+    ],
     ['a minority is silent', { down: ['a3'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is silent'],
     [
       'a majority is silent',
@@ -448,7 +460,10 @@ test('members of two clusters are not taken for one', () => {
 });
 
 test.each([
-  ['synod.machine.stores', /^OK: .*, although the list of stores is stopped at learner 1, so created stores may not/],
+  [
+    'synod.machine.stores',
+    /^OK: .*, although the list of stores is stopped or lost at learner 1, so created stores may not/,
+  ],
   ['orders', /^OK: values can be chosen, although learner 1 does not serve log orders$/],
 ])('the first line of status says whether other logs depend on the stopped log %s', (log, summary) => {
   expect(decidingOf(cluster({ stopped: { l1: [log] } })).summary).toMatch(summary);

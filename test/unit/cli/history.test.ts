@@ -344,6 +344,13 @@ describe('history --id', () => {
     expect(await said()).toContain('without proposer 2');
   });
 
+  test('of a client alone does not take the opening of its session for a value', async () => {
+    log.values.push(Buffer.from('a'));
+    log.kind = 2;
+    const { out } = await synodctl(['history', '--id', CLIENT, '--log', 'orders']);
+    expect(out.join()).toContain('Slot 0 opens a session of this client');
+  });
+
   test('that fits several proposals asks for more of it', async () => {
     one.records = [record(), record({ sequence: 2 })];
     const { code, err } = await synodctl(['history', '--id', '0707']);

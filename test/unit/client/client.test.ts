@@ -561,7 +561,16 @@ describe('a stream of proposals', () => {
     expect(Math.max(...reach)).toBeLessThanOrEqual(8);
   });
 
+  /** A proposer that seems silent for a second is left, and a stalled machine would make one seem so. */
+  function stopClock(): void {
+    const stopped = jest.spyOn(realClock, 'now').mockReturnValue(realClock.now());
+    cleanups.push(() => {
+      stopped.mockRestore();
+    });
+  }
+
   test('goes to the leader, and stays there also if that one names another', async () => {
+    stopClock();
     one.leaderAddress = two.address;
     two.leaderAddress = one.address;
     const stream = client().proposeStream('a');
@@ -574,6 +583,7 @@ describe('a stream of proposals', () => {
   });
 
   test('follows a leader that changes', async () => {
+    stopClock();
     const stream = client().proposeStream('a');
     await stream.propose('x');
     const [before, after] = one.streamed.length > 0 ? [one, two] : [two, one];

@@ -44,6 +44,8 @@ export class FakeLog {
   readonly values: Uint8Array[] = [];
   /** Slots below it are dropped. */
   first = 0;
+  /** Of all entries: 3 a proposal, 2 the opening of a session. */
+  kind: 2 | 3 = 3;
   readonly #slots = new Map<string, number>();
   /** False plants the fault that ids are not looked at. */
   deduplicates = true;
@@ -309,7 +311,7 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
   const { read, subscribe, end, forgetLearner } = LearnerServiceService;
   const entry = (slot: number): LearnedEntry => ({
     slot,
-    kind: 3,
+    kind: log.kind,
     client: Buffer.alloc(16, 7),
     session: 1,
     sequence: slot + 1,
