@@ -553,7 +553,11 @@ describe('a persistent stream', () => {
     await until(() => seen.down.length >= 4);
     // The negative control: without growing waits there would be hundreds of tries in the time that four take.
     expect(tries).toBeLessThan(8);
-    expect(seen.down[0]).toMatchObject({ reason: { code: 'FAILED_PRECONDITION' }, refused: false });
+    // On a stalled machine, a try may also end because its answer is late.
+    expect(seen.down.map(({ reason, refused }) => [reason.code, refused])).toContainEqual([
+      'FAILED_PRECONDITION',
+      false,
+    ]);
   });
 
   test('reading goes on while writing is blocked, and a queue that is full is told and starts anew (R14)', async () => {

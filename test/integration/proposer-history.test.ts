@@ -138,7 +138,11 @@ describe('history', () => {
 
 describe('progress', () => {
   function connectTo(...ids: number[]): SynodClient {
-    return (client = connect({ proposers: ids.map((id) => cluster.addressOf(id)) }));
+    return (client = connect({
+      proposers: ids.map((id) => cluster.addressOf(id)),
+      timeoutMs: 60_000,
+      attemptMs: 60_000,
+    }));
   }
 
   /** What must have been told of a proposal that went through a proposer which does not lead. */

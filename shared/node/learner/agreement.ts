@@ -272,7 +272,7 @@ export class Agreement {
     if (silent > 0)
       return {
         kind: 'disputed',
-        text: `${text}. No majority of the ${String(all)} learners is known to have one state; ${String(silent)} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run`,
+        text: `${text}. No majority of the ${String(all)} learners is known to have one state; ${String(silent)} of them ${silent === 1 ? 'has' : 'have'} not said yet, and may decide: start what does not run. If all run and this lasts, see docs/runbooks/digest-mismatch.md`,
       };
     return {
       kind: 'disputed',

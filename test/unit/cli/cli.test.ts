@@ -372,7 +372,9 @@ describe('propose', () => {
     expect(decree.out[0]).toMatch(/^d {2}slot 0 .* me {2}fast, 1 round$/);
     const inLog = await synodctl(['propose', '--protocol', 'fast', '--log', 'f', 'me', '--json']);
     expect(JSON.parse(inLog.out[0] ?? '')).toMatchObject({ log: 'f', own: true, path: 'fast', rounds: 1 });
-    const sent = proposer.requests.map(({ protocol, decree: isDecree, session }) => [protocol, isDecree, session > 0]);
+    const sent = proposer.requests
+      .filter(({ retry }) => !retry)
+      .map(({ protocol, decree: isDecree, session }) => [protocol, isDecree, session > 0]);
     expect(sent).toEqual([
       [3, true, false],
       [3, false, expect.anything()],

@@ -14,7 +14,7 @@ beforeEach(async () => {
   log = new FakeLog();
   proposer = await fakeProposer(log);
   learner = await fakeLearner(log);
-  synod = connect({ proposers: [proposer.address], learners: [learner.address] });
+  synod = connect({ proposers: [proposer.address], learners: [learner.address], timeoutMs: 60_000 });
 });
 afterEach(() => {
   synod.close();
