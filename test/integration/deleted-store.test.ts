@@ -2,7 +2,9 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
+import { Commands } from '../../services/learner/commands.ts';
 import { StoreServer } from '../../services/learner/etcd/server.ts';
+import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { storeLog } from '../../shared/store/log.ts';
 import { TestCluster } from '../support/proposer.ts';
@@ -41,6 +43,28 @@ test('the log of a deleted store is ended also if the learner only lacks it', as
   expect([await store('create'), await store('delete')]).toEqual([0, 0]);
   jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue([storeLog(2)]);
   await until(() => cluster.learner.store.isEnded(storeLog(2)));
+});
+
+test('stores open and close while the log of a deleted one cannot be ended', async () => {
+  cluster = await TestCluster.startAll();
+  await cluster.stopLearner();
+  // eslint-disable-next-line @typescript-eslint/unbound-method
+  const { propose } = Commands.prototype;
+  let ends = 0;
+  jest.spyOn(Commands.prototype, 'propose').mockImplementation(function (this: Commands, log, ...rest) {
+    return log === RETENTION_LOG ? new Promise(() => ends++) : propose.call(this, log, ...rest);
+  });
+  await cluster.startLearner(SERVING);
+  const served = (): string =>
+    cluster.learner.stores.places.flatMap(({ number, url }) => (url === '' ? [] : number)).join();
+  expect(await store('create')).toBe(0);
+  await until(() => served() === '1,2' && cluster.learner.store.progress(storeLog(2)) !== undefined);
+  expect(await store('delete')).toBe(0);
+  await until(() => ends > 0);
+  expect(await store('create', 'next')).toBe(0);
+  await until(() => served() === '1,3');
+  expect(await store('delete', 'next')).toBe(0);
+  await until(() => served() === '1');
 });
 
 test('a store that never begins holds up neither the start nor the next store', async () => {

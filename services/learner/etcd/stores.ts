@@ -45,6 +45,7 @@ export class Stores {
   /** Kept for a moment during an update: a start would otherwise read the members of all stores once for each store. */
   #claims: { readonly at: number; readonly all: readonly Claim[] } | undefined;
   #isUpdating = false;
+  #isEnding = false;
   #isStopped = false;
   #unlisten = (): void => undefined;
 
@@ -123,7 +124,7 @@ export class Stores {
     for (const server of this.#servers.values()) server.stop();
   }
 
-  /** Serves what there is now. What does not work is tried again. `mayPropose`: false during the start, which must not wait for a quorum. */
+  /** Serves what there is now. What does not work is tried again. `mayPropose`: false during the start, when no proposer is known yet. */
   async #update(listen: HostPort | undefined, mayPropose = true): Promise<void> {
     const { store, stopped } = this.#ports.node;
     const slots = store.progress(STORES_LOG)?.next ?? 0;
@@ -137,12 +138,13 @@ export class Stores {
         ? (decodeJson(store.ask(STORES_LOG, encodeJson({}))) as StoresList)
         : { stores: [...this.#servers.values()].map(({ entry }) => entry), last: 0 };
       const wanted = new Map([DEFAULT_STORE, ...list.stores].map((entry) => [storeLog(entry.number), entry]));
-      for (const [log, server] of this.#servers)
-        if (!wanted.has(log)) {
-          this.#servers.delete(log);
-          this.#failed.delete(log);
-          await server.end();
-        }
+      const ends = [...this.#servers].map(async ([log, server]) => {
+        if (wanted.has(log)) return;
+        this.#servers.delete(log);
+        this.#failed.delete(log);
+        await server.end();
+      });
+      await Promise.all(ends);
       let isDone = isKnown;
       if (listen !== undefined)
         for (const [log, entry] of wanted) {
@@ -150,7 +152,7 @@ export class Stores {
           server.limit(entry);
           if (!server.isServed) isDone = (await this.#serve(server, entry, listen, wanted)) && isDone;
         }
-      isDone = mayPropose && (await this.#endDeleted(wanted, list.last)) && isDone;
+      isDone = mayPropose && this.#endDeleted(wanted, list.last) && isDone;
       this.#seen = isDone ? slots : -1;
     } catch (error) {
       // The log that says which stores there are has just stopped.
@@ -244,14 +246,24 @@ export class Stores {
     });
   }
 
-  /** The logs of deleted stores are ended: their values go, and nobody can write to them any more. Any learner may be the first. */
-  async #endDeleted(wanted: ReadonlyMap<string, StoreEntry>, last: number): Promise<boolean> {
-    const { node, propose, versionOf } = this.#ports;
+  /** The logs of deleted stores are ended: their values go, and nobody can write to them any more. Any learner may be the first. True if none is left. */
+  #endDeleted(wanted: ReadonlyMap<string, StoreEntry>, last: number): boolean {
+    const { node } = this.#ports;
     // A store with a higher number is one that this learner has not heard of yet.
     const isDeleted = (log: string): boolean => !wanted.has(log) && (storeNumber(log) ?? Infinity) <= last;
     const deleted = [...new Set([...node.store.names(), ...node.lacking()])].filter(isDeleted);
-    for (const log of deleted)
+    if (deleted.length === 0) this.#unended.clear();
+    else if (!this.#isEnding) void this.#end(deleted);
+    return deleted.length === 0;
+  }
+
+  /** Nobody waits for this: the log of limits may take no command for long, and stores must open and close meanwhile. */
+  async #end(logs: readonly string[]): Promise<void> {
+    const { propose, versionOf } = this.#ports;
+    this.#isEnding = true;
+    for (const log of logs)
       try {
+        if (this.#isStopped) break;
         const command = retention.check(encodeJson({ end: log }), versionOf('retention'));
         await propose(RETENTION_LOG, command, END_MS);
       } catch (error) {
@@ -262,8 +274,7 @@ export class Stores {
           'the keys of a deleted store are not removed yet',
         );
       }
-    if (deleted.length === 0) this.#unended.clear();
-    return deleted.length === 0;
+    this.#isEnding = false;
   }
 
   #fullest(): StoreServer | undefined {
