@@ -2,7 +2,7 @@
  * A whole cluster on this machine, with one process per role, for `npm start`, end-to-end tests and the benchmark. It starts the
  * roles, restarts crashed ones, and stops all of them in order.
  */
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
@@ -601,13 +601,14 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     ...(faults ? [[`npx synodctl fault --help`, 'cut, lose and hold messages on purpose'] as const] : []),
   ] as const;
   const width = Math.max(...commands.map(([command]) => command.length));
+  const logs = existsSync(`${data}/logs/.`) ? `logs in ${data}/logs` : `NO LOGS, because ${data}/logs is no folder`;
   return [
     '',
     ...table(['role', 'gRPC', 'metrics and health', 'data', 'pid'], rows).map((line) => `  ${line}`),
     '',
     `  The store, with the API of etcd, is at ${cluster.members.flatMap(({ etcd }) => etcd ?? []).join(' and ')}.`,
     '',
-    `Synod is ready. Cluster ${cluster.id}, data in ${data}, logs in ${data}/logs. Next:`,
+    `Synod is ready. Cluster ${cluster.id}, data in ${data}, ${logs}. Next:`,
     '',
     ...(consoleUrl === undefined ? [] : [`  Open the console, and watch the cluster decide: ${consoleUrl}`, '']),
     ...exportLine(cluster.tls),

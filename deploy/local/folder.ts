@@ -71,9 +71,8 @@ function takeFolder(
       writeWhole(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
     }
     const secret = secretOf(folder);
-    const logs = join(folder, 'logs');
-    makeFolder(logs);
-    return { cluster, secret, logs, release };
+    // It is made with the first log, and the roles also run without it.
+    return { cluster, secret, logs: join(folder, 'logs'), release };
   } catch (error) {
     release();
     throw error;

@@ -3,7 +3,7 @@
  * back to version 1 when they restart. Except for the store, only a version that all learners had is kept,
  * because from that one none may go back.
  */
-import { ID_MAX } from '../../shared/platform/config/common.ts';
+import { ID_MAX } from '../../shared/platform/discovery/directory.ts';
 import { KeptList } from '../../shared/platform/kept-list.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 

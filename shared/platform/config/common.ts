@@ -1,6 +1,7 @@
 /** The settings that several roles share, so that they read the same everywhere. */
 import { messageOf } from '../../base/errors.ts';
 import { QUORUM_FORMS, isQuorumSetting, quorumSystem } from '../../paxos/quorum/setting.ts';
+import { ID_MAX } from '../discovery/directory.ts';
 import { isSecret } from '../membership-secret.ts';
 import { callerSettings } from './callers.ts';
 import { tlsSettings } from './tls.ts';
@@ -18,9 +19,6 @@ import {
   text,
   yesNo,
 } from './values.ts';
-
-/** The greatest id of a process within its role. */
-export const ID_MAX = 65_535;
 
 /** Settings of every role: spread them into the role's schema, with those of `addressBook` that it needs. */
 export const commonSettings = {

@@ -2,6 +2,7 @@
  * Where the members of a role are. A fixed list never changes. A list that DNS gives is asked for again and again: members come,
  * move, and are forgotten only after long, because DNS may be silent or late, and proves nothing about who is alive.
  */
+import { isIPv6 } from 'node:net';
 import { messageOf } from '../../base/errors.ts';
 import { everyMs } from '../../node/every.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -249,7 +250,7 @@ export const ID_MAX = 65_535;
  */
 export function memberNumber(target: string): number | undefined {
   const [label = ''] = target.split('.');
-  const match = /^[A-Za-z](?:[A-Za-z0-9]|-(?!-))*-([1-9]\d{0,4})$/.exec(label);
+  const match = /^[A-Za-z][A-Za-z0-9-]*-([1-9]\d{0,4})$/.exec(label);
   const id = Number(match?.[1] ?? 0);
-  return id >= 1 && id <= ID_MAX ? id : undefined;
+  return id >= 1 && id <= ID_MAX && !isIPv6(label.replaceAll('-', ':')) ? id : undefined;
 }

@@ -67,6 +67,12 @@ test('a folder with members but without cluster.json is refused with a file that
   expect(claimed).toMatchObject({ cluster });
 });
 
+test('a folder whose logs cannot be written is taken all the same', () => {
+  claimFolder(folder, SHAPE, 7000).release();
+  writeFileSync(join(folder, 'logs'), '');
+  expect(() => claimFolder(folder, SHAPE, 7000).release()).not.toThrow();
+});
+
 test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place of %s is named', (name) => {
   claimFolder(folder, SHAPE, 7000).release();
   rmSync(join(folder, name), { force: true });

@@ -230,6 +230,8 @@ test.each([
   ['3', undefined],
   ['10-1-2-3.x', undefined],
   ['fd00--5.x', undefined],
+  ['fd00-1-2-3-4-5-6-7.x', undefined],
+  ['team--a-synod-learner-2.x', 2],
 ])('the number of %s is %s', (target, id) => {
   expect(memberNumber(target)).toBe(id);
 });
