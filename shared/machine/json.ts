@@ -57,7 +57,10 @@ export function wholeNumber(value: unknown, min = Number.MIN_SAFE_INTEGER): numb
 /** Throws INVALID_ARGUMENT for a name that is not the one that was meant (`isSoundText`). */
 export function requireSound(text: string): void {
   if (!isSoundText(text))
-    throw new SynodError('INVALID_ARGUMENT', `the name ${JSON.stringify(text)} is not valid UTF-8`);
+    throw new SynodError(
+      'INVALID_ARGUMENT',
+      `the name ${JSON.stringify(text)} is not valid UTF-8, or contains U+FFFD, the replacement character`,
+    );
 }
 
 /** A text, or undefined if there is none. Throws INVALID_ARGUMENT for anything else. */

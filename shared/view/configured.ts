@@ -1,7 +1,7 @@
 /** Which members there should be, as those that answer are configured: one that has no address here is part of the answer, too. */
 import { ROLES } from './endpoints.ts';
 import type { Endpoints, RoleName } from './endpoints.ts';
-import { ON_WIRE } from './hearing.ts';
+import { ON_WIRE, isHeard } from './hearing.ts';
 import { laterOf } from './later.ts';
 import type { Member } from './member.ts';
 
@@ -74,7 +74,11 @@ function matched(
   stray: Pick<Member, 'spare'> = {},
 ): Member[] {
   const left = new Map(known);
-  for (const { id, said, spare } of members) if (typeof said !== 'string' && spare !== 'unlisted') left.delete(id);
+  const isDownAtHome = (id: number): boolean =>
+    members.some(({ place, said }) => typeof said === 'string' && place.address === known.get(id)?.address);
+  // A spare under a member's id does not stand for that member while the member's own address is silent.
+  for (const { id, said, spare } of members)
+    if (typeof said !== 'string' && (spare === undefined || (spare === 'lost' && !isDownAtHome(id)))) left.delete(id);
   const found = members.flatMap((member): Member[] => {
     if (typeof member.said !== 'string') return [member];
     const { address, listening } = member.place;
@@ -106,9 +110,10 @@ function knownOf(role: RoleName, members: readonly Member[]): Map<number, Known>
     if (links.length === 0 && said.role !== role) continue;
     isKnown = true;
     if (said.role === role) known.set(teller, { address: place.address, heardBy: undefined });
-    for (const { id, address, connected } of links) {
+    for (const link of links) {
+      const { id, address } = link;
       // An acceptor hears others only while it starts.
-      const heardBy = connected && said.role !== 'acceptor' ? `${said.role} ${String(teller)}` : undefined;
+      const heardBy = isHeard(said, link) && said.role !== 'acceptor' ? `${said.role} ${String(teller)}` : undefined;
       known.set(id, { address, heardBy: known.get(id)?.heardBy ?? heardBy });
     }
   }

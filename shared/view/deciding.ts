@@ -1,11 +1,11 @@
 /** Whether the cluster can choose values now, by the quorum system in force: what an operator asks first. */
-import { MACHINE_LOG_PREFIX, STORES_LOG } from '../machine/machines.ts';
+import { STORES_LOG } from '../machine/machines.ts';
 import { SynodError } from '../base/errors.ts';
-import { isProbeLog, LIMITS } from '../base/limits.ts';
 import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
+import { missingValues, unservedBy } from './missing-values.ts';
 import { unknownAcceptors } from './configured.ts';
 import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
@@ -51,7 +51,8 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
       `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
     );
   const verdict = withUnserved(withStoppedList(withRefusals(verdictOf(members), members), members), members);
-  const found = (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? verdict;
+  const found =
+    (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? withUnasked(verdict, members);
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
@@ -108,9 +109,13 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
   return although(verdict, flaws.join(', and '));
 }
 
-/** Earlier versions tell only what is lost, not what is lacking. */
-function unservedBy({ status: { lost, lacking, stopped } }: Extract<Said, { role: 'learner' }>): Set<string> {
-  return new Set([...lost, ...lacking, ...stopped.map(({ log }) => log)]);
+/** Nothing is known of a role that was not asked, nor of the logs of a learner that was not. */
+function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
+  if (verdict.code !== 'OK') return verdict;
+  const of = (role: RoleName): Member[] => members.filter(({ place }) => place.role === role);
+  if (of('proposer').length === 0) return although(verdict, 'no proposer was asked, so this holds only if one runs');
+  const isWhole = of('learner').length > 0 && of('learner').every(({ absent }) => absent !== 'not asked');
+  return isWhole ? verdict : although(verdict, 'not all learners were asked');
 }
 
 function although({ reason }: Deciding, flaw: string): Deciding {
@@ -255,7 +260,11 @@ function judge(
   const ids = [...acceptors.keys()];
   const up = ids.filter((id) => acceptors.get(id) === true);
   const spares = waitingSpares(members).map(({ id }) => id);
-  const diskless = ids.filter((id) => !up.includes(id) && spares.includes(id));
+  // A spare under the id of a member that is down elsewhere says nothing of that member's disk.
+  const down = members
+    .filter(({ place, said }) => place.role === 'acceptor' && typeof said === 'string')
+    .map(({ id }) => id);
+  const diskless = ids.filter((id) => !up.includes(id) && spares.includes(id) && !down.includes(id));
   const silent = [
     countText(ids.length - up.length - diskless.length, ids.length, 'acceptor', 'silent'),
     diskless.length === 0
@@ -331,47 +340,6 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
   return able === 0
     ? says(false, 'no leader has the session table that it needs to take values')
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);
-}
-
-/** Says which logs no learner that answers can serve, because it lacks what acceptors have dropped; undefined if there are none. */
-function missingValues(members: readonly Member[]): string | undefined {
-  const learners = members.filter(({ place }) => place.role === 'learner');
-  const answers = learners.flatMap(({ said }) => (typeof said !== 'string' && said.role === 'learner' ? said : []));
-  const away = learners.filter(({ said }) => typeof said === 'string');
-  const isHeardBy = (said: Said, id: number): boolean => {
-    const link = linkOf(said, 'learner', id);
-    return link !== undefined && isHeard(said, link);
-  };
-  // It runs, and may have them.
-  if (away.some(({ id, absent }) => absent === 'not asked' || answers.some((said) => isHeardBy(said, id))))
-    return undefined;
-  const statuses = answers.map(({ status }) => status);
-  // What one learner says of the others may be out of date, so each speaks for itself.
-  // Probes are no values.
-  const atAll = (logs: readonly string[], byLearner: readonly ReadonlySet<string>[]): string[] =>
-    [...new Set(logs)].filter((log) => !isProbeLog(log) && byLearner.every((each) => each.has(log)));
-  const isCut = statuses.some(({ lost, lacking }) => Math.max(lost.length, lacking.length) >= LIMITS.statusLogsMax);
-  const dropped = (logs: readonly string[]): string =>
-    `what was dropped or damaged in ${lostText(logs, isCut)}, which can be neither read nor written`;
-  const lost = atAll(
-    statuses.flatMap((each) => each.lost),
-    answers.map(unservedBy),
-  );
-  if (lost.length > 0 && away.length === 0)
-    return `no learner has ${dropped(lost)}. Put back the data folder of a learner that had it`;
-  // A learner that has only stopped a log, in a dispute for example, may have all of it.
-  const lacked = statuses.map((each) => new Set([...each.lost, ...each.lacking]));
-  const lacking = atAll([...(lacked[0] ?? [])], lacked);
-  if (lacking.length === 0) return undefined;
-  const whom = away.map(({ id }) => `learner ${String(id)}`).join(' or ') || 'a learner that had it';
-  return `no learner that answers has ${dropped(lacking)}. Start ${whom} with its data folder`;
-}
-
-/** `isCut`: there may be more. The log of a state machine is named, because the remedy depends on it. */
-function lostText(logs: readonly string[], isCut: boolean): string {
-  if (logs.length === 1 && !isCut) return `log ${logs.join()}`;
-  const own = logs.find((log) => log.startsWith(MACHINE_LOG_PREFIX));
-  return `${isCut ? 'at least ' : ''}${String(logs.length)} logs${own === undefined ? '' : ` (among them ${own})`}`;
 }
 
 /** Earlier versions tell the name alone. */

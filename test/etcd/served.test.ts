@@ -409,6 +409,11 @@ test('pages for monitors say whether this learner is alive, and whether the clus
   const fail = (): Promise<never> => Promise.reject(new SynodError('UNAVAILABLE', 'no quorum answered'));
   store.node.look = (isSerializable, ...rest) => (isSerializable ? look(true, ...rest) : fail());
   expect(await codes([...alive, ...reading, ...deciding])).toEqual([200, 200, 200, 200, 503, 503, 503]);
+  expect(await codeOf('/readyz/data_corruption')).toBe(200);
+  store.node.requireUnstopped = () => {
+    throw new SynodError('FAILED_PRECONDITION', 'the digests differ');
+  };
+  expect(await codeOf('/readyz/data_corruption')).toBe(503);
   // As after a start without a quorum.
   store.node.look = fail;
   expect(await codes([...alive, ...reading])).toEqual([200, 200, 503, 503]);

@@ -33,7 +33,7 @@ export function pagesOf(store: ServedStore, metrics: Metrics): Pages {
     '/readyz/linearizable_read': () => page('linearizable'),
     '/readyz/serializable_read': () => page('serializable'),
     // All that this learner needs for these is its store.
-    '/readyz/data_corruption': alive,
+    '/readyz/data_corruption': () => page('sound'),
     '/readyz/non_learner': alive,
     '/health': async (query) => {
       const mayBeFull = query.getAll('exclude').includes('NOSPACE');

@@ -60,8 +60,11 @@ const NOBODY: Asker = { user: '', revision: 0 };
 /** Runs one renewal of a lease, at once or later. */
 export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
 
-/** A read of that kind. `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. */
-export type HealthCheck = 'alive' | 'serializable' | 'linearizable';
+/**
+ * A read of that kind. `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. `sound` also
+ * fails while the store's log is stopped.
+ */
+export type HealthCheck = 'alive' | 'sound' | 'serializable' | 'linearizable';
 
 export type Change = NonNullable<Request['request']>;
 
@@ -273,8 +276,9 @@ export class ServedStore {
   async whyUnhealthy(check: HealthCheck, mayBeFull: boolean): Promise<string> {
     const isFull = (rows: ReadableRows): boolean => readHead(rows).full > 0;
     try {
-      const full =
-        check === 'alive' ? this.node.view(isFull) : await this.node.look(check === 'serializable', HEALTH_MS, isFull);
+      if (check === 'sound') this.node.requireUnstopped();
+      const isAlone = check === 'alive' || check === 'sound';
+      const full = isAlone ? this.node.view(isFull) : await this.node.look(check === 'serializable', HEALTH_MS, isFull);
       return full && !mayBeFull ? 'ALARM NOSPACE' : '';
     } catch (error) {
       return messageOf(error);

@@ -191,6 +191,11 @@ export class StoreNode {
     return this.#ports.learner.store.view(this.log, read);
   }
 
+  /** Throws, with the reason, if the store's log is stopped here. */
+  requireUnstopped(): void {
+    this.#ports.learner.stopped.require(this.log);
+  }
+
   /** The version of commands that all learners understand. */
   get version(): number {
     return this.#ports.version();
@@ -253,7 +258,7 @@ export class StoreNode {
       return undefined;
     };
     const done = await sharing.inTurn(caller, () => {
-      learner.stopped.require(this.log);
+      this.requireUnstopped();
       return this.view(begin);
     });
     if (done !== undefined) return done.value;
@@ -323,7 +328,7 @@ export class StoreNode {
   ): Promise<T> {
     await this.#arrive(serializable, timeoutMs);
     return sharing.inTurn(caller, () => {
-      this.#ports.learner.stopped.require(this.log);
+      this.requireUnstopped();
       return this.view((rows) => read(rows, readHead(rows)));
     });
   }

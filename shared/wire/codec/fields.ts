@@ -70,7 +70,9 @@ export function logName(name: string): string {
   if (size < 1) refuse('the log has no name: 1 to 256 bytes of UTF-8 are needed');
   if (size > LIMITS.logNameBytesMax)
     refuse(`the log's name has ${String(size)} bytes of UTF-8: the limit is ${String(LIMITS.logNameBytesMax)}`);
-  return refuse(`the log's name ${JSON.stringify(name)} is not valid UTF-8`);
+  return refuse(
+    `the log's name ${JSON.stringify(name)} is not valid UTF-8, or contains U+FFFD, the replacement character`,
+  );
 }
 
 export function isLogName(name: string): boolean {

@@ -532,8 +532,12 @@ describe('exit codes', () => {
 
   test('the time of a call has the name that the command line gives it, for one value and for many', async () => {
     proposer.silent = true;
-    const one = await synodctl(['propose', 'a', '--timeout', '1']);
-    const many = await synodctl(['propose', 'a', 'b', '--timeout', '1']);
+    // On a stalled machine, the second can pass before anything is sent.
+    const sent = async (...values: string[]): Promise<Result> => {
+      const result = await synodctl(['propose', ...values, '--timeout', '1']);
+      return result.code === EXIT.unreachable ? sent(...values) : result;
+    };
+    const [one, many] = [await sent('a'), await sent('a', 'b')];
     expect([one.code, many.code]).toEqual([3, 1]);
     for (const { err } of [one, many]) expect(err.join()).toMatch(/ within 1000 ms \(--timeout\)/);
   });

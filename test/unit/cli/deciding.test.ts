@@ -124,6 +124,19 @@ function cluster({
 describe('the first line of status', () => {
   test.each<[string, World, boolean | null, string]>([
     ['all are there', {}, true, 'OK: values can be chosen'],
+    ['a learner is not asked', { unnamed: ['l2'] }, true, 'OK: values can be chosen, although not all learners'],
+    [
+      'only acceptors are asked',
+      { unnamed: ['p1', 'p2', 'l1', 'l2'] },
+      true,
+      'OK: values can be chosen, although no proposer',
+    ],
+    [
+      'only acceptors are asked, and one is silent',
+      { unnamed: ['p1', 'p2', 'l1', 'l2'], down: ['a3'] },
+      true,
+      'OK: values can be chosen, although 1 of 3 acceptors is silent and no proposer was asked',
+    ],
     [
       'only one acceptor is asked',
       { unnamed: ['a2', 'a3', 'p1', 'p2', 'l1', 'l2'] },
@@ -467,4 +480,30 @@ test.each([
   ['orders', /^OK: values can be chosen, although learner 1 does not serve log orders$/],
 ])('the first line of status says whether other logs depend on the stopped log %s', (log, summary) => {
   expect(decidingOf(cluster({ stopped: { l1: [log] } })).summary).toMatch(summary);
+});
+
+describe('a member that does not answer', () => {
+  const ALL = { roles: ['acceptor', 'proposer', 'learner'], source: '--endpoints' } as const;
+
+  test('is down, and no lost disk, while a spare with its id runs at another address', () => {
+    const members = cluster({ down: ['a3'] });
+    const place = { role: 'acceptor', id: 4, address: 'elsewhere:7000', listening: true } as const;
+    const sound = members[0]!.said as Said;
+    const status = { ...sound.status, speaks: false, silentBecause: 'make this one a member in its place' };
+    const all = withConfigured([...members, { place, id: 3, said: { ...sound, status } as Said, spare: 'lost' }], ALL);
+    expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.spare).toBeUndefined();
+    expect(decidingOf(all).summary).toBe('OK: values can be chosen, although 1 of 3 acceptors is silent');
+  });
+
+  test.each([
+    [1, 'not asked'],
+    [60_000, 'missing'],
+  ])('and was last heard %i ms ago, on connections that stand, is %s', (heardMsAgo, absent) => {
+    const members = cluster({ unnamed: ['l2'] }).filter(({ said }) => typeof said !== 'string');
+    for (const { said } of members) {
+      const { status } = said as Said;
+      Object.assign(status, { logs: 1, links: status.links.map((link) => ({ ...link, heardMsAgo })) });
+    }
+    expect(withConfigured(members, ALL).at(-1)).toMatchObject({ id: 2, absent });
+  });
 });
