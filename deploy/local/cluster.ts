@@ -2,7 +2,7 @@
  * A whole cluster on this machine, with one process per role, for `npm start`, end-to-end tests and the benchmark. It starts the
  * roles, restarts crashed ones, and stops all of them in order.
  */
-import { existsSync, rmSync } from 'node:fs';
+import { rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
@@ -35,7 +35,7 @@ import {
 import type { Member, PortClaim, Role, Shape } from './layout.ts';
 import { decidersOf, goesOn, refusals, suffices, waitAnswers, waitReady } from './ready.ts';
 import type { Deciders } from './ready.ts';
-import { RoleProcess } from './role-process.ts';
+import { isWritable, RoleProcess } from './role-process.ts';
 import type { RoleCommand } from './role-process.ts';
 import { outliveErrors, stopRequest } from './signals.ts';
 
@@ -601,7 +601,9 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     ...(faults ? [[`npx synodctl fault --help`, 'cut, lose and hold messages on purpose'] as const] : []),
   ] as const;
   const width = Math.max(...commands.map(([command]) => command.length));
-  const logs = existsSync(`${data}/logs/.`) ? `logs in ${data}/logs` : `NO LOGS, because ${data}/logs is no folder`;
+  const logs = isWritable(`${data}/logs/.`)
+    ? `logs in ${data}/logs`
+    : `LOGS MAY BE LOST: ${data}/logs cannot be written`;
   return [
     '',
     ...table(['role', 'gRPC', 'metrics and health', 'data', 'pid'], rows).map((line) => `  ${line}`),

@@ -1,7 +1,17 @@
 /** One role as a process: starts it, asks whether it is ready, restarts it after a crash, and stops it. */
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
-import { closeSync, constants, existsSync, fstatSync, mkdirSync, openSync, readSync, statSync } from 'node:fs';
+import {
+  accessSync,
+  closeSync,
+  constants,
+  existsSync,
+  fstatSync,
+  mkdirSync,
+  openSync,
+  readSync,
+  statSync,
+} from 'node:fs';
 import { readFile } from 'node:fs/promises';
 import { get } from 'node:http';
 import type { IncomingMessage } from 'node:http';
@@ -113,7 +123,8 @@ export class RoleProcess {
     this.#refusal = undefined;
     const { command, arguments: first } = (this.#options.command ?? BUILT)(this.member.role, this.member.id);
     const log = openLog(this.logFile);
-    const logBegin = log === undefined ? 0 : fstatSync(log).size;
+    // Without a log, whatever the file has is of earlier runs.
+    const logBegin = log === undefined ? Number.MAX_SAFE_INTEGER : fstatSync(log).size;
     const began = performance.now();
     let child: ChildProcess;
     try {
@@ -342,5 +353,14 @@ function parseLine(line: string): z.output<typeof LOG_LINE> | undefined {
   } catch (error) {
     if (error instanceof SyntaxError) return undefined;
     throw error;
+  }
+}
+
+export function isWritable(path: string): boolean {
+  try {
+    accessSync(path, constants.W_OK);
+    return true;
+  } catch {
+    return false;
   }
 }

@@ -114,6 +114,8 @@ function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.code !== 'OK') return verdict;
   const of = (role: RoleName): Member[] => members.filter(({ place }) => place.role === role);
   if (of('proposer').length === 0) return although(verdict, 'no proposer was asked, so this holds only if one runs');
+  if (of('acceptor').length === 0)
+    return although(verdict, 'no acceptor was asked, so this holds only if they have room');
   const isWhole = of('learner').length > 0 && of('learner').every(({ absent }) => absent !== 'not asked');
   return isWhole ? verdict : although(verdict, 'not all learners were asked');
 }
