@@ -4,9 +4,11 @@ import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
 import { Commands } from '../../services/learner/commands.ts';
 import { StoreServer } from '../../services/learner/etcd/server.ts';
-import { RETENTION_LOG } from '../../shared/machine/machines.ts';
+import { RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
+import { StoppedLogs } from '../../shared/node/learner/stopped.ts';
 import { storeLog } from '../../shared/store/log.ts';
+import { PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 
@@ -18,10 +20,10 @@ afterEach(async () => {
 
 const SERVING = { 'etcd.listen': '127.0.0.1:0' };
 
-function store(command: string, name = 'two'): Promise<number> {
+function store(command: string, name = 'two', ...flags: string[]): Promise<number> {
   const io = { out: () => undefined, err: () => undefined, env: {}, signal: new AbortController().signal };
   const at = ['--timeout', '60', '--endpoints', `learner=${cluster.at('learners', 1)}`];
-  return run(['store', command, name, ...at], io as unknown as Io);
+  return run(['store', command, name, ...flags, ...at], io as unknown as Io);
 }
 
 test('a learner that serves no store ends the log of a deleted one, too', async () => {
@@ -65,6 +67,25 @@ test('stores open and close while the log of a deleted one cannot be ended', asy
   await until(() => served() === '1,3');
   expect(await store('delete', 'next')).toBe(0);
   await until(() => served() === '1');
+});
+
+test('while the list of stores is stopped, a store that is half full is compacted by its known limits', async () => {
+  cluster = await TestCluster.startAll();
+  await cluster.stopLearner();
+  const limited = jest.spyOn(StoreServer.prototype, 'limit');
+  await cluster.startLearner(SERVING);
+  expect(await store('create', 'two', '--keep-time', '1s')).toBe(0);
+  await until(() => cluster.learner.stores.places[1]?.url !== undefined && cluster.learner.stores.places[1].url !== '');
+  const { node } = (limited.mock.contexts as StoreServer[]).find(({ entry }) => entry.name === 'two')!;
+  // eslint-disable-next-line @typescript-eslint/unbound-method
+  const { of } = StoppedLogs.prototype;
+  jest.spyOn(StoppedLogs.prototype, 'of').mockImplementation(function (this: StoppedLogs, log) {
+    return log === STORES_LOG ? { log, slot: 0, reason: 'damaged' } : of.call(this, log);
+  });
+  jest.spyOn(StoreServer.prototype, 'quotaBytes', 'get').mockReturnValue(2_000);
+  const value = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.alloc(400) });
+  for (let i = 0; i < 5; i++) await node.submit({ request: { $case: 'put', value } });
+  await until(() => node.head.compacted >= 3);
 });
 
 test('a store that never begins holds up neither the start nor the next store', async () => {

@@ -34,13 +34,14 @@ export function noLogsText(isCertain: boolean, wanted?: string): string {
     : `The members that answer know no log ${log}; others may.`;
 }
 
-/** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these, and nothing is said of those. */
-export function logsSummary(rows: readonly LogRow[], isCut = false): string {
+/** `3 logs: 2 with a leader, none stopped`. `isCut`: there are, or may be, more logs than these, and nothing is said of those. `hasLearner`: one has answered. */
+export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner = true): string {
   const all = `${countText(rows.length, 'log')}${isCut ? ' shown' : ''}`;
   const stopped = rows.filter(({ notes }) => notes.some((note) => note.startsWith(STOPPED)));
   const [first] = stopped;
+  const none = hasLearner ? `, none ${isCut ? 'of these ' : ''}stopped` : '; no learner tells which are stopped';
   if (first === undefined)
-    return `${all}: ${String(rows.filter(({ state }) => state === 'led').length)} with a leader, none ${isCut ? 'of these ' : ''}stopped`;
+    return `${all}: ${String(rows.filter(({ state }) => state === 'led').length)} with a leader${none}`;
   const more = stopped.length > 1 ? ' and others' : '';
   return `${STOPPED}: ${String(stopped.length)} of ${all} (${showName(first.log)}${more}); the notes say why`;
 }

@@ -111,7 +111,7 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
     if (unseen !== undefined) sheet.say(unseen);
     else if (rows.length === 0) sheet.say(noLogs(undefined, members, canDecide));
     if (rows.length > 0) {
-      sheet.say(logsSummary(rows, isCut || unseen !== undefined));
+      sheet.say(logsSummary(rows, isCut || unseen !== undefined, hasAnswered('learner', members)));
       sheet.say('');
       printLogs(sheet, rows);
     }
@@ -126,8 +126,11 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
 }
 
 function noLogs(wanted: string | undefined, members: readonly Member[], canDecide: boolean | null): string {
-  const hasAcceptor = members.some(({ said }) => typeof said !== 'string' && said.role === 'acceptor');
-  return noLogsText(hasAcceptor && canDecide === true, wanted);
+  return noLogsText(hasAnswered('acceptor', members) && canDecide === true, wanted);
+}
+
+function hasAnswered(role: Said['role'], members: readonly Member[]): boolean {
+  return members.some(({ said }) => typeof said !== 'string' && said.role === role);
 }
 
 /** The end of a command that no member answered. */

@@ -507,3 +507,8 @@ describe('a member that does not answer', () => {
     expect(withConfigured(members, ALL).at(-1)).toMatchObject({ id: 2, absent });
   });
 });
+
+test('only acceptors know that they are full, so an OK says if none was asked', () => {
+  const members = cluster({ waiting: ['a1', 'a2'] }).filter(({ place }) => place.role !== 'acceptor');
+  expect(decidingOf(members).summary).toMatch(/^OK: .*although no acceptor was asked/);
+});

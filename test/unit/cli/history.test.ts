@@ -351,6 +351,15 @@ describe('history --id', () => {
     expect(out.join()).toContain('Slot 0 opens a session of this client');
   });
 
+  test.each<Partial<ProposalRecord>>([{ othersValue: true }, { end: 3, slot: undefined, code: 6, outcome: 1 }])(
+    'says that different values had the id: %j',
+    async (second) => {
+      log.values.push(Buffer.from('a'));
+      one.records = [record({ ...second, number: 2, atMs: 2_000 }), record()];
+      expect((await synodctl(['history', '--id', '0707:1:1'])).out.join()).toContain('Different values were sent');
+    },
+  );
+
   test('that fits several proposals asks for more of it', async () => {
     one.records = [record(), record({ sequence: 2 })];
     const { code, err } = await synodctl(['history', '--id', '0707']);

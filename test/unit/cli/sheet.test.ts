@@ -62,6 +62,7 @@ test.each([
 test('the first line of logs names a log that is stopped', () => {
   const row = (log: string, ...notes: string[]) => ({ log, state: 'led', notes }) as unknown as LogRow;
   expect(logsSummary([row('a'), row('b', 'kept: 3 slots')])).toBe('2 logs: 2 with a leader, none stopped');
+  expect(logsSummary([row('a')], false, false)).toBe('1 log: 1 with a leader; no learner tells which are stopped');
   expect(logsSummary([row('a')], true)).toBe('1 log shown: 1 with a leader, none of these stopped');
   expect(logsSummary([row('a'), row('b', 'STOPPED at learner 1: x')])).toMatch(/^STOPPED: 1 of 2 logs \(b\)/);
 });

@@ -53,6 +53,31 @@ test('authorities that cannot be read are the reason why a role is not known to 
   }
 });
 
+test('a role that got no log is not quoted from the file of that name', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
+  const logFolder = join(folder, 'logs');
+  writeFileSync(logFolder, '');
+  const refused = new Promise<RoleProcess>((onRefused) => {
+    new RoleProcess({
+      member: memberOf('acceptor', 1, 7000, folder),
+      command: () => ({ command: 'sh', arguments: ['-c', 'exit 78'] }),
+      arguments: [],
+      env: {},
+      ca: undefined,
+      restart: false,
+      logFolder,
+      say: () => undefined,
+      onRefused,
+    }).start();
+  });
+  rmSync(logFolder);
+  mkdirSync(logFolder);
+  writeFileSync(join(logFolder, 'acceptor-1.log'), 'an earlier reason\n');
+  const { refusal } = await refused;
+  rmSync(folder, { recursive: true });
+  expect(refusal).toContain('it could not say why');
+});
+
 test('a folder that cannot be listed is an error, not a folder without acceptors', async () => {
   await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'))).rejects.toMatchObject({ code: 'ENOENT' });
 });
