@@ -1,9 +1,11 @@
 /** The certificates of a local cluster with TLS. They are in its data folder, `tls`, and are made and renewed when it starts. */
-import { existsSync } from 'node:fs';
+import { createPrivateKey } from 'node:crypto';
+import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { AUTHORITY, authorityIn, fileOf, replace, writeNew } from '../../services/cli/cert/folder.ts';
 import { certificatesIn, factsOf } from '../../services/cli/cert/read.ts';
 import type { Pair } from '../../services/cli/cert/authority.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { HOST } from '../../shared/client/local-ports.ts';
 import { requireFile } from '../../shared/platform/whole-file.ts';
@@ -16,7 +18,7 @@ export type Person = (typeof PEOPLE)[number];
 /** Certificates that expire sooner are renewed. Milliseconds. */
 const LEFT_MS_MIN = 60 * 86_400_000;
 
-/** Makes what is missing, or expires soon, for these members and for people. */
+/** Makes what is missing, damaged, or expires soon, for these members and for people. Only that needs the authority's key. */
 export async function certify(
   folder: string,
   cluster: string,
@@ -30,17 +32,39 @@ export async function certify(
   if (existsSync(`${dir}/`))
     for (const name of [AUTHORITY, ...names])
       for (const kind of ['crt', 'key'] as const) requireFile(fileOf(dir, name, kind));
-  if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))
-    writeNew(dir, new Map([[AUTHORITY, await makeAuthority({ cluster })]]));
-  const { authority } = authorityIn(dir);
-  const pairs = new Map<string, Pair>();
-  for (const name of names) {
-    const file = fileOf(dir, name, 'crt');
-    const isGood = existsSync(file) && factsOf(certificatesIn(file)[0]).until.getTime() - Date.now() > LEFT_MS_MIN;
-    const hosts = (PEOPLE as readonly string[]).includes(name) ? [] : [HOST, 'localhost'];
-    if (!isGood) pairs.set(name, await issue(authority, { cluster, name, hosts }));
+  try {
+    if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))
+      writeNew(dir, new Map([[AUTHORITY, await makeAuthority({ cluster })]]));
+    const pairs = new Map<string, Pair>();
+    for (const name of names.filter((each) => !isGood(dir, each))) {
+      const hosts = (PEOPLE as readonly string[]).includes(name) ? [] : [HOST, 'localhost'];
+      pairs.set(name, await issue(authorityIn(dir).authority, { cluster, name, hosts }));
+    }
+    replace(dir, pairs);
+  } catch (error) {
+    // A new authority would shut out the certificates that people have issued themselves, so that is their decision.
+    const key = fileOf(dir, AUTHORITY, 'key');
+    const cause = error instanceof SynodError && error.code === 'NOT_FOUND' ? `there is no ${key}` : messageOf(error);
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${cause}. Mend that, or move ${dir} away: the next start then makes a new authority, and all certificates`,
+    );
   }
-  replace(dir, pairs);
+}
+
+/** Whether a certificate can be read, fits its key and the authority, and lasts. */
+function isGood(dir: string, name: string): boolean {
+  try {
+    const chain = certificatesIn(fileOf(dir, name, 'crt'));
+    const authorities = certificatesIn(fileOf(dir, AUTHORITY, 'crt'));
+    return (
+      chain[0].checkPrivateKey(createPrivateKey(readFileSync(fileOf(dir, name, 'key')))) &&
+      chain.some((each) => authorities.some(({ publicKey }) => each.verify(publicKey))) &&
+      factsOf(chain[0]).until.getTime() - Date.now() > LEFT_MS_MIN
+    );
+  } catch {
+    return false;
+  }
 }
 
 /** The files with which a member or a person connects. */

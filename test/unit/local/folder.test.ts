@@ -15,7 +15,7 @@ import {
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
-import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../deploy/local/certificates.ts';
 import { claimFolder } from '../../../deploy/local/folder.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
@@ -170,6 +170,40 @@ test.each(['ca.crt', 'ca.key', 'learner-1.crt', 'learner-1.key'])('tls/%s must b
   mkdirSync(join(folder, 'tls'));
   symlinkSync('/dev/null', join(folder, 'tls', name));
   await expect(certify(folder, 'test', [{ role: 'learner', id: 1 }])).rejects.toThrow(`${name} is not a file`);
+});
+
+describe('the certificates of a local cluster', () => {
+  const file = (name: string): string => join(folder, 'tls', name);
+  /** Whether the learner has another certificate after this harm and the next start. */
+  async function isRenewedAfter(harm: () => void): Promise<boolean> {
+    const start = (): Promise<void> => certify(folder, 'test', [{ role: 'learner', id: 1 }]);
+    await start();
+    const before = readFileSync(file('learner-1.crt'), 'utf8');
+    harm();
+    await start();
+    const after = readFileSync(file('learner-1.crt'), 'utf8');
+    expect(after).toContain('BEGIN CERTIFICATE');
+    return after !== before;
+  }
+  const remove =
+    (...names: string[]) =>
+    () => {
+      for (const name of names) rmSync(file(name));
+    };
+
+  test.each([
+    ['an empty certificate', true, () => writeFileSync(file('learner-1.crt'), '')],
+    ['a lost key', true, remove('learner-1.key')],
+    ['the key of another', true, () => writeFileSync(file('learner-1.key'), readFileSync(file('client-app.key')))],
+    ['a lost authority', true, remove('ca.crt', 'ca.key')],
+    ['a lost key of the authority', false, remove('ca.key')],
+  ])('are renewed after %s: %s', async (_, isRenewed, harm) => {
+    expect(await isRenewedAfter(harm)).toBe(isRenewed);
+  });
+
+  test('that cannot be issued say what to do', async () => {
+    await expect(isRenewedAfter(remove('ca.key', 'learner-1.key'))).rejects.toThrow(/ca\.key\. Mend that, or move /);
+  });
 });
 
 test("a learner's folder is not taken for damaged if the process that tries it aborts before it reads", async () => {
