@@ -36,7 +36,7 @@ export function spareAdvice(
   ].filter((part) => part !== false);
   const what =
     spare === 'lost'
-      ? `Start acceptor ${String(id)} with the data that it had. If that is gone, make it a member again`
+      ? `Start acceptor ${String(id)} with the data that it had. If that is gone, make it a member again${isLocal ? '' : ' (add --address HOST:PORT if it runs elsewhere now)'}`
       : `To make acceptor ${String(id)} a member`;
   return {
     advice: `${what}${needsData ? ` (FOLDER is the data folder of ${START})` : ''}:`,

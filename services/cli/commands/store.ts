@@ -10,6 +10,7 @@ import type {
   StoresResult,
 } from '../../../shared/machine/stores.ts';
 import { sizeText } from '../../../shared/platform/config/values.ts';
+import { storeLog } from '../../../shared/store/log.ts';
 import { OK, parseDuration, parseNumber, parseSize } from '../context.ts';
 import { askLearners, placesOf } from '../../../shared/view/store/served.ts';
 import type { Learner } from '../../../shared/view/store/served.ts';
@@ -46,7 +47,7 @@ export async function listStores(context: Context): Promise<number> {
   if (context.json) for (const store of all) context.io.out(JSON.stringify(plain(store, learners)));
   else
     for (const line of table(
-      ['store', 'clients connect to', 'limits'],
+      ['store', 'clients connect to', 'limits', 'log'],
       all.map((store) => cells(store, learners)),
     ))
       context.io.out(line);
@@ -78,11 +79,11 @@ function placeText(store: StoreEntry, learners: readonly Learner[]): string {
 
 function plain(store: StoreEntry, learners: readonly Learner[]): object {
   const { name, quota = null, keepMs = null, keepRevisions = null } = store;
-  return { name, ...placesOf(store, learners), quota, keepMs, keepRevisions };
+  return { name, log: storeLog(store.number), ...placesOf(store, learners), quota, keepMs, keepRevisions };
 }
 
 function cells(store: StoreEntry, learners: readonly Learner[]): string[] {
-  return [store.name, placeText(store, learners), limitsText(store)];
+  return [store.name, placeText(store, learners), limitsText(store), storeLog(store.number)];
 }
 
 function limitsText({ quota, keepMs, keepRevisions }: StoreLimits): string {

@@ -97,7 +97,7 @@ async function memberAt(place: Place, contacts: Pick<Contacts, 'exchange'>): Pro
       );
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `acceptor ${String(place.acceptor)} does not answer (${messageOf(error)}). Start it first, with an empty data folder and the settings of the other acceptors`,
+      `acceptor ${String(place.acceptor)} does not answer (${messageOf(error)}). Start it first, with an empty data folder and the settings of the other acceptors. If it runs elsewhere, give that address (--address of synodctl)`,
     );
   }
 }

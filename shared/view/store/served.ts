@@ -2,6 +2,7 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientHeader } from '../../client/client.ts';
 import type { StoreEntry } from '../../machine/stores.ts';
+import { storeLog } from '../../store/log.ts';
 import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
 import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
 import { ask } from '../reach.ts';
@@ -11,6 +12,8 @@ import type { Reach } from '../reach.ts';
 export interface Learner {
   readonly address: string;
   readonly stores: readonly StoreAddress[];
+  /** Its stopped logs. */
+  readonly stopped: readonly { readonly log: string }[];
 }
 
 const LOOK_MS = 50;
@@ -22,9 +25,9 @@ export async function askLearners(reach: Reach, signal: AbortSignal, awaited?: S
     const request = { header: clientHeader() };
     const { status } = LearnerServiceService;
     for (;;) {
-      const { stores } = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
+      const { stores, stopped } = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
       const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
-      if (isTried || performance.now() >= end || signal.aborted) return { address, stores };
+      if (isTried || performance.now() >= end || signal.aborted) return { address, stores, stopped };
       await sleep(LOOK_MS);
     }
   });
@@ -40,8 +43,10 @@ function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddre
 export function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: string[]; notServed: string[] } {
   const urls: string[] = [];
   const notServed: string[] = [];
-  for (const { address, stores } of learners) {
-    const { url, failure } = triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' };
+  for (const { address, stores, stopped } of learners) {
+    const { url, failure } = stopped.some(({ log }) => log === storeLog(store.number))
+      ? { url: '', failure: 'its log is stopped there' }
+      : (triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' });
     if (url === '') notServed.push(`not served by the learner at ${address}: ${failure}`);
     else urls.push(url);
   }

@@ -1,4 +1,4 @@
-/** Goal: what synodctl advises for a member that DNS lists still holds when its pod moves. Method: the answers of DNS are given. */
+/** Goal: the commands that synodctl advises for a spare give it an address that lasts. Method: the answers of DNS are given. */
 import { expect, test } from '@jest/globals';
 import { spareAdvice } from '../../../services/cli/commands/spares.ts';
 import type { Context } from '../../../services/cli/context.ts';
@@ -14,4 +14,11 @@ test.each([
   const spare = { id: 4, place: endpoints.places[0]!, said: '', spare: 'unlisted' as const };
   const { command } = spareAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context);
   expect(command).toBe(`synodctl acceptor add 4 --address ${address}`);
+});
+
+test('a spare under the id of a member may run elsewhere, and the advice says what to add then', async () => {
+  const env = { SYNOD_ENDPOINTS: 'acceptor=new-host:7101' };
+  const endpoints = await findEndpoints({}, { env, listens: () => Promise.resolve(true) });
+  const spare = { id: 3, place: endpoints.places[0]!, said: '', spare: 'lost' as const };
+  expect(spareAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context).advice).toContain('add --address');
 });

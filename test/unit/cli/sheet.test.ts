@@ -1,6 +1,9 @@
 /** Goal: what people read fits their terminal, loses nothing, and has colours only where they are wanted. */
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { logsSummary, stoppedUnseen } from '../../../services/cli/commands/log-rows.ts';
+import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
+import { storeLog } from '../../../shared/store/log.ts';
+import { placesOf } from '../../../shared/view/store/served.ts';
 import type { Member } from '../../../shared/view/gather.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
 import type { LogRow } from '../../../shared/view/log-rows.ts';
@@ -80,4 +83,12 @@ test('a learner that answers and has nothing of a log has applied 0; one that is
   const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
   const members = [learner(1, [log]), learner(2, []), { id: 3, said: 'no answer' }];
   expect(logRows(members as never)[0]?.applied).toEqual({ 1: 21, 2: 0 });
+});
+
+test('a store has no address at a learner that has stopped its log', () => {
+  const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
+  const at = (...logs: string[]) =>
+    placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: logs.map((log) => ({ log })) }]);
+  expect(at('other')).toEqual({ urls: ['http://a:2379'], notServed: [] });
+  expect(at(storeLog(1))).toEqual({ urls: [], notServed: [expect.stringContaining('its log is stopped')] });
 });

@@ -451,6 +451,7 @@ describe('a stream of proposals', () => {
   });
 
   test('whose large values waited has them chosen in order, also in a new session, and gives their room back', async () => {
+    stopClock();
     const synod = client();
     const values = Array.from({ length: 12 }, (_, i) => Buffer.alloc(i % 3 === 0 ? 1 : 1024 * 1024, i));
     for (const session of [1, 2]) {
