@@ -69,7 +69,7 @@ test('stores open and close while the log of a deleted one cannot be ended', asy
   await until(() => served() === '1');
 });
 
-test('while the list of stores is stopped, a store that is half full is compacted by its known limits', async () => {
+test('a store that is half full is compacted by its known limits, but only if no learner has the list of stores', async () => {
   cluster = await TestCluster.startAll();
   await cluster.stopLearner();
   const limited = jest.spyOn(StoreServer.prototype, 'limit');
@@ -82,9 +82,20 @@ test('while the list of stores is stopped, a store that is half full is compacte
   jest.spyOn(StoppedLogs.prototype, 'of').mockImplementation(function (this: StoppedLogs, log) {
     return log === STORES_LOG ? { log, slot: 0, reason: 'damaged' } : of.call(this, log);
   });
-  jest.spyOn(StoreServer.prototype, 'quotaBytes', 'get').mockReturnValue(2_000);
+  const quota = jest.spyOn(StoreServer.prototype, 'quotaBytes', 'get').mockReturnValue(2_000);
   const value = PutRequest.fromPartial({ key: Buffer.from('k'), value: Buffer.alloc(400) });
   for (let i = 0; i < 5; i++) await node.submit({ request: { $case: 'put', value } });
+  /** Each round of the compactor asks for the quota, a second after the one before. */
+  const isSpared = async (): Promise<boolean> => {
+    quota.mockClear();
+    await until(() => quota.mock.calls.length >= 2 || node.head.compacted > 0);
+    return node.head.compacted <= 0;
+  };
+  expect(await isSpared()).toBe(true);
+  quota.mockReturnValue(1_000_000);
+  jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue([STORES_LOG]);
+  expect(await isSpared()).toBe(true);
+  quota.mockReturnValue(2_000);
   await until(() => node.head.compacted >= 3);
 });
 

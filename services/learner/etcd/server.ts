@@ -212,8 +212,10 @@ export class StoreServer {
   /** A compaction counts at all learners, so one that is behind in the list of stores must not go by earlier limits. */
   async #isCurrent({ number, keepMs, keepRevisions }: StoreEntry): Promise<boolean> {
     if (number === DEFAULT_STORE.number) return true;
-    // Another learner may know newer limits, and then compacts by those. If none does, the store must not fill up.
-    if (this.#ports.node.stopped.of(STORES_LOG) !== undefined) return this.node.head.bytes >= this.quotaBytes / 2;
+    const { node, others } = this.#ports;
+    // A list that no learner has gets no newer limits, and the store must not fill up meanwhile.
+    if (node.stopped.of(STORES_LOG) !== undefined)
+      return this.node.head.bytes >= this.quotaBytes / 2 && node.lost(others()).includes(STORES_LOG);
     const now = await this.#entryNow();
     return now !== undefined && now.keepMs === keepMs && now.keepRevisions === keepRevisions;
   }
