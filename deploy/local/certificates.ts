@@ -23,6 +23,7 @@ export async function certify(
   folder: string,
   cluster: string,
   members: readonly Pick<Member, 'role' | 'id'>[],
+  say: (line: string) => void = () => undefined,
 ): Promise<void> {
   // Loaded here, because it takes long, and most clusters have no TLS.
   const { issue, makeAuthority } = await import('../../services/cli/cert/authority.ts');
@@ -32,22 +33,31 @@ export async function certify(
   if (existsSync(`${dir}/`))
     for (const name of [AUTHORITY, ...names])
       for (const kind of ['crt', 'key'] as const) requireFile(fileOf(dir, name, kind));
+  if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))
+    writeNew(dir, new Map([[AUTHORITY, await makeAuthority({ cluster })]]));
+  const pairs = new Map<string, Pair>();
+  for (const name of names.filter((each) => !isGood(dir, each))) {
+    const hosts = (PEOPLE as readonly string[]).includes(name) ? [] : [HOST, 'localhost'];
+    pairs.set(name, await issue(authorityFor(dir, name), { cluster, name, hosts }));
+  }
+  const renewed = [...pairs.keys()].filter((name) => existsSync(fileOf(dir, name, 'crt')));
+  replace(dir, pairs);
+  if (renewed.length > 0)
+    say(
+      `New certificates for ${renewed.join(', ')}: the old ones expire soon, or did not fit their keys or the authority.`,
+    );
+}
+
+/** An authority that is only damaged is not replaced: that would shut out the certificates that people have issued with it. */
+function authorityFor(dir: string, name: string): Pair {
   try {
-    if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))
-      writeNew(dir, new Map([[AUTHORITY, await makeAuthority({ cluster })]]));
-    const pairs = new Map<string, Pair>();
-    for (const name of names.filter((each) => !isGood(dir, each))) {
-      const hosts = (PEOPLE as readonly string[]).includes(name) ? [] : [HOST, 'localhost'];
-      pairs.set(name, await issue(authorityIn(dir).authority, { cluster, name, hosts }));
-    }
-    replace(dir, pairs);
+    return authorityIn(dir).authority;
   } catch (error) {
-    // A new authority would shut out the certificates that people have issued themselves, so that is their decision.
-    const key = fileOf(dir, AUTHORITY, 'key');
-    const cause = error instanceof SynodError && error.code === 'NOT_FOUND' ? `there is no ${key}` : messageOf(error);
+    const isMissing = error instanceof SynodError && error.code === 'NOT_FOUND';
+    const cause = isMissing ? `there is no ${fileOf(dir, AUTHORITY, 'key')}` : messageOf(error);
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `${cause}. Mend that, or move ${dir} away: the next start then makes a new authority, and all certificates`,
+      `${name} cannot get a certificate: ${cause}. Mend that, or move ${dir} away while the cluster is stopped: the next start then makes a new authority, and all certificates`,
     );
   }
 }

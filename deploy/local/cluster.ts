@@ -249,7 +249,7 @@ class LocalCluster implements Cluster {
     if (this.addresses('acceptor').includes(member.grpc))
       throw new SynodError('ALREADY_EXISTS', `there is an acceptor ${String(id)} in this cluster`);
     await checkPorts([member], tls);
-    if (tls) await certify(data, this.id, [member]);
+    if (tls) await certify(data, this.id, [member], this.#say);
     if (this.#stopping !== undefined) throw new SynodError('CANCELLED', 'the cluster is stopping');
     const added = this.#processOf(member);
     this.#processes = inOrder([...this.#processes, added], (each) => each.member);
@@ -402,7 +402,7 @@ async function claimPlace(options: ClusterOptions, shape: Shape): Promise<Place>
       return claim.release();
     };
     try {
-      if (options.tls === true) await certify(options.data, folder.cluster, members);
+      if (options.tls === true) await certify(options.data, folder.cluster, members, options.say);
     } catch (error) {
       folder.release();
       throw error;

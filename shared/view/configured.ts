@@ -74,11 +74,12 @@ function matched(
   stray: Pick<Member, 'spare'> = {},
 ): Member[] {
   const left = new Map(known);
-  const isDownAtHome = (id: number): boolean =>
+  const isElsewhere = (id: number): boolean =>
+    known.get(id)?.heardBy !== undefined ||
     members.some(({ place, said }) => typeof said === 'string' && place.address === known.get(id)?.address);
-  // A spare under a member's id does not stand for that member while the member's own address is silent.
+  // A spare under a member's id does not stand for that member while others hear the member, or its own address is silent.
   for (const { id, said, spare } of members)
-    if (typeof said !== 'string' && (spare === undefined || (spare === 'lost' && !isDownAtHome(id)))) left.delete(id);
+    if (typeof said !== 'string' && (spare === undefined || (spare === 'lost' && !isElsewhere(id)))) left.delete(id);
   const found = members.flatMap((member): Member[] => {
     if (typeof member.said !== 'string') return [member];
     const { address, listening } = member.place;

@@ -88,15 +88,19 @@ function learnerLine({ id, state, now, perSecond, ms }: Row): string {
 /** Why a member is not ready comes in its place where it is down, and under it where it still has something to show. */
 function withWhy({ id, state, why }: Row, shown: string): string[] {
   if (state === 'ready') return [shown];
-  return state === 'down' ? [`${String(id).padEnd(8)} down      ${why}`] : [shown, `         ${why}`];
+  return hasAnswered({ state }) ? [shown, `         ${why}`] : [`${String(id).padEnd(8)} ${state.padEnd(9)} ${why}`];
+}
+
+function hasAnswered({ state }: Pick<Row, 'state'>): boolean {
+  return state !== 'down' && state !== 'not asked';
 }
 
 function isAnybodyUp({ proposers, acceptors, learners }: View): boolean {
-  return [...proposers, ...acceptors, ...learners].some(({ state }) => state !== 'down');
+  return [...proposers, ...acceptors, ...learners].some(hasAnswered);
 }
 
 function logLines({ logs, acceptors, deciding }: View, rows: number): string[] {
-  const hasAcceptor = acceptors.some(({ state }) => state !== 'down');
+  const hasAcceptor = acceptors.some(hasAnswered);
   if (logs.length === 0) return [noLogsText(hasAcceptor && deciding.canDecide === true)];
   const shown = logs.length + 1 <= rows ? logs.length : Math.max(0, rows - 2);
   const more = logs.length - shown;

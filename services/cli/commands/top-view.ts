@@ -23,7 +23,7 @@ export interface Quantiles {
 
 export interface Row {
   readonly id: number;
-  readonly state: 'ready' | 'not ready' | 'down' | 'spare';
+  readonly state: 'ready' | 'not ready' | 'down' | 'not asked' | 'spare';
   /** Why it is not ready; empty when it is. */
   readonly why: string;
   /** How often each happened in a second; null: not known yet. */
@@ -78,8 +78,9 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   };
 }
 
-function rowOf({ id, said, spare }: Member, before: Member | undefined, overMs: number | null): Row {
-  if (typeof said === 'string') return { id, state: 'down', why: said, perSecond: {}, ms: {}, now: {} };
+function rowOf({ id, said, spare, absent }: Member, before: Member | undefined, overMs: number | null): Row {
+  if (typeof said === 'string')
+    return { id, state: absent === 'not asked' ? absent : 'down', why: said, perSecond: {}, ms: {}, now: {} };
   const why = whyNot(said);
   const past = before === undefined || typeof before.said === 'string' ? undefined : before.said;
   const { tallies, times } = said.status.activity ?? { tallies: [], times: [] };

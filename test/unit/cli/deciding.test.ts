@@ -485,14 +485,17 @@ test.each([
 describe('a member that does not answer', () => {
   const ALL = { roles: ['acceptor', 'proposer', 'learner'], source: '--endpoints' } as const;
 
-  test('is down, and no lost disk, while a spare with its id runs at another address', () => {
-    const members = cluster({ down: ['a3'] });
+  test.each<[World, string]>([
+    [{ down: ['a3'] }, ', although 1 of 3 acceptors is silent'],
+    [{ unnamed: ['a3'] }, ''],
+  ])('has not lost its disk just because a spare with its id runs at another address: %j', (world, flaw) => {
+    const members = cluster(world).filter(({ absent }) => absent === undefined);
     const place = { role: 'acceptor', id: 4, address: 'elsewhere:7000', listening: true } as const;
     const sound = members[0]!.said as Said;
     const status = { ...sound.status, speaks: false, silentBecause: 'make this one a member in its place' };
     const all = withConfigured([...members, { place, id: 3, said: { ...sound, status } as Said, spare: 'lost' }], ALL);
     expect(all.find((each) => each.place.address === 'acceptor-3:7000')?.spare).toBeUndefined();
-    expect(decidingOf(all).summary).toBe('OK: values can be chosen, although 1 of 3 acceptors is silent');
+    expect(decidingOf(all).summary).toBe(`OK: values can be chosen${flaw}`);
   });
 
   test.each([

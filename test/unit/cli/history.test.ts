@@ -478,6 +478,15 @@ describe('a screen', () => {
     if (rows === 50) expect(lines.at(-1)).toMatch(/^… and \d+ more logs/);
   });
 
+  test('does not call a member down that was only not asked', () => {
+    const place = { role: 'learner', id: 2, address: 'a:1', listening: false } as const;
+    const members = [{ place, id: 2, said: 'learner 1 hears it', absent: 'not asked' } as const];
+    const view = viewOf(undefined, { at: 0, members, notFound: new Map() });
+    expect(screenOf(view, 0, { columns: 80, rows: 24, live: false })).toContain(
+      '2        not asked learner 1 hears it',
+    );
+  });
+
   test('shows states in colour only where colours are wanted', () => {
     const place = { role: 'acceptor', id: 1, address: 'a:1', listening: false } as const;
     const view = viewOf(undefined, {
