@@ -1,4 +1,5 @@
 /** The outside of a command, which tests can replace. */
+import { storeUrlAt } from '../../shared/client/own-store.ts';
 import { listens } from '../../shared/client/places.ts';
 import type { Surroundings } from '../../shared/view/endpoints.ts';
 
@@ -56,6 +57,7 @@ export function processIo(signal: AbortSignal): Io {
     input: stdin,
     piped: !stdin.isTTY,
     listens,
+    storeUrlAt,
     columns: stdout.isTTY && stdout.columns > 0 ? stdout.columns : 80,
     color: stdout.isTTY && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb',
     signal,

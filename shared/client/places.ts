@@ -13,6 +13,7 @@ import {
   USUAL_ETCD_PORTS,
 } from './local-ports.ts';
 import type { RoleName } from './local-ports.ts';
+import { storeUrlAt } from './own-store.ts';
 import type { TlsFiles } from './tls.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
@@ -48,7 +49,7 @@ export function defaultPlaces(env: Env): Places {
       'a certificate and its key belong together: set both SYNOD_TLS_CERT and SYNOD_TLS_KEY, or neither',
       'none',
     );
-  const members = endpoints === '' ? localMembers(portBase) : namedMembers(endpoints);
+  const members = endpoints === '' ? localMembers(portBase, tls) : namedMembers(endpoints);
   if (named === undefined) return { ...members, tls };
   const { proposers, learners } = members;
   return { proposers, learners, stores: named.addresses, tls: tls ?? (named.isHttps ? {} : undefined) };
@@ -67,12 +68,13 @@ function namedMembers(given: string): Omit<Places, 'tls'> {
   return { proposers: of('proposer'), learners: of('learner'), stores: of('store') };
 }
 
-function localMembers(given: string): Omit<Places, 'tls'> {
+function localMembers(given: string, tls: TlsFiles | undefined): Omit<Places, 'tls'> {
   const base = given === '' ? DEFAULT_PORT_BASE : readPortBase(given);
   if (base === undefined) throw wrong('SYNOD_PORT_BASE', PORT_BASES, given);
   const of = (role: RoleName): string[] =>
     Array.from({ length: USUAL[role] }, (_, at) => `${HOST}:${String(base + FIRST_PORT[role] + at)}`);
-  const findStores = (): Promise<string[]> => localStores(base, listens, 'SYNOD_ENDPOINTS or the option stores');
+  const findStores = (): Promise<string[]> =>
+    localStores(base, listens, (learner) => storeUrlAt(learner, tls), 'SYNOD_ENDPOINTS or the option stores');
   return { proposers: of('proposer'), learners: of('learner'), stores: [], findStores };
 }
 
@@ -116,13 +118,24 @@ export function readTls(
   return ca === undefined ? undefined : { ca };
 }
 
-/** The learners of a local cluster that serve clients of etcd. Rejects with UNAVAILABLE, which names `settings`, if there is none. */
-export async function localStores(base: number, isListening: typeof listens, settings: string): Promise<string[]> {
-  // Without its learner, a port may be that of an etcd, or of a further store of another cluster.
+/**
+ * The learners of a local cluster that serve clients of etcd. Rejects with UNAVAILABLE, which names `settings`, if there is none.
+ * `urlAt`: see `storeUrlAt`.
+ */
+export async function localStores(
+  base: number,
+  isListening: typeof listens,
+  urlAt: (learner: string) => Promise<string | undefined>,
+  settings: string,
+): Promise<string[]> {
+  // A port may be that of an etcd, or of a further store of another cluster. Only its learner knows.
   const listening = async (ports: readonly number[]): Promise<string[]> => {
     const addresses = ports.map((port) => `${HOST}:${String(port)}`);
-    const isServed = async (address: string, at: number): Promise<boolean> =>
-      (await isListening(address)) && isListening(`${HOST}:${String(base + FIRST_PORT.learner + at)}`);
+    const isServed = async (address: string, at: number): Promise<boolean> => {
+      const learner = `${HOST}:${String(base + FIRST_PORT.learner + at)}`;
+      if (!(await isListening(address)) || !(await isListening(learner))) return false;
+      return (await urlAt(learner))?.endsWith(`:${String(ports[at])}`) ?? true;
+    };
     const isThere = await Promise.all(addresses.map(isServed));
     return addresses.filter((_, at) => isThere[at]);
   };

@@ -1,6 +1,7 @@
 /** Where the cluster is: named with --endpoints, by addresses or names that DNS knows, or a local one found by its port base. */
 import { ClientError } from '../client/index.ts';
 import { PORT_BASES, isAddress, readEndpoint, readPortBase } from '../client/places.ts';
+import type { storeUrlAt } from '../client/own-store.ts';
 import { SynodError } from '../base/errors.ts';
 import { ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
 import { dnsNameText, parseDnsName, parseIpPort } from '../platform/config/values.ts';
@@ -38,6 +39,8 @@ export interface Surroundings {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** Whether something listens on an address. */
   readonly listens: (address: string) => Promise<boolean>;
+  /** Asks a learner where it serves the default store. Default: whoever listens on that port is believed. */
+  readonly storeUrlAt?: typeof storeUrlAt;
   /** Asks DNS for members. Default: the servers of this machine, or SYNOD_DISCOVERY_SERVER. */
   readonly lookup?: MemberLookup;
 }

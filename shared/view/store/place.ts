@@ -11,7 +11,7 @@ import { UsageError } from '../usage.ts';
 export async function findStore(
   options: EndpointOptions & { readonly endpoint?: string },
   tls: TlsFiles | undefined,
-  { env, listens }: Surroundings,
+  { env, listens, storeUrlAt }: Surroundings,
 ): Promise<Pick<StorePlace, 'addresses' | 'tls'>> {
   const { SYNOD_ENDPOINT: named = '', SYNOD_ENDPOINTS: members = '', SYNOD_PORT_BASE: portBase = '' } = env;
   const isChosenByFlag = options.portBase !== undefined || options.endpoints !== undefined;
@@ -23,7 +23,8 @@ export async function findStore(
   const base = options.portBase ?? (portBase === '' ? undefined : portBase);
   const source = options.portBase === undefined ? 'SYNOD_PORT_BASE' : '--port-base';
   const port = base === undefined ? DEFAULT_PORT_BASE : parsePortBase(base, source);
-  return { tls, addresses: await localStores(port, listens, '--endpoint or --port-base') };
+  const urlAt = async (learner: string): Promise<string | undefined> => storeUrlAt?.(learner, tls);
+  return { tls, addresses: await localStores(port, listens, urlAt, '--endpoint or --port-base') };
 }
 
 /** The items `store=HOST:PORT` of a list of endpoints. Throws UsageError. */

@@ -2,7 +2,7 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { parseEndpoints } from '../../../shared/view/endpoints.ts';
 import { connect } from '../../../shared/client/index.ts';
-import { defaultPlaces } from '../../../shared/client/places.ts';
+import { defaultPlaces, localStores } from '../../../shared/client/places.ts';
 
 const ENDPOINTS = 'acceptor=a:1,proposer=p:1,proposers=p:2,learner=dns:l:3,store=s:4,store=s:5';
 
@@ -53,4 +53,14 @@ test('with any address, the environment is not read', async () => {
   const synod = connect({ learners: [] });
   await expect(synod.store.get('a')).rejects.toThrow('no store is known');
   synod.close();
+});
+
+test.each([
+  ['its usual port', 'http://127.0.0.1:2379', ['127.0.0.1:2379']],
+  ['its other port', 'http://127.0.0.1:8601', ['127.0.0.1:8601']],
+  ['no store', '', 'UNAVAILABLE'],
+])('a port is taken for the local store only if its learner says so, which serves %s', async (_, url, expected) => {
+  const isListening = (address: string): Promise<boolean> => Promise.resolve(/:(2379|8601|7301)$/.test(address));
+  const found = localStores(7_000, isListening, () => Promise.resolve(url), '--endpoint');
+  expect(await found.catch((error: unknown) => (error as { code: string }).code)).toEqual(expected);
 });

@@ -1,6 +1,7 @@
 /** The stores of the cluster, reached as synodctl reaches them. */
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
+import { storeUrlAt } from '../../../../shared/client/own-store.ts';
 import { listens, readTls } from '../../../../shared/client/places.ts';
 import { StoreClient } from '../../../../shared/client/store/client.ts';
 import type { StorePlace } from '../../../../shared/client/store/client.ts';
@@ -43,7 +44,7 @@ export class Stores {
     const { env, reach, stopping } = this.#setting;
     const files = readTls(env);
     const tls = files === 'half' ? undefined : files;
-    if (name === DEFAULT_STORE.name) return findStore({}, tls, { env, listens });
+    if (name === DEFAULT_STORE.name) return findStore({}, tls, { env, listens, storeUrlAt });
     const entry = (await this.#created()).find((each) => each.name === name);
     if (entry === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
     const { urls, notServed } = placesOf(entry, await askLearners(await reach(), stopping));
