@@ -84,6 +84,8 @@ function sourcesHash() {
   const visit = (folder) => {
     if (!existsSync(at(folder))) return;
     for (const entry of readdirSync(at(folder), { withFileTypes: true }).sort((a, b) => (a.name < b.name ? -1 : 1))) {
+      // The compiler skips them, too. An editor's lock may be a link that leads nowhere.
+      if (entry.name.startsWith('.')) continue;
       const path = `${folder}/${entry.name}`;
       if (entry.isDirectory()) visit(path);
       else if (/\.(tsx?|css|html|svg|proto)$/.test(entry.name) && !entry.name.endsWith('.test.ts')) add(path);

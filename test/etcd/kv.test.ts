@@ -510,6 +510,7 @@ describe('a whole store', () => {
       code: 2,
       err: [expect.stringContaining('--from and --to are the same store')],
     });
+    expect(await synodctl(['snapshot', 'save', '-'])).toMatchObject({ code: 2, out: [] });
     const interrupted = await synodctl(['snapshot', 'save', file], { signal: AbortSignal.abort() });
     expect(interrupted).toMatchObject({ code: 130, err: [expect.stringContaining('nothing was done')] });
     expect(existsSync(file)).toBe(false);

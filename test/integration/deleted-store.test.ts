@@ -50,7 +50,6 @@ test('the log of a deleted store is ended also if the learner only lacks it', as
 test('stores open and close while the log of a deleted one cannot be ended', async () => {
   cluster = await TestCluster.startAll();
   await cluster.stopLearner();
-  // eslint-disable-next-line @typescript-eslint/unbound-method
   const { propose } = Commands.prototype;
   let ends = 0;
   jest.spyOn(Commands.prototype, 'propose').mockImplementation(function (this: Commands, log, ...rest) {
@@ -77,7 +76,6 @@ test('a store that is half full is compacted by its known limits, but only if no
   expect(await store('create', 'two', '--keep-time', '1s')).toBe(0);
   await until(() => cluster.learner.stores.places[1]?.url !== undefined && cluster.learner.stores.places[1].url !== '');
   const { node } = (limited.mock.contexts as StoreServer[]).find(({ entry }) => entry.name === 'two')!;
-  // eslint-disable-next-line @typescript-eslint/unbound-method
   const { of } = StoppedLogs.prototype;
   jest.spyOn(StoppedLogs.prototype, 'of').mockImplementation(function (this: StoppedLogs, log) {
     return log === STORES_LOG ? { log, slot: 0, reason: 'damaged' } : of.call(this, log);

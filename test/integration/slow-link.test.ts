@@ -34,10 +34,19 @@ afterEach(async () => {
 /** Passes on what comes, a piece at a time. */
 function relay(port: number): Server {
   const pass = (from: Socket, to: Socket): void => {
+    /** Milliseconds by which timers were late. They are made up for, or a stalled machine would make the link slower. */
+    let lateMs = 0;
     from.on('data', (bytes: Buffer) => {
-      from.pause();
       to.write(bytes);
-      setTimeout(() => from.resume(), (1_000 * bytes.length) / BYTES_PER_SECOND);
+      const waitMs = (1_000 * bytes.length) / BYTES_PER_SECOND - lateMs;
+      lateMs = Math.max(0, -waitMs);
+      if (waitMs <= 0) return;
+      const due = performance.now() + waitMs;
+      from.pause();
+      setTimeout(() => {
+        lateMs = Math.max(0, performance.now() - due);
+        from.resume();
+      }, waitMs);
     });
     from.on('error', () => to.destroy()).on('close', () => to.destroy());
   };

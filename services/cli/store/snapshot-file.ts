@@ -58,6 +58,7 @@ export async function saveSnapshot(
 
 /** The file that a name leads to. Throws UsageError for a device or a pipe: a file would take its place, and nobody would find it again. */
 async function placeOf(path: string): Promise<string> {
+  if (path === '-') throw new UsageError('a snapshot is saved whole, so it needs a file, not the standard output');
   const there = await stat(path).catch((error: unknown) => (error as NodeJS.ErrnoException).code);
   if (there === 'ENOENT') {
     // Perhaps a link to a file that is yet to come.
