@@ -76,6 +76,7 @@ export class FixedDirectory implements Directory {
 }
 
 interface Member {
+  target: string;
   address: string;
   /** Answers of DNS, one after the other, that did not name it. */
   missed: number;
@@ -180,8 +181,8 @@ export class DnsDirectory implements Directory {
     if (address === undefined || (before !== undefined && addresses.includes(before.address))) return;
     if (before === undefined && this.#known.size >= MEMBERS_MAX) return;
     const old = before?.address;
-    if (before === undefined) this.#known.set(id, { address, missed: 0 });
-    else before.address = address;
+    if (before === undefined) this.#known.set(id, { target, address, missed: 0 });
+    else Object.assign(before, { target, address });
     this.#options.log.info(
       { [this.#role]: id, address, name: target, before: old },
       before === undefined ? `DNS names a ${this.#role}` : `a ${this.#role} has another address`,
@@ -209,7 +210,10 @@ export class DnsDirectory implements Directory {
 
   #byId(found: readonly Named[]): Map<number, Named> {
     const named = new Map<number, Named>();
-    const sorted = [...found].sort((a, b) => (a.target < b.target ? -1 : 1));
+    // Of two names with one number, a new one must not displace the member that is known.
+    const known = new Set([...this.#known.values()].map(({ target }) => target));
+    const isNew = ({ target }: Named): number => Number(!known.has(target));
+    const sorted = [...found].sort((a, b) => isNew(a) - isNew(b) || (a.target < b.target ? -1 : 1));
     for (const each of sorted) {
       const id = memberNumber(each.target);
       const first = id === undefined ? undefined : named.get(id);

@@ -197,6 +197,15 @@ describe('a directory of members that DNS names', () => {
     expect(directory.trouble).toContain('256 members are known, and no more are taken');
   });
 
+  test('keeps a known member when another name with its number appears, also if it moves', async () => {
+    await watch();
+    await look(member(1, '10.0.0.1'));
+    for (const ip of ['10.0.0.1', '10.0.0.2']) {
+      await look({ target: 'another-1.x', addresses: ['10.0.0.6:1'] }, member(1, ip));
+      expect([...directory.members]).toEqual([[1, `${ip}:7301`]]);
+    }
+  });
+
   test('leaves out names without a number, and the second of two with one number, and says so once', async () => {
     await watch();
     const odd: Named[] = [
