@@ -54,6 +54,16 @@ export function unknownAcceptors(members: readonly Member[]): number[] {
   return members.flatMap(({ id, place, absent }) => (place.role === 'acceptor' && absent === 'not asked' ? id : []));
 }
 
+/** Whether somebody hears a member of this role that is not among these. */
+export function isAnotherHeard(role: RoleName, members: readonly Member[]): boolean {
+  const ids = members.flatMap(({ id, place }) => (place.role === role ? id : []));
+  return members.some(
+    ({ said }) =>
+      typeof said !== 'string' &&
+      said.status.links.some((link) => link.role === ON_WIRE[role] && !ids.includes(link.id) && isHeard(said, link)),
+  );
+}
+
 function hasHearer(members: readonly Member[]): boolean {
   return members.some(({ said }) => typeof said !== 'string' && said.role !== 'acceptor');
 }

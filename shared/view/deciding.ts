@@ -6,7 +6,7 @@ import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import { missingValues, unservedBy } from './missing-values.ts';
-import { unknownAcceptors } from './configured.ts';
+import { isAnotherHeard, unknownAcceptors } from './configured.ts';
 import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
 import { isHeard, linkOf } from './hearing.ts';
@@ -196,6 +196,9 @@ function verdictOf(all: readonly Member[]): Deciding {
     return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
   // It takes the unknown ones to be well, so only its "no" is certain.
   const verdict = judge(quorum, acceptors, members, said);
+  const role = verdict.code === 'NO PROPOSER' ? 'proposer' : verdict.code === 'NO LEARNER' ? 'learner' : undefined;
+  if (role !== undefined && isAnotherHeard(role, members))
+    return answer(null, 'UNKNOWN', `no ${role} that was asked does its work, but another one runs`);
   if (verdict.canDecide === false || unknownAcceptors(members).length === 0) return verdict;
   return answer(null, 'UNKNOWN', 'not all acceptors were asked, and no proposer or learner tells of them');
 }

@@ -217,7 +217,7 @@ test('an acceptor that has lost its disk is shown, and replaced until the change
   await page.locator('tr', { hasText: /^acceptor 3\s*lost its disk/ }).waitFor();
   await page.getByLabel('Replace acceptor 3').first().click();
   const words = new RegExp(
-    `disk ${old} never counts again.*With those that can vote\\s+not every loss\\s+any 1 loss`,
+    `the votes on disk ${old} never count again.*With those that can vote\\s+not every loss\\s+any 1 loss`,
     's',
   );
   await eventually('the preview', () => previews(page, words));

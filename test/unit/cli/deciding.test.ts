@@ -515,3 +515,13 @@ test('only acceptors know that they are full, so an OK says if none was asked', 
   const members = cluster({ waiting: ['a1', 'a2'] }).filter(({ place }) => place.role !== 'acceptor');
   expect(decidingOf(members).summary).toMatch(/^OK: .*although no acceptor was asked/);
 });
+
+test.each([
+  [true, 'UNKNOWN'],
+  [false, 'NO PROPOSER'],
+])('the only proposer that is named is down; an acceptor hears another: %s', (connected, code) => {
+  const members = cluster({ unnamed: ['p2'], down: ['p1'] });
+  const { links } = (members[0]!.said as Said).status;
+  links.push({ ...links[0]!, role: ROLE_NUMBERS.proposer, id: 2, connected });
+  expect(decidingOf(members).code).toBe(code);
+});
