@@ -162,7 +162,8 @@ export function listens(address: string): Promise<boolean> {
       socket.destroy();
       resolve(yes);
     };
-    socket.once('error', answer(false)).once('timeout', answer(false));
+    // After a stall, the timer runs before a connection that was made long ago is seen.
+    socket.once('error', answer(false)).once('timeout', () => setImmediate(answer(false)));
     socket.once('connect', () => {
       // The system may pick the very port that is probed as the source, and TCP then connects the socket to itself.
       answer(socket.localPort !== socket.remotePort || socket.localAddress !== socket.remoteAddress)();
