@@ -194,11 +194,11 @@ function verdictOf(all: readonly Member[]): Deciding {
     return answer(false, 'QUORUMS DIFFER', 'members with different quorum systems refuse one another; see below');
   if (quorum === undefined)
     return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
-  // It takes the unknown ones to be well, so only its "no" is certain.
   const verdict = judge(quorum, acceptors, members, said);
   const role = verdict.code === 'NO PROPOSER' ? 'proposer' : verdict.code === 'NO LEARNER' ? 'learner' : undefined;
   if (role !== undefined && isAnotherHeard(role, members))
     return answer(null, 'UNKNOWN', `no ${role} that was asked does its work, but another one runs`);
+  // `judge` counts acceptors that nobody has asked or heard as voters, so its "yes" may be wrong.
   if (verdict.canDecide === false || unknownAcceptors(members).length === 0) return verdict;
   return answer(null, 'UNKNOWN', 'not all acceptors were asked, and no proposer or learner tells of them');
 }

@@ -61,8 +61,8 @@ const NOBODY: Asker = { user: '', revision: 0 };
 export type Renewing = <T>(renew: () => Promise<T>) => Promise<T>;
 
 /**
- * A read of that kind. `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. `sound` also
- * fails while the store's log is stopped.
+ * `alive` reads the rows as they are, and never waits for a quorum: a restart would not bring one back. `sound` also fails while the
+ * store's log is stopped. The other two read as a client does.
  */
 export type HealthCheck = 'alive' | 'sound' | 'serializable' | 'linearizable';
 

@@ -532,7 +532,7 @@ describe('exit codes', () => {
 
   test('the time of a call has the name that the command line gives it, for one value and for many', async () => {
     proposer.silent = true;
-    // On a stalled machine, the second can pass before anything is sent.
+    // On a stalled machine, the time limit can pass before anything is sent.
     const sent = async (...values: string[]): Promise<Result> => {
       const result = await synodctl(['propose', ...values, '--timeout', '1']);
       return result.code === EXIT.unreachable ? sent(...values) : result;
