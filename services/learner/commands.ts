@@ -22,7 +22,7 @@ export class Commands {
   }
 
   /** Resolves with the slot once the command is chosen. Rejects with a ClientError that says whether the outcome is known. */
-  propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
+  async propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
     let open = this.#open.get(log);
     if (open === undefined && this.#open.size >= STREAMS_MAX) return this.#client.propose(log, command, { timeoutMs });
     if (open === undefined || open.stream.isClosed) {

@@ -32,6 +32,15 @@ export function unlessDeleted(
       return false;
     }
   };
+  const readList = async (timeoutMs: number, outcome: Outcome, waiter: WaiterKind | undefined): Promise<void> => {
+    try {
+      await barrier.linearizable(STORES_LOG, Infinity, timeoutMs, waiter);
+    } catch (error) {
+      if (stopped.of(STORES_LOG) !== undefined) return;
+      const message = `it is not known whether this store still exists: ${messageOf(error)}`;
+      throw new SynodError('UNAVAILABLE', message, outcome, error);
+    }
+  };
   // A read of a quorum each time, while the work is under way.
   const guarded = async <T>(
     log: string,
@@ -40,16 +49,8 @@ export function unlessDeleted(
     waiter: WaiterKind | undefined,
     work: () => Promise<T>,
   ): Promise<T> => {
-    const asked = barrier.linearizable(STORES_LOG, Infinity, timeoutMs, waiter).catch((error: unknown) => {
-      if (stopped.of(STORES_LOG) !== undefined) return;
-      throw new SynodError(
-        'UNAVAILABLE',
-        `it is not known whether this store still exists: ${messageOf(error)}`,
-        outcome,
-        error,
-      );
-    });
-    const [result] = await Promise.all([work(), asked]);
+    // The work begins first: if it throws, no read is left whose failure nobody would hear.
+    const [result] = await Promise.all([work(), readList(timeoutMs, outcome, waiter)]);
     if (isDeleted(log)) throw new SynodError('UNAVAILABLE', 'the store at this port was deleted', outcome);
     return result;
   };

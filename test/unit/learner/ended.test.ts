@@ -2,7 +2,7 @@
  * Goal: a learner has acceptors drop what was ended, however it heard of the log and of its end. Method: a store in memory, and
  * acceptors by hand.
  */
-import { describe, expect, test } from '@jest/globals';
+import { describe, expect, jest, test } from '@jest/globals';
 import { unlessDeleted } from '../../../services/learner/etcd/deleted.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
@@ -147,6 +147,15 @@ describe('a deleted store whose log has not ended yet', () => {
       stopped: { of: () => undefined },
     });
     await expect(write(2)).rejects.toMatchObject({ code: 'UNAVAILABLE', outcome: 'unknown' });
+  });
+
+  test('a command that fails at once leaves no read behind, whose failure would end the learner', async () => {
+    const linearizable = jest.fn(() => new Promise(() => undefined));
+    const { propose } = unlessDeleted({ barrier: { linearizable } } as unknown as LearnerNode, () => {
+      throw new SynodError('UNAVAILABLE', 'no proposer is known');
+    });
+    await expect(propose(storeLog(2), new Uint8Array(0), 1_000)).rejects.toThrow('no proposer is known');
+    expect(linearizable).not.toHaveBeenCalled();
   });
 
   test('stores go on while the log that lists them is stopped', async () => {
