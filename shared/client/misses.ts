@@ -47,6 +47,11 @@ export class Misses {
     return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
   }
 
+  /** Whether a member that could be reached was late or busy, and may still answer. */
+  get isSomeoneLate(): boolean {
+    return [...this.#last.values()].some((error) => !error.unreachable && worthRetrying(error));
+  }
+
   /** The refusal of another cluster, if all were tried and nobody else could be reached: the cluster may have been replaced. */
   get onlyOtherCluster(): ClientError | undefined {
     const said = [...this.#last.values()].filter((error) => !error.unreachable);

@@ -121,9 +121,10 @@ function picked({ routes, log }: RetryOptions, outcome: Outcome): Connection {
 }
 
 function othersMayAnswer(error: ClientError, misses: Misses, { reads, routes }: RetryOptions, tries: number): boolean {
+  if (misses.mayPass(error)) return true;
+  if (reads !== true || error.code !== 'FAILED_PRECONDITION') return false;
   // A log may be stopped at one learner and go on at the others.
-  const triesMax = routes.mayBeBalanced(error) ? BALANCED_TRIES : routes.size;
-  return misses.mayPass(error) || (reads === true && error.code === 'FAILED_PRECONDITION' && tries < triesMax);
+  return tries < (routes.mayBeBalanced(error) ? BALANCED_TRIES : routes.size) || misses.isSomeoneLate;
 }
 
 export function asClientError(error: unknown, address: string): ClientError {

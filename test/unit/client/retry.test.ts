@@ -104,6 +104,36 @@ test('where nobody gave a reason, that nobody answered is told', async () => {
   expect(error.message).toContain('did not answer in time');
 });
 
+test.each([
+  ['is asked again if it was late', { silent: true }, 'found'],
+  ['is not waited for if it is down', { unreachable: true }, 'the log is stopped'],
+])('the learner at which a log is not stopped %s', async (_, how, expected) => {
+  const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
+  let missed = 0;
+  const read = withRetries(
+    {
+      ...{
+        routes,
+        log: 'a',
+        timeoutMs: 600_000,
+        attemptMs: 500,
+        failFast: false,
+        timeoutName: '--timeout',
+        reads: true,
+      },
+      connect: () => Promise.resolve(),
+    },
+    ({ connection: { address } }) => {
+      if (address === '127.0.0.1:1')
+        return Promise.reject(new ClientError('FAILED_PRECONDITION', 'the log is stopped', 'none', { address }));
+      if (missed++ > 0) return Promise.resolve('found');
+      return Promise.reject(new ClientError('UNAVAILABLE', 'no answer', 'none', { address, ...how }));
+    },
+  );
+  expect(await read.catch((error: unknown) => (error as Error).message)).toBe(expected);
+  routes.close();
+});
+
 test('a read is refused once every learner was asked, because a log may be stopped at one of them', async () => {
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
   const asked: string[] = [];
