@@ -6,6 +6,7 @@ import { SynodError } from '../../base/errors.ts';
 import { isBelow, textOfKey, withText } from '../../base/key-text.ts';
 import { partitionPoint } from '../../base/search.ts';
 import type { ReadableRows } from '../../machine/state-machine.ts';
+import { Damage, StoreDamage } from '../../replica/damage.ts';
 import { readHead } from '../../store/head.ts';
 import { isWithin } from '../../store/reading.ts';
 import type { Bounds } from '../../store/reading.ts';
@@ -318,6 +319,8 @@ export class Watches {
     try {
       watcher.take(wanted, upTo, metered);
     } catch (error) {
+      // Damage goes to the view, which stops the log, so that a copy mends it (R16).
+      if (error instanceof Damage || error instanceof StoreDamage) throw error;
       // This runs while the log is applied, which must go on.
       this.delete(watcher);
       this.#ports.soon(() => {

@@ -1,8 +1,10 @@
 /** Goal: a watch has every event once, in order, or hears that it cannot. Method: watches over a store in memory, whose turns the test gives. */
-import { expect, test } from '@jest/globals';
+import { expect, jest, test } from '@jest/globals';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { ByBounds } from '../../../shared/node/store/by-bounds.ts';
 import { Watches } from '../../../shared/node/store/watches.ts';
 import type { Watcher } from '../../../shared/node/store/watches.ts';
+import { Damage } from '../../../shared/replica/damage.ts';
 import { boundsOf, eventAt, isWithin } from '../../../shared/store/reading.ts';
 import type { Bounds } from '../../../shared/store/reading.ts';
 import { Prng } from '../../support/prng.ts';
@@ -182,6 +184,31 @@ test('one that begins after the log could not be read gets nothing from before',
   world.put('new');
   world.settle();
   expect([before.heard, heard]).toEqual([['stopped'], [7]]);
+});
+
+test('damage that one finds in an earlier value reaches the store, which stops the log', () => {
+  const { store } = new World();
+  const found: unknown[] = [];
+  const watches = new Watches({
+    soon: () => undefined,
+    view: (read) => {
+      try {
+        return read(store.rows);
+      } catch (error) {
+        found.push(error);
+        throw new SynodError('UNAVAILABLE', 'the log is stopped');
+      }
+    },
+  });
+  const damage = new Damage('a', 'has a row that changed');
+  const stopped = jest.fn();
+  const take = (): never => {
+    throw damage;
+  };
+  watches.add({ ...new World().watch().watcher, take, stopped }, 0);
+  store.put('a', '');
+  watches.advance();
+  expect([found, stopped.mock.calls]).toEqual([[damage], [[]]]);
 });
 
 test('one that fails, and one that ends itself, disturb no other', () => {
