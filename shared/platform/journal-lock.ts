@@ -14,6 +14,7 @@ import * as fs from 'node:fs';
 import * as net from 'node:net';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../base/errors.ts';
+import { giveToOwner } from './owner.ts';
 import { diskErrorCode } from '../ports/disk.ts';
 import { folderError } from './disk-error.ts';
 import { isBrokenLink, isThere } from './whole-file.ts';
@@ -109,7 +110,8 @@ async function take(folder: string, fd: number, before?: string): Promise<Socket
   try {
     await listen(server, address(name));
     fs.chmodSync(join(folder, name), 0o600);
-    handOver(join(folder, name), fs.fstatSync(fd));
+    // The folder's owner cannot connect to a socket of root, to find it dead.
+    giveToOwner(join(folder, name), fs.fstatSync(fd));
     await refuseIfHeld(folder, before === undefined ? [name] : [name, before], address);
     // Somebody who looked between our bind and our listen may have taken us for dead.
     if (!isThere(join(folder, name))) throw new HeldError(folder);
@@ -121,15 +123,6 @@ async function take(folder: string, fd: number, before?: string): Promise<Socket
   // The lock alone keeps no process alive.
   server.unref();
   return { name, server };
-}
-
-/** What `sudo synodctl` leaves when it is interrupted must not keep the folder's owner out, who cannot connect to a socket of root. */
-function handOver(socket: string, { uid, gid }: fs.Stats): void {
-  try {
-    if (process.getuid?.() === 0 && uid !== 0) fs.lchownSync(socket, uid, gid);
-  } catch {
-    // In a container, root may lack this right. The lock holds all the same.
-  }
 }
 
 /** The address of a socket in the folder. Long paths go through the folder's descriptor, where the system offers that. */

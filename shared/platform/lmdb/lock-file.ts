@@ -1,6 +1,7 @@
 /** LMDB maps `lock.mdb` into memory without writing it. On a full disk, the first use of a page that has no block ends the process. */
 import { closeSync, constants, existsSync, openSync, readFileSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { giveToOwner } from '../owner.ts';
 
 const FILE = 'lock.mdb';
 /** The size that LMDB gives it for 126 readers. */
@@ -11,6 +12,18 @@ const BLOCK_BYTES = 512;
 export function lockFileBytes(folder: string): number {
   const file = join(folder, FILE);
   return existsSync(file) ? statSync(file).blocks * BLOCK_BYTES : 0;
+}
+
+/** Runs `open`. LMDB makes a missing lock file also for a reader, who may be root; it then goes to the owner of `data.mdb`. */
+export function keepingOwner<T>(folder: string, open: () => T): T {
+  const file = join(folder, FILE);
+  if (existsSync(file)) return open();
+  const owner = statSync(join(folder, 'data.mdb'));
+  try {
+    return open();
+  } finally {
+    giveToOwner(file, owner);
+  }
 }
 
 /** Gives the file all its blocks, if it can. Call it before the store is opened: closing a file drops the locks that a process has on it. */

@@ -6,6 +6,7 @@ import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
+import { keepingOwner } from './lock-file.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { LmdbRows } from './rows.ts';
 import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
@@ -54,7 +55,7 @@ export function asLeftOut(log: string): string {
 }
 
 /**
- * Opens the store of a learner that does not run, to be read: nothing in the folder changes. The caller holds the folder's lock.
+ * Opens the store of a learner that does not run, to be read: only LMDB's lock file changes. The caller holds the folder's lock.
  * `without`: logs that may be damaged, see `asLeftOut`; `#7` for log number 7, if its name cannot be read; `#0` for those that only a scan of the file finds.
  * A damaged identity is no obstacle: the store then has `LOST_IDENTITY`.
  * NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
@@ -63,7 +64,9 @@ export async function readLearnerStore(folder: string, without: readonly string[
   if (!existsSync(join(folder, 'data.mdb')))
     throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
   const skipsScan = without.includes(UNSCANNED);
-  const rows = skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder);
+  const rows = keepingOwner(folder, () =>
+    skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder),
+  );
   try {
     if (!skipsScan) requireScannable(folder);
     const identity = readIdentity(rows);

@@ -5,6 +5,7 @@
 import { execFileSync, spawnSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
 import {
+  chownSync,
   closeSync,
   copyFileSync,
   existsSync,
@@ -220,6 +221,15 @@ test('negative control: the rows of a log that was ended, and are not removed ye
   const read = await readLearnerStore(folder);
   expect(read.logCount).toBe(0);
   await read.close();
+});
+
+test("a lock file that a reader makes belongs to the store's owner, also if the reader is root", async () => {
+  const folder = copy('owned');
+  const [data, lock] = [join(folder, 'data.mdb'), join(folder, 'lock.mdb')];
+  rmSync(lock, { force: true });
+  if (process.getuid?.() === 0) chownSync(data, 65_534, 65_534);
+  await (await readLearnerStore(folder)).close();
+  expect(statSync(lock).uid).toBe(statSync(data).uid);
 });
 
 describe('a key that changed on disk, so that lookups miss other rows (R16)', () => {
