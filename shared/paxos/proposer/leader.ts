@@ -331,11 +331,11 @@ export class Leader {
   /**
    * The log cannot go on here. The proposer refuses what it had; acceptors hear that it resigns, so that another proposer may try.
    */
-  abandon(why: string): void {
+  abandon(why: string, change: 'resigned' | 'lost'): void {
     const { ballot } = this;
     const promised = ballot ?? this.#campaign?.ballot;
     if (promised !== undefined) sendTo(this.#ctx, undefined, { kind: 'resign', log: this.log, ballot: promised });
-    if (ballot !== undefined) note(this.#ctx, { kind: 'leader', log: this.log, change: 'lost', ballot, why });
+    if (ballot !== undefined) note(this.#ctx, { kind: 'leader', log: this.log, change, ballot, why });
     this.#leadership = undefined;
     this.#campaign = undefined;
     this.#poll = undefined;

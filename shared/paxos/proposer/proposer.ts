@@ -376,7 +376,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   /** The log was ended, as two acceptors say, or a learner. */
   #onEnded(log: string): void {
-    this.#drop(log, 'it was ended');
+    // Somebody wanted this, so it is no loss that alerts should count.
+    this.#drop(log, 'it was ended', 'resigned');
     const message = `log "${log}" was ended: it takes no more values, and no log can have its name again`;
     this.#refuseAll(log, 'NOT_FOUND', message);
     this.#moves.end(log, message);
@@ -385,7 +386,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   /** Ends all that is under way in a log that cannot go on here, and says so once. The next proposal tries again. */
   #stop(log: string, why: string): void {
     const ctx = this.#ctx;
-    this.#drop(log, why);
+    this.#drop(log, why, 'lost');
     if (!ctx.stopped.has(log)) note(ctx, { kind: 'stopped', log, why });
     ctx.stopped.set(log, why);
     for (const oldest of ctx.stopped.keys()) if (ctx.stopped.size > STOPPED_MAX) ctx.stopped.delete(oldest);
@@ -393,10 +394,10 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     this.#refuseAll(log, 'FAILED_PRECONDITION', message);
   }
 
-  #drop(log: string, why: string): void {
+  #drop(log: string, why: string, change: 'resigned' | 'lost'): void {
     const leader = this.#leaders.find(log);
     if (leader !== undefined) {
-      leader.abandon(why);
+      leader.abandon(why, change);
       this.#leaders.touch(leader);
     }
     this.#decrees.drop(log);

@@ -691,6 +691,13 @@ describe('a log that was ended', () => {
     expect(rig.answerTo(token)).toMatchObject({ kind: 'chosen' });
   });
 
+  test('is given up by its leader, not lost, so that no alert says that leaders change', () => {
+    const rig = two();
+    lead(rig, new Acceptors(), MINE);
+    rig.step({ kind: 'log-ended', log: MINE });
+    expect(rig.notes().findLast(({ kind }) => kind === 'leader')).toMatchObject({ change: 'resigned' });
+  });
+
   test('takes no proposal if one acceptor is down, and the others end it at different times', () => {
     const rig = two();
     rig.step({ kind: 'acceptor-down', acceptor: 2 });
