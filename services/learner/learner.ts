@@ -247,6 +247,7 @@ class LearnerProcess implements RunningLearner {
       this.#data.lookAtSpace();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
+      this.#subscriptions.dismissLacking();
     });
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();

@@ -66,10 +66,7 @@ export class Reads {
     stopped.require(log, to);
     const [status] = this.#node.machine.status([log]);
     if (status !== undefined && status.next < status.floor && (to ?? Infinity) > page.applied)
-      throw new SynodError(
-        'UNAVAILABLE',
-        `log "${log}" does not end at this learner's last slot: ${this.#node.waitsFor(log)}`,
-      );
+      throw lackingError(log, this.#node);
     return page;
   }
 
@@ -111,4 +108,9 @@ function notFound(log: string, nowhere: boolean): SynodError {
       ? `there is no log "${log}": a quorum of acceptors knows no vote in it; a log is made by its first proposal`
       : `log "${log}" is not known at this learner: a log is made by its first proposal, and a learner may be behind the others; a linearizable read asks a quorum of acceptors`,
   );
+}
+
+/** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. */
+export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor'>): SynodError {
+  return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${node.waitsFor(log)}`);
 }

@@ -12,6 +12,7 @@ import type { StoredEntry } from '../../shared/replica/types.ts';
 import { logName, whole } from '../../shared/wire/codec/fields.ts';
 import type { SubscribeRequest, SubscribeResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { firstSlot, isShown, toLearnedEntry } from './entries.ts';
+import { lackingError } from './reads.ts';
 import { writeTo } from './streaming.ts';
 
 const PAGE = { slots: 1_000, bytes: 256 * 1024 };
@@ -34,6 +35,11 @@ export class Subscriptions {
   readonly #held = new Set<Held>();
   /** Ends the wait of each subscriber that wants a learner with a quorum. */
   readonly #dismissible = new Set<(error: SynodError) => void>();
+
+  /** The log of each subscriber, by the function that ends its wait. */
+  readonly #logs = new Map<(error: SynodError) => void, string>();
+  /** Logs with subscribers, of which values were missing at the last look. */
+  #lacking = new Set<string>();
 
   constructor(node: LearnerNode, limit: number, sendingBytesMax = SENDING_BYTES_MAX) {
     this.#node = node;
@@ -62,6 +68,15 @@ export class Subscriptions {
     for (const dismiss of this.#dismissible) dismiss(error);
   }
 
+  /** Call it now and then. If a log lacks dropped values at two looks in a row, its waiting subscribers are sent to another learner. */
+  dismissLacking(): void {
+    const before = this.#lacking;
+    const logs = [...this.#node.machine.status(new Set(this.#logs.values()))];
+    this.#lacking = new Set(logs.filter(({ next, floor }) => next < floor).map(({ log }) => log));
+    for (const [dismiss, log] of this.#logs)
+      if (before.has(log) && this.#lacking.has(log)) dismiss(lackingError(log, this.#node));
+  }
+
   async serve(
     request: SubscribeRequest,
     stream: ServerWritableStream<unknown, SubscribeResponse>,
@@ -86,6 +101,7 @@ export class Subscriptions {
       fail(error);
     };
     if (wantsQuorum) this.#dismissible.add(dismiss);
+    this.#logs.set(dismiss, log);
     const { store, waiting, stopped } = this.#node;
     const unlisten = waiting.listen(log, onWake);
     stream.once('cancelled', onWake).once('close', onWake).once('finish', onWake);
@@ -109,6 +125,7 @@ export class Subscriptions {
     } finally {
       unlisten();
       this.#dismissible.delete(dismiss);
+      this.#logs.delete(dismiss);
       this.#open.giveBack(caller);
     }
   }

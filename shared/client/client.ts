@@ -129,7 +129,7 @@ const STREAM: Kinds<ProposeStreamOptions> = {
 };
 const ASK: Kinds<AskOptions> = { ...CALL, linearizable: FLAG };
 const READ: Kinds<ReadOptions> = { from: SLOT, to: SLOT, limit: COUNT, linearizable: FLAG, all: FLAG, ...CALL };
-const SUBSCRIBE: Kinds<SubscribeOptions> = { from: SLOT, all: FLAG, signal: SIGNAL };
+const SUBSCRIBE: Kinds<SubscribeOptions> = { from: SLOT, all: FLAG, onWaiting: CALLBACK, signal: SIGNAL };
 
 /**
  * Creates a client. It sends nothing before the first call. Throws INVALID_ARGUMENT for an invalid address.

@@ -3,6 +3,7 @@ import type { ClientReadableStream } from '@grpc/grpc-js';
 import { realClock, realRandom } from '../platform/clock.ts';
 import { Backoff } from '../platform/grpc/backoff.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
+import type { Clock, Random } from '../ports/clock.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../wire/gen/synod/v1/learner_service.ts';
 import type { SubscribeResponse } from '../wire/gen/synod/v1/learner_service.ts';
@@ -13,6 +14,9 @@ import { asClientError, sleep } from './retry.ts';
 import { CONNECT_MS, reach } from './routes.ts';
 import type { Routes } from './routes.ts';
 import type { Entry, SubscribeOptions } from './types.ts';
+
+/** A learner sends its headers also before a refusal. So a stream without messages counts as served only if it lasts so long. Milliseconds. */
+const SERVED_MS = 5_000;
 
 export interface SubscriptionOptions extends SubscribeOptions {
   readonly routes: Routes;
@@ -45,13 +49,12 @@ export async function* subscription(options: SubscriptionOptions): AsyncGenerato
 
 async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, void, undefined> {
   const { routes, signal } = options;
-  const backoff = new Backoff(10, 1_000, realRandom);
+  const pauses = new Pauses(options.onWaiting);
   const misses = new Misses(routes);
   let next = options.from ?? 0;
   /** When it lost the last learner that served it; undefined while one does. An idle log sends nothing, however long it is served. */
   let lostAt = (options.failFast ? -Infinity : realClock.now()) as number | undefined;
   const onServed = (): void => {
-    backoff.reset();
     misses.reset();
     lostAt = undefined;
   };
@@ -63,9 +66,11 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
       if (aborted(signal)) return;
       stream = open(connection, options, next).once('metadata', () => {
         routes.answered(connection);
+        pauses.opened();
         onServed();
       });
       for await (const message of messagesOf(stream, connection)) {
+        pauses.reset();
         onServed();
         for (const entry of message.entries) {
           if (aborted(signal)) return;
@@ -87,10 +92,60 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
       // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin there.
       if (!isOver || isStoppedThere(last) || isOtherCluster(last)) routes.failed('', connection, last);
       if (isOver) throw isOtherCluster(last) ? withSlots(last, next) : last;
+      pauses.failed(last);
     } finally {
       stream?.cancel();
     }
-    await sleep(realClock, backoff.next(), signal);
+    await sleep(realClock, pauses.next(), signal);
+  }
+}
+
+/** The pauses between attempts that bring nothing. They grow, and the reader hears of the cause if it lasts. */
+export class Pauses {
+  readonly #onWaiting: SubscribeOptions['onWaiting'];
+  readonly #clock: Pick<Clock, 'now'>;
+  readonly #backoff: Backoff;
+  #openedAt = Infinity;
+  /** When to tell the reader; undefined while it is served, Infinity once it knows. */
+  #tellAt: number | undefined;
+
+  constructor(
+    onWaiting: SubscribeOptions['onWaiting'],
+    clock: Pick<Clock, 'now'> = realClock,
+    random: Random = realRandom,
+  ) {
+    this.#onWaiting = onWaiting;
+    this.#clock = clock;
+    this.#backoff = new Backoff(10, 1_000, random);
+  }
+
+  opened(): void {
+    this.#openedAt = this.#clock.now();
+  }
+
+  reset(): void {
+    this.#backoff.reset();
+    this.#tellAt = undefined;
+  }
+
+  failed(error: ClientError): void {
+    this.#endAttempt();
+    const now = this.#clock.now();
+    this.#tellAt ??= now + SERVED_MS;
+    if (now < this.#tellAt) return;
+    this.#tellAt = Infinity;
+    this.#onWaiting?.(error);
+  }
+
+  /** Milliseconds. */
+  next(): number {
+    this.#endAttempt();
+    return this.#backoff.next();
+  }
+
+  #endAttempt(): void {
+    if (this.#clock.now() - this.#openedAt >= SERVED_MS) this.reset();
+    this.#openedAt = Infinity;
   }
 }
 

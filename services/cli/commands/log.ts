@@ -4,6 +4,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { Entry, Page, ReadOptions, SynodClient } from '../../../shared/client/index.ts';
 import { OK, parseNumber, withClient } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
+import { showLine } from '../../../shared/view/text.ts';
 import { jsonValue, showValue } from '../../../shared/view/values.ts';
 
 export interface LogOptions extends CommonOptions {
@@ -89,7 +90,10 @@ export async function subscribe(options: LogOptions, context: Context): Promise<
     if (given === undefined && from > 0)
       context.io.err(`waiting for values from slot ${String(from)} on; --from 0 shows earlier ones`);
     else void sayIfNew(client, options.log, context);
-    for await (const entry of client.subscribe(options.log, { from, all: options.all ?? false, signal })) {
+    const onWaiting = ({ message }: ClientError): void => {
+      context.io.err(showLine(`still trying: ${message}`));
+    };
+    for await (const entry of client.subscribe(options.log, { from, all: options.all ?? false, onWaiting, signal })) {
       print(entry, options, context);
       if (++count >= limit) break;
     }

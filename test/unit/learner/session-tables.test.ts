@@ -131,6 +131,30 @@ test('a caller that reads none of its subscriptions has half of the room for wha
   await until(() => second?.written.length === 1);
 });
 
+test('a subscriber is sent to another learner if this one goes on lacking dropped values of its log', async () => {
+  const floors: Record<string, number> = { lacking: 5, copied: 5, whole: 0 };
+  const node = {
+    waiting: { listen: () => () => undefined },
+    stopped: { of: () => undefined, require: () => undefined },
+    store: { progress: () => undefined },
+    machine: { status: (logs: Iterable<string>) => [...logs].map((log) => ({ log, next: 0, floor: floors[log] })) },
+    waitsFor: () => 'no other learner is connected',
+  } as unknown as LearnerNode;
+  const subscriptions = new Subscriptions(node, 10);
+  const ended: string[] = [];
+  for (const log of Object.keys(floors)) {
+    const wire = caller(false).stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
+    subscriptions.serve({ header: undefined, log, from: 0, all: true }, wire, 'a').catch((error: unknown) => {
+      ended.push((error as Error).message);
+    });
+  }
+  subscriptions.dismissLacking();
+  floors['copied'] = 0;
+  subscriptions.dismissLacking();
+  await new Promise(setImmediate);
+  expect(ended).toEqual([`log "lacking" does not end at this learner's last slot: no other learner is connected`]);
+});
+
 test('a subscriber whose entries were trimmed while it waited for room gives that room back', async () => {
   const entry = { slot: 0, ballot: BALLOT_ZERO, bytes: new Uint8Array(60), entry: { kind: 'no-op' }, applied: {} };
   let [reads, isTrimmed] = [0, false];
