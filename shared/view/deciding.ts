@@ -39,7 +39,7 @@ export type DecidingCode =
   | 'CLUSTERS DIFFER'
   | 'SAME ID';
 
-const ALL_WELL = 'values can be chosen';
+export const ALL_WELL = 'values can be chosen';
 
 /** `notFound`: why the name of a role led to no member. */
 export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error> = new Map()): Deciding {

@@ -7,6 +7,7 @@ import type { Overview } from '../../../services/console/api/overview.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
+import { verdictOf } from '../../../services/console/server/overview/verdict.ts';
 import type { Traced } from '../../../shared/client/trace-merge.ts';
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { withConfigured } from '../../../shared/view/configured.ts';
@@ -73,6 +74,7 @@ function cluster(world: World): Member[] {
       speaks: true,
       lost: [],
       lacking: [],
+      stores: [],
       stopped: [],
       ...world.says?.[name],
     };
@@ -127,6 +129,23 @@ test('it does not suffice that one proposer reaches the acceptors, and another t
 
 test('a proposer that reaches fewer acceptors than another is named', () => {
   expect(after({ silent: /p1>a3/ }).quorum.words.en).toMatch(/^3 of 3 .* Proposer 1 reaches 2 of them\.$/);
+});
+
+test('the verdict is not green if it holds only on a condition', () => {
+  const quorum = after({}).quorum;
+  const said = (members: Member[]) => verdictOf(decidingOf(members), quorum, []);
+  expect(said(cluster({})).health).toBe('good');
+  const { health, why } = said(cluster({}).filter(({ place }) => place.role !== 'proposer'));
+  expect([health, why.en]).toEqual(['warn', expect.stringContaining('no proposer was asked')]);
+});
+
+test.each([
+  [{ isFull: true, failure: '' }, ['learner 1 has a store that refuses new data']],
+  [{ isFull: false, failure: 'its port is in use' }, ['learner 1 does not serve a store']],
+  [{ isFull: false, failure: '' }, []],
+])('a store with %j has these troubles: %j', (store, expected) => {
+  const world = { says: { l1: { stores: [store] } } };
+  expect(titles(after(world, world, world))).toEqual(expected);
 });
 
 test('an amber headline says that there are problems', () => {

@@ -39,6 +39,7 @@ const KINDS: Readonly<Record<TroubleKind, Kind>> = {
   cut: { health: 'bad', word: text('link cut', '链路中断'), afterMs: 4_000 },
   refuses: { health: 'bad', word: text('refuses values', '拒绝新值'), afterMs: 1_000 },
   leaderless: { health: 'bad', word: text('no leader', '没有领导者'), afterMs: 1_500 },
+  unserved: { health: 'warn', word: text('store not served', '存储未提供服务'), afterMs: 2_000 },
   'slow-disk': { health: 'warn', word: text('slow disk', '磁盘慢'), afterMs: 1_000 },
   'slow-link': { health: 'warn', word: text('slow link', '链路慢'), afterMs: 2_000 },
   lag: { health: 'warn', word: text('lags', '落后'), afterMs: 0 },
@@ -75,7 +76,7 @@ export function memberFindings(each: Member, hearings: readonly Hearing[], nowMs
   const member = { role: place.role, id };
   if (typeof said !== 'string') {
     const found = said.role === 'acceptor' ? diskFindings(member, said) : stoppedFindings(member, said);
-    return [...found, ...readinessFindings(member, said)];
+    return [...found, ...storeFindings(member, said), ...readinessFindings(member, said)];
   }
   if (absent === 'not asked') return [];
   const heardAt = hearings.flatMap(({ from, sinceMs }) => (isSame(from, member) ? (sinceMs ?? []) : []));
@@ -149,6 +150,25 @@ function stoppedFindings(member: Who, said: Said): Finding[] {
   if (first === undefined) return [];
   const title = about(member, `has stopped the log ${logName(first.log)}`, `停止了日志 ${logName(first.log)}`);
   return [{ kind: 'stopped', member, title, detail: withStop(first.reason) }];
+}
+
+function storeFindings(member: Who, said: Said): Finding[] {
+  const stores = said.role === 'learner' ? said.status.stores : [];
+  const found: Finding[] = [];
+  if (stores.some(({ isFull }) => isFull)) {
+    const title = about(member, 'has a store that refuses new data', '有存储拒绝新数据');
+    const detail = text(
+      'The store has the alarm NOSPACE. Make room, then switch it off: synodctl status says how.',
+      '该存储触发了 NOSPACE 告警。请先腾出空间再关闭告警，方法见 synodctl status。',
+    );
+    found.push({ kind: 'refuses', member, title, detail });
+  }
+  const failure = stores.find((store) => store.failure !== '')?.failure;
+  if (failure !== undefined) {
+    const title = about(member, 'does not serve a store', '未提供某个存储的服务');
+    found.push({ kind: 'unserved', member, title, detail: withStop(failure) });
+  }
+  return found;
 }
 
 function readinessFindings(member: Who, said: Said): Finding[] {

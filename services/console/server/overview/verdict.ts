@@ -1,4 +1,5 @@
 /** The verdict of `synodctl status` as a headline, and the quorum in words. */
+import { ALL_WELL } from '../../../../shared/view/deciding.ts';
 import type { Deciding, DecidingCode, Voters } from '../../../../shared/view/deciding.ts';
 import { countText } from '../../../../shared/view/text.ts';
 import { bitCount } from '../../../../shared/paxos/quorum/quorum.ts';
@@ -39,10 +40,14 @@ export function verdictOf(
   const [en, zh] = canDecide === true ? [', but ', '，但'] : [': ', '：'];
   const title = reason === undefined ? head : text(head.en + en + reason.en, head.zh + zh + reason.zh);
   const said = `${quoted(rest.charAt(0).toUpperCase() + rest.slice(1).replace('; see below', ''))}.`;
+  // Troubles say it better. Without any, the caveat of `status` must not go unseen.
+  const hasCaveat = code === 'OK' && rest !== ALL_WELL && troubles.length === 0;
   const why =
-    code === 'OK' ? quorum.words : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
+    code === 'OK' && !hasCaveat
+      ? quorum.words
+      : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
   const look = lookAt(troubles);
-  const isWell = code === 'OK' && troubles.length === 0;
+  const isWell = code === 'OK' && troubles.length === 0 && !hasCaveat;
   const health = canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad';
   return { health, canDecide, title, why: text(why.en + look.en, why.zh + look.zh) };
 }
