@@ -36,7 +36,7 @@ import { openFolderOf } from './restore.ts';
 import { acceptorService } from './service.ts';
 import { Sessions } from './sessions.ts';
 import type { StreamPorts } from './sessions.ts';
-import { statusResponse } from './status.ts';
+import { refusedAmong, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
 
@@ -479,6 +479,7 @@ class AcceptorProcess implements RunningAcceptor {
       journal_segments: () => Math.ceil(bytes() / this.#config['journal.segment.bytes']),
       journal_queued_bytes: () => own.core?.journal.queuedBytes ?? 0,
       journal_has_room: () => Number(own.core?.journal.hasRoom ?? true),
+      refused_logs: () => refusedAmong(own.core?.machine.keepers() ?? []).length,
       held_messages: () => own.core?.node.held ?? 0,
       logs: () => own.core?.machine.logs ?? 0,
       speaks: () => Number(own.silentBecause === undefined),
@@ -490,6 +491,7 @@ class AcceptorProcess implements RunningAcceptor {
       },
       sessions: () => this.sessions.size,
       followers: () => this.followers.size,
+      holders_missing: () => Math.max(0, this.#config['trim.holders'] - this.followers.size),
       followers_behind: () => this.followers.behind,
     });
   }

@@ -20,7 +20,8 @@ const GAUGES = {
   journal_bytes_max: 'Size of the journal above which new slots are refused (journal.bytes.max)',
   journal_segments: 'Files of the journal',
   journal_queued_bytes: 'Bytes of entries waiting to be written',
-  journal_has_room: '1 while new slots are accepted',
+  journal_has_room: '1 while the journal has room for new slots',
+  refused_logs: 'Logs that have used their part of the journal, and get no new slots',
   held_messages: 'Messages waiting until everything they depend on is durable',
   logs: 'Logs that this acceptor knows',
   speaks: '1 once this acceptor is a member and may promise and vote',
@@ -29,6 +30,7 @@ const GAUGES = {
   logs_to_copy: 'Logs that it still has to copy after a change of acceptors, as far as it has listed them',
   sessions: 'Connected proposers',
   followers: 'Connected learners',
+  holders_missing: 'Learners that would have to connect to make up trim.holders',
   followers_behind: 'Learners that were too slow for live votes and are catching up',
 } as const;
 export type Gauges = Readonly<Record<keyof typeof GAUGES, () => number>>;

@@ -124,13 +124,18 @@ function keptBecause(log: AcceptorLogStatus, wanted: number): string {
     : `${slots}: held by ${String(held)} learner disks, whose digests agree below slot ${String(agreedTo)} only (${compared})`;
 }
 
+/** The logs that get no new slots because they have used their part. The log that ends other logs is never refused. */
+export function refusedAmong(keepers: Iterable<Pick<AcceptorLogStatus, 'log' | 'hasUsedItsPart'>>): string[] {
+  return [...keepers].flatMap(({ log, hasUsedItsPart }) =>
+    hasUsedItsPart === true && log !== RETENTION_LOG ? log : [],
+  );
+}
+
 /** What the status of a journal says of the logs in it. */
 export function keptFor(machine: Acceptor, hasRoom: boolean): Pick<JournalStatus, 'keptBecause' | 'refusedLogs'> {
   // Finding them takes a look at every log, so it is done once.
   const keepers = [...machine.keepers()];
-  // The log that ends other logs is never refused.
-  const refused = keepers.filter(({ log, hasUsedItsPart }) => hasUsedItsPart === true && log !== RETENTION_LOG);
-  const names = refused.map(({ log }) => log).sort();
+  const names = refusedAmong(keepers).sort();
   return {
     keptBecause: oldestKept({ keepers: () => keepers.values() }, hasRoom),
     refusedLogs: names.slice(0, REFUSED_MAX),

@@ -135,10 +135,11 @@ const FOLLOWERS: Row = {
   panels: [
     lines({
       title: 'Learners connected',
-      help: 'Learners that receive its votes, and those that were too slow and are catching up from the journal.',
+      help: 'Learners that receive its votes, and those that were too slow and are catching up from the journal. While some are missing to make up trim.holders, the journal is not trimmed.',
       queries: [
         [`synod_acceptor_followers{${MEMBER}}`, '{{id}} connected'],
         [`synod_acceptor_followers_behind{${MEMBER}}`, '{{id}} behind'],
+        [`synod_acceptor_holders_missing{${MEMBER}}`, '{{id}} missing'],
       ],
       unit: 'none',
       isState: true,

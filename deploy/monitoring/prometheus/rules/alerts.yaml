@@ -165,6 +165,20 @@ groups:
             down, journals are not trimmed either.
           runbook: docs/runbooks/learners-unreachable.md
 
+      # A pod that is not scheduled is no target, so SynodTargetDown does not see it.
+      - alert: SynodTooFewLearners
+        expr: |-
+          min by (cluster) (synod_acceptor_holders_missing) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: Too few learners follow the acceptors of cluster {{ $labels.cluster }}
+          description: >-
+            For five minutes, every acceptor of cluster {{ $labels.cluster }} has had fewer learners than trim.holders (missing:
+            {{ $value | humanize }}). Journals are not trimmed, and a log that has used its part of them takes no new values.
+          runbook: docs/runbooks/too-few-learners.md
+
   - name: synod-members
     rules:
       - alert: SynodTargetDown
@@ -379,6 +393,19 @@ groups:
             this affects too many acceptors, proposals are refused with RESOURCE_EXHAUSTED.
           runbook: docs/runbooks/journal-full.md
 
+      - alert: SynodLogRefused
+        expr: |-
+          max by (cluster, id) (synod_acceptor_refused_logs) > 0
+        for: 2m
+        labels:
+          severity: critical
+        annotations:
+          summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots of some logs
+          description: >-
+            Logs ({{ $value | humanize }}) have used their part of the journal of acceptor {{ $labels.id }} in cluster {{ $labels.cluster }}. If
+            this affects too many acceptors, their proposals are refused, and writes to their stores time out.
+          runbook: docs/runbooks/log-refused.md
+
       - alert: SynodAcceptorBusy
         expr: |-
           sum by (cluster, id) (rate(synod_acceptor_rejects_total{reason=~"busy|space"}[5m])) > 0.1
@@ -389,7 +416,7 @@ groups:
           summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses Accepts for lack of space
           description: >-
             In the last 5 minutes, acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refused {{ $value | printf "%.1f" }} Accepts per
-            second: more data waits for its disk than journal.queue.bytes allows, or the disk is full.
+            second: more data waits for its disk than journal.queue.bytes allows, the disk is full, or a log has used its part of the journal.
           runbook: docs/runbooks/acceptor-busy.md
 
   - name: synod-learner

@@ -203,6 +203,28 @@ tests:
               cluster: hurt
               id: '1'
             exp_annotations:
-              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than journal.queue.bytes allows, or the disk is full.'
+              description: 'In the last 5 minutes, acceptor 1 of cluster hurt refused 1.0 Accepts per second: more data waits for its disk than journal.queue.bytes allows, the disk is full, or a log has used its part of the journal.'
               runbook: 'docs/runbooks/acceptor-busy.md'
               summary: 'Acceptor 1 of cluster hurt refuses Accepts for lack of space'
+  # SynodLogRefused: a log has used its part for minutes; a moment is not enough.
+  - interval: 15s
+    input_series:
+      - series: 'synod_acceptor_refused_logs{cluster="hurt",role="acceptor",id="2"}'
+        values: '0+0x8 1+0x40'
+      - series: 'synod_acceptor_refused_logs{cluster="calm",role="acceptor",id="2"}'
+        values: '0+0x8 1+0x4 0+0x40'
+    alert_rule_test:
+      - eval_time: 3m
+        alertname: SynodLogRefused
+        exp_alerts: []
+      - eval_time: 5m
+        alertname: SynodLogRefused
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              cluster: hurt
+              id: '2'
+            exp_annotations:
+              description: 'Logs (1) have used their part of the journal of acceptor 2 in cluster hurt. If this affects too many acceptors, their proposals are refused, and writes to their stores time out.'
+              runbook: 'docs/runbooks/log-refused.md'
+              summary: 'Acceptor 2 of cluster hurt refuses new slots of some logs'

@@ -334,3 +334,28 @@ tests:
               description: 'Prometheus reads members of cluster hurt (1), but no proposer has answered for a minute. Proposals fail, and alerts based on the metrics of proposers cannot fire.'
               runbook: 'docs/runbooks/no-proposer.md'
               summary: 'Cluster hurt has no proposer'
+  # SynodTooFewLearners: all acceptors miss a learner; a spare that has none is not enough.
+  - interval: 15s
+    input_series:
+      - series: 'synod_acceptor_holders_missing{cluster="hurt",role="acceptor",id="1"}'
+        values: '0+0x8 1+0x40'
+      - series: 'synod_acceptor_holders_missing{cluster="calm",role="acceptor",id="1"}'
+        values: '0+0x60'
+      - series: 'synod_acceptor_holders_missing{cluster="hurt",role="acceptor",id="4"}'
+        values: '2+0x60'
+      - series: 'synod_acceptor_holders_missing{cluster="calm",role="acceptor",id="4"}'
+        values: '2+0x60'
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: SynodTooFewLearners
+        exp_alerts: []
+      - eval_time: 8m
+        alertname: SynodTooFewLearners
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              cluster: hurt
+            exp_annotations:
+              description: 'For five minutes, every acceptor of cluster hurt has had fewer learners than trim.holders (missing: 1). Journals are not trimmed, and a log that has used its part of them takes no new values.'
+              runbook: 'docs/runbooks/too-few-learners.md'
+              summary: 'Too few learners follow the acceptors of cluster hurt'
