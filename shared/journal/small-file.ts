@@ -9,7 +9,7 @@
 import { crc32 } from 'node:zlib';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import { isShortage } from '../ports/disk.ts';
+import { isDenied, isShortage } from '../ports/disk.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
 
 /** A roster of 65,535 acceptors is smaller than this. */
@@ -64,10 +64,11 @@ async function makeSpare(disk: Disk, temporary: string): Promise<void> {
   }
 }
 
-/** Opens a file that is renamed once it is written. Whatever else has its name gives way. */
+/** Opens a file that is renamed once it is written. Whatever else has its name gives way, also a file that may not be written. */
 export function openDraft(disk: Disk, name: string): Promise<DiskFile> {
   return disk.open(name, 'create').catch(async (error: unknown) => {
-    if (!(error instanceof SynodError) || error.code !== 'FAILED_PRECONDITION') throw error;
+    const isNoFile = error instanceof SynodError && error.code === 'FAILED_PRECONDITION';
+    if (!isNoFile && !isDenied(error)) throw error;
     // If this fails, the second try says what to do.
     await disk.remove(name).catch(() => undefined);
     return disk.open(name, 'create');

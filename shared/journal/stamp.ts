@@ -6,6 +6,7 @@ import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
 import { isNoMatter } from '../base/no-matter.ts';
 import { decodeText } from '../base/text.ts';
+import { diskErrorCode, isDenied, isShortage } from '../ports/disk.ts';
 import type { Disk } from '../ports/disk.ts';
 import { journalOf } from './parts.ts';
 import { openDraft } from './small-file.ts';
@@ -66,8 +67,18 @@ export async function openStamp(
   const format = Math.max(...whole.map((copy) => copy.format));
   const stamp = { ...one, format, begun: whole.some((copy) => copy.begun) };
   // A copy that is damaged, missing, or outdated after a crash is written again from the good one.
-  if (whole.length < 2 || one.begun !== two?.begun || one.format !== two.format) await write(disk, stamp);
+  if (two === undefined) await mend(disk, stamp);
+  else if (one.begun !== two.begun || one.format !== two.format) await write(disk, stamp);
   return stamp;
+}
+
+/** A start needs no free space, and one copy will do until the next start. */
+async function mend(disk: Disk, stamp: Stamp): Promise<void> {
+  try {
+    await write(disk, stamp);
+  } catch (error) {
+    if (!isShortage(error)) throw error;
+  }
 }
 
 /** Records durably that the folder contains data now. Call it once the journal or store has been created. */
@@ -92,12 +103,7 @@ export function hasChanged({ format }: Stamp): boolean {
 
 /** Reads the stamp of a folder without comparing or changing anything; undefined if there is no whole one. */
 export async function readStamp(disk: Disk): Promise<Stamp | undefined> {
-  const names = await disk.list();
-  for (const name of NAMES) {
-    const copy = names.includes(name) ? await readCopy(disk, name) : undefined;
-    if (copy !== undefined && copy !== 'damaged') return copy;
-  }
-  return undefined;
+  return (await readCopies(disk, await disk.list(), () => true)).find((copy) => typeof copy === 'object');
 }
 
 /** Rejects as `openStamp` does if a copy of the stamp is no file, or belongs to another disk. It changes nothing. */
@@ -105,8 +111,27 @@ export async function checkStamp(disk: Disk): Promise<void> {
   requireOneDisk((await readCopies(disk, await disk.list())).filter((copy) => typeof copy === 'object'));
 }
 
-function readCopies(disk: Disk, names: readonly string[]): Promise<(Stamp | 'damaged' | undefined)[]> {
-  return Promise.all(NAMES.map((name) => (names.includes(name) ? readCopy(disk, name) : Promise.resolve(undefined))));
+/** A copy that cannot be read counts as damaged if the other one is whole. Otherwise its error says more. */
+async function readCopies(
+  disk: Disk,
+  names: readonly string[],
+  isTolerated = isUnreadable,
+): Promise<(Stamp | 'damaged' | undefined)[]> {
+  const failures: unknown[] = [];
+  const unreadable = (error: unknown): 'damaged' => {
+    if (!isTolerated(error)) throw error;
+    failures.push(error);
+    return 'damaged';
+  };
+  const copies = await Promise.all(
+    NAMES.map((name) => (names.includes(name) ? readCopy(disk, name).catch(unreadable) : Promise.resolve(undefined))),
+  );
+  if (failures.length > 0 && !copies.some((copy) => typeof copy === 'object')) throw failures[0];
+  return copies;
+}
+
+function isUnreadable(error: unknown): boolean {
+  return isDenied(error) || diskErrorCode(error) === 'EIO';
 }
 
 function requireOneDisk([one, two]: readonly Stamp[]): void {

@@ -48,3 +48,8 @@ const SHORTAGES = ['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'];
 export function isShortage(error: unknown): boolean {
   return SHORTAGES.includes(diskErrorCode(error));
 }
+
+/** True if the process lacks the right to a file or folder. */
+export function isDenied(error: unknown): boolean {
+  return ['EACCES', 'EPERM'].includes(diskErrorCode(error));
+}

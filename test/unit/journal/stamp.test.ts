@@ -76,6 +76,39 @@ describe('the stamp of a data folder', () => {
     await expect(refusal('letter.txt')).rejects.toThrow(/not Synod's/);
   });
 
+  /** A stamped disk on which these files cannot be opened until they are replaced. */
+  async function failing(code: string, ...names: string[]): Promise<MemoryDisk> {
+    const disk = new MemoryDisk();
+    await openStamp(disk, owner, draw);
+    const [open, remove] = [disk.open.bind(disk), disk.remove.bind(disk)];
+    const bad = new Set(names);
+    disk.open = (name, mode) =>
+      bad.has(name) ? Promise.reject(Object.assign(new Error(code), { code })) : open(name, mode);
+    disk.remove = (name) => remove(name).then(() => void bad.delete(name));
+    return disk;
+  }
+
+  test.each(['EACCES', 'EIO'])('one copy that fails with %s does not stop a start; two do', async (code) => {
+    for (const name of NAMES) expect(await openStamp(await failing(code, name), owner, never)).toMatchObject(owner);
+    await expect(openStamp(await failing(code, ...NAMES), owner, never)).rejects.toMatchObject({ code });
+  });
+
+  test('a damaged copy stays so while the disk is full, and the start goes on', async () => {
+    const disk = await failing('ENOSPC', 'identity.new');
+    disk.put('identity.copy.json', new Uint8Array(3));
+    const stamp = await openStamp(disk, owner, never);
+    expect(stamp).toMatchObject(owner);
+    // The control: what is new must be durable.
+    await expect(markBegun(disk, stamp)).rejects.toMatchObject({ code: 'ENOSPC' });
+  });
+
+  test('a draft that may not be written gives way', async () => {
+    const disk = await failing('EACCES', 'identity.new');
+    disk.put('identity.new', new Uint8Array(3));
+    await markBegun(disk, await openStamp(disk, owner, never));
+    expect(await readStamp(disk)).toMatchObject({ begun: true });
+  });
+
   test('two copies that name different disks are refused', async () => {
     const disk = new MemoryDisk();
     await openStamp(disk, owner, draw);
