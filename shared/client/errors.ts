@@ -48,6 +48,11 @@ export function isStoppedThere(error: ClientError): boolean {
   return /^log ".*" is stopped at slot \d+ of this learner/.test(error.message);
 }
 
+/** The learner that answered lacks values of the log, which others may have. The text is that of `lackingError`. */
+export function isLackingThere(error: ClientError): boolean {
+  return /^log ".*" does not end at this learner's last slot/.test(error.message);
+}
+
 export function abortedError(outcome: Outcome): ClientError {
   return new ClientError('CANCELLED', 'the call was given up by its caller', outcome);
 }

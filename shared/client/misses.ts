@@ -12,6 +12,10 @@ export class Misses {
   readonly #otherRoles = new Set<Connection>();
   /** The last error of each address. */
   readonly #last = new Map<string, ClientError>();
+  /** Those that could be reached, and whose last error may pass. The one that was asked longest ago is first. */
+  readonly #busy = new Set<Connection>();
+  /** The last attempt met a log that is stopped there. */
+  #isStopped = false;
   /** Consecutive attempts that found no member of the role. */
   #absent = 0;
   /** Attempts that ran out of time. */
@@ -23,6 +27,10 @@ export class Misses {
 
   add(connection: Connection, error: ClientError): void {
     this.#last.set(connection.address, error);
+    this.#isStopped = isStoppedThere(error);
+    this.#busy.delete(connection);
+    if (!this.#isStopped && !error.unreachable && !connection.isClosed && worthRetrying(error))
+      this.#busy.add(connection);
     if (isOtherRole(error)) this.#otherRoles.add(connection);
     if (error.code === 'DEADLINE_EXCEEDED') this.#late++;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
@@ -32,6 +40,7 @@ export class Misses {
   reset(): void {
     this.#last.clear();
     this.#otherRoles.clear();
+    this.#busy.clear();
     this.#absent = 0;
     this.#late = 0;
   }
@@ -47,9 +56,9 @@ export class Misses {
     return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
   }
 
-  /** Whether a member that could be reached was late or busy, and may still answer. */
-  get isSomeoneLate(): boolean {
-    return [...this.#last.values()].some((error) => !error.unreachable && worthRetrying(error));
+  /** If the last learner has stopped the log: another one that was only late or busy. Routes would avoid it for a while. */
+  get insteadOfStopped(): Connection | undefined {
+    return this.#isStopped ? [...this.#busy][0] : undefined;
   }
 
   /** The refusal of another cluster, if all were tried and nobody else could be reached: the cluster may have been replaced. */

@@ -62,7 +62,7 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
   let reason: ClientError | undefined;
   for (let tries = 1; ; tries++) {
     throwIfGivenUp(options, outcome);
-    const connection = picked(options, outcome);
+    const connection = picked(options, misses, outcome, tries);
     const givenMs = Math.min(
       Math.max(1, end - clock.now()),
       options.isOnce === true ? Infinity : misses.timeFor(options.attemptMs),
@@ -112,9 +112,10 @@ function wasCutShort({ code }: ClientError, options: RetryOptions, givenMs: numb
 }
 
 /** The member to ask. The list of members may have become empty after an attempt that may have taken effect. */
-function picked({ routes, log }: RetryOptions, outcome: Outcome): Connection {
+function picked({ routes, log, reads }: RetryOptions, misses: Misses, outcome: Outcome, tries: number): Connection {
+  const late = reads === true && tries > routes.size ? misses.insteadOfStopped : undefined;
   try {
-    return routes.pick(log);
+    return late ?? routes.pick(log);
   } catch (error) {
     throw error instanceof ClientError ? error.withOutcome(outcome) : error;
   }
@@ -124,7 +125,7 @@ function othersMayAnswer(error: ClientError, misses: Misses, { reads, routes }: 
   if (misses.mayPass(error)) return true;
   if (reads !== true || error.code !== 'FAILED_PRECONDITION') return false;
   // A log may be stopped at one learner and go on at the others.
-  return tries < (routes.mayBeBalanced(error) ? BALANCED_TRIES : routes.size) || misses.isSomeoneLate;
+  return tries < (routes.mayBeBalanced(error) ? BALANCED_TRIES : routes.size) || misses.insteadOfStopped !== undefined;
 }
 
 export function asClientError(error: unknown, address: string): ClientError {

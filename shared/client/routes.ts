@@ -8,7 +8,7 @@ import type { Connection, ConnectOptions } from '../platform/grpc/connection.ts'
 import { FOR_VALUES } from '../platform/grpc/options.ts';
 import type { ChannelTuning } from '../platform/grpc/options.ts';
 import type { Clock } from '../ports/clock.ts';
-import { ClientError, errorReader, isOtherCluster, isOtherRole, isStoppedThere } from './errors.ts';
+import { ClientError, errorReader, isOtherCluster, isOtherRole, isLackingThere, isStoppedThere } from './errors.ts';
 import { waitWithin } from './waiters.ts';
 
 /** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
@@ -183,7 +183,7 @@ export class Routes {
 
   /** Whether a new connection may help after this error: the only address may be that of a balancer, which chooses a learner for each. */
   mayBeBalanced(error: ClientError): boolean {
-    return this.#routes.length === 1 && isStoppedThere(error);
+    return this.#routes.length === 1 && (isStoppedThere(error) || isLackingThere(error));
   }
 
   /** Calls that fail on the old connection afterwards find no route of it, so they do not connect once more. */

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
 import { expect, test } from '@jest/globals';
+import { lackingError } from '../../../services/learner/reads.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
@@ -40,6 +41,10 @@ async function call(error: SynodError, bad: number, reads = true, addresses = ['
 test('a read and a command are repeated over a new connection if their log is stopped at this learner', async () => {
   expect(await call(STOPPED, 2)).toEqual(['answered', 3]);
   expect(await call(new SynodError('UNAVAILABLE', STOPPED.message), 2, false)).toEqual(['answered', 3]);
+});
+
+test('so is a read of a log of which this learner lacks values', async () => {
+  expect(await call(lackingError('a', { waitsFor: () => 'a copy' }), 2)).toEqual(['answered', 3]);
 });
 
 test('a read of a log that is stopped at all learners is refused after a few connections', async () => {

@@ -104,12 +104,19 @@ test('where nobody gave a reason, that nobody answered is told', async () => {
   expect(error.message).toContain('did not answer in time');
 });
 
+const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'R11: others differ' }).message;
+
 test.each([
-  ['is asked again if it was late', { silent: true }, 'found'],
-  ['is not waited for if it is down', { unreachable: true }, 'the log is stopped'],
-])('the learner at which a log is not stopped %s', async (_, how, expected) => {
+  ['is asked again if it was late', 'no answer', { silent: true }, 'found'],
+  ['is not waited for if it is down', 'no answer', { unreachable: true }, STOPPED],
+  ['is not waited for if the log is damaged there', STOPPED, {}, STOPPED],
+])('if a log is stopped at one learner, the other one %s', async (_, said, how, expected) => {
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
+  // As with real connections: the one that answers is preferred to the one that was silent.
+  const [stopped] = routes.others(undefined as never);
+  const pick = routes.pick.bind(routes);
   let missed = 0;
+  routes.pick = (log) => (missed > 0 ? stopped! : pick(log));
   const read = withRetries(
     {
       ...{
@@ -124,10 +131,10 @@ test.each([
       connect: () => Promise.resolve(),
     },
     ({ connection: { address } }) => {
-      if (address === '127.0.0.1:1')
-        return Promise.reject(new ClientError('FAILED_PRECONDITION', 'the log is stopped', 'none', { address }));
+      if (address === stopped?.address)
+        return Promise.reject(new ClientError('FAILED_PRECONDITION', STOPPED, 'none', { address }));
       if (missed++ > 0) return Promise.resolve('found');
-      return Promise.reject(new ClientError('UNAVAILABLE', 'no answer', 'none', { address, ...how }));
+      return Promise.reject(new ClientError('UNAVAILABLE', said, 'none', { address, ...how }));
     },
   );
   expect(await read.catch((error: unknown) => (error as Error).message)).toBe(expected);
@@ -200,7 +207,6 @@ test('attempts get more time once every proposer was too late, so a slow cluster
   routes.close();
 });
 
-const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'R11: others differ' }).message;
 const SAYS_STOPPED = { code: 'FAILED_PRECONDITION', outcome: 'none', message: STOPPED };
 
 test.each([

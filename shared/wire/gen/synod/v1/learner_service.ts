@@ -2514,7 +2514,8 @@ export const LearnerServiceService = {
   },
   /**
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
-   * acceptors ends the call with UNAVAILABLE once it has sent all that it has.
+   * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
+   * dropped values of the log for more than a second: subscribe again, best at another learner.
    */
   subscribe: {
     path: "/synod.v1.LearnerService/Subscribe" as const,
@@ -2639,7 +2640,8 @@ export interface LearnerServiceServer extends UntypedServiceImplementation {
   read: handleUnaryCall<ReadRequest, ReadResponse>;
   /**
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
-   * acceptors ends the call with UNAVAILABLE once it has sent all that it has.
+   * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
+   * dropped values of the log for more than a second: subscribe again, best at another learner.
    */
   subscribe: handleServerStreamingCall<SubscribeRequest, SubscribeResponse>;
   /** The end of a log, read from a quorum: every proposal that was answered before the call is below it. */
@@ -2680,7 +2682,8 @@ export interface LearnerServiceClient extends Client {
   ): ClientUnaryCall;
   /**
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
-   * acceptors ends the call with UNAVAILABLE once it has sent all that it has.
+   * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
+   * dropped values of the log for more than a second: subscribe again, best at another learner.
    */
   subscribe(request: SubscribeRequest, options?: Partial<CallOptions>): ClientReadableStream<SubscribeResponse>;
   subscribe(
