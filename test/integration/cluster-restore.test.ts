@@ -621,6 +621,15 @@ describe('a restore', () => {
     expect(out).toContain('stop all subscribers');
   });
 
+  test.each([
+    ['--acceptors', '6'],
+    ['--learner', '11'],
+  ])('does not send anybody to npm start with %s %s, which it refuses', async (...flags) => {
+    const { out } = await restore([source, '--into', into, '--cluster', 'new', ...flags, '--yes']);
+    expect(out).toContain('Next: ');
+    expect(out).not.toContain('npm start');
+  });
+
   test('draws an id that npm start takes, and says it in JSON with the ends of all logs', async () => {
     const ran = await restore([source, '--into', into, '--cluster', 'new', '--acceptors', '5', '--yes', '--json']);
     const said = JSON.parse(ran.out) as { readonly cluster: string };

@@ -189,7 +189,7 @@ async function confirm({ cluster }: Plan, io: Io): Promise<void> {
 function next(plan: Plan, learner: number): string[] {
   const { into, cluster, acceptors, quorum } = plan;
   const learners = learner > USUAL.learner ? ` --learners ${String(learner)}` : '';
-  const start = isLocal(plan)
+  const start = isLocal(plan, learner)
     ? [
         `${START_WITH} --data ${shellText(into)} --acceptors ${String(acceptors.length)}${learners}${quorum === 'majority' ? '' : ` --quorum ${shellText(quorum)}`}`,
       ]
@@ -201,7 +201,7 @@ function next(plan: Plan, learner: number): string[] {
     `Next: ${start.join('')}`,
     'All of these acceptors must be there at the first start, each with its folder. Other learners start with empty folders, and',
     'take everything from this one: it is the only copy until they have.',
-    isLocal(plan)
+    isLocal(plan, learner)
       ? 'If the old cluster used TLS, add --tls, and give clients the new certificates: the old ones name the old cluster.'
       : `If the old cluster used TLS, all members and clients need new certificates: synodctl cert init --cluster ${shellText(cluster)}`,
   ];

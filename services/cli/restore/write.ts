@@ -95,11 +95,12 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   }
   const identity = { cluster: plan.cluster, learner: String(learner), disk: newId() };
   await writeLearner(folders.learner, identity, { disks, remembered }, source);
-  if (isLocal(plan)) writeClusterFile(plan);
+  if (isLocal(plan, learner)) writeClusterFile(plan);
 }
 
-/** `npm start -- --data DIR` goes on with it. */
-export function isLocal({ cluster, acceptors }: Plan): boolean {
+/** `npm start -- --data DIR` goes on with it. That runs up to ten learners, and no six acceptors with majorities. */
+export function isLocal({ cluster, acceptors, quorum }: Plan, learner: number): boolean {
+  if (learner > 10 || (acceptors.length === 6 && quorum === 'majority')) return false;
   return LOCAL_ID.test(cluster) && acceptors.every((id, at) => id === at + 1);
 }
 
