@@ -479,7 +479,8 @@ class AcceptorProcess implements RunningAcceptor {
       journal_segments: () => Math.ceil(bytes() / this.#config['journal.segment.bytes']),
       journal_queued_bytes: () => own.core?.journal.queuedBytes ?? 0,
       journal_has_room: () => Number(own.core?.journal.hasRoom ?? true),
-      refused_logs: () => refusedAmong(own.core?.machine.keepers() ?? []).length,
+      // A full journal refuses all logs, and has a gauge of its own.
+      refused_logs: () => (own.core?.journal.hasRoom === true ? refusedAmong(own.core.machine.keepers()).length : 0),
       held_messages: () => own.core?.node.held ?? 0,
       logs: () => own.core?.machine.logs ?? 0,
       speaks: () => Number(own.silentBecause === undefined),
@@ -491,7 +492,12 @@ class AcceptorProcess implements RunningAcceptor {
       },
       sessions: () => this.sessions.size,
       followers: () => this.followers.size,
-      holders_missing: () => Math.max(0, this.#config['trim.holders'] - this.followers.size),
+      holders_missing: () => {
+        const confirmed = [...this.followers.status()].flatMap(({ learner, doubt }) =>
+          doubt === undefined ? learner : [],
+        );
+        return Math.max(0, this.#config['trim.holders'] - new Set(confirmed).size);
+      },
       followers_behind: () => this.followers.behind,
     });
   }

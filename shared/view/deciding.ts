@@ -39,7 +39,7 @@ export type DecidingCode =
   | 'CLUSTERS DIFFER'
   | 'SAME ID';
 
-export const ALL_WELL = 'values can be chosen';
+const ALL_WELL = 'values can be chosen';
 
 /** `notFound`: why the name of a role led to no member. */
 export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error> = new Map()): Deciding {
@@ -109,13 +109,18 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
   return although(verdict, flaws.join(', and '));
 }
 
+/** The conditions in the reason of an OK for which a role was left out. */
+export const UNASKED = {
+  proposer: 'no proposer was asked, so this holds only if one runs',
+  acceptor: 'no acceptor was asked, so this holds only if they have room',
+} as const;
+
 /** Nothing is known of a role that was not asked, nor of the logs of a learner that was not. */
 function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.code !== 'OK') return verdict;
   const of = (role: RoleName): Member[] => members.filter(({ place }) => place.role === role);
-  if (of('proposer').length === 0) return although(verdict, 'no proposer was asked, so this holds only if one runs');
-  if (of('acceptor').length === 0)
-    return although(verdict, 'no acceptor was asked, so this holds only if they have room');
+  if (of('proposer').length === 0) return although(verdict, UNASKED.proposer);
+  if (of('acceptor').length === 0) return although(verdict, UNASKED.acceptor);
   const isWhole = of('learner').length > 0 && of('learner').every(({ absent }) => absent !== 'not asked');
   return isWhole ? verdict : although(verdict, 'not all learners were asked');
 }

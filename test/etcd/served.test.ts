@@ -117,8 +117,12 @@ test.each([
   store.served.settings = { ...store.served.settings, quotaBytes };
   await put('k', 'v'.repeat(500_000));
   const value = PutRequest.fromPartial({ key: utf8('k'), ignoreValue: true });
-  const copies = Array.from({ length: 60 }, () => store.served.change(contextOf({}), { $case: 'put', value }));
-  await Promise.allSettled(copies);
+  const copy = async (): Promise<unknown> =>
+    store.served.change(contextOf({}), { $case: 'put', value }).catch((error: unknown) => {
+      // On a machine that stalls, those that wait are refused as too many.
+      return !areStopped && String(error).includes('too many requests') ? copy() : error;
+    });
+  await Promise.all(Array.from({ length: 60 }, copy));
   expect([store.node.head.full > 0, store.node.head.bytes < 20_000_000]).toEqual([areStopped, areStopped]);
 });
 

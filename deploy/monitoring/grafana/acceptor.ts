@@ -135,7 +135,7 @@ const FOLLOWERS: Row = {
   panels: [
     lines({
       title: 'Learners connected',
-      help: 'Learners that receive its votes, and those that were too slow and are catching up from the journal. While some are missing to make up trim.holders, the journal is not trimmed.',
+      help: 'Learners that receive its votes, and those that were too slow and are catching up from the journal. While fewer than trim.holders are connected, the journal is not trimmed.',
       queries: [
         [`synod_acceptor_followers{${MEMBER}}`, '{{id}} connected'],
         [`synod_acceptor_followers_behind{${MEMBER}}`, '{{id}} behind'],

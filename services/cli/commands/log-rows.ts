@@ -26,7 +26,7 @@ export function stoppedUnseen(rows: readonly LogRow[], members: readonly Member[
 export function noLogsText(isCertain: boolean, wanted?: string): string {
   if (wanted === undefined)
     return isCertain
-      ? 'No logs yet: the first proposal to a log creates it.'
+      ? "No logs yet, apart from Synod's own: the first proposal to a log creates it."
       : 'The members that answer know no logs; others may.';
   const log = JSON.stringify(wanted);
   return isCertain

@@ -83,9 +83,8 @@ export async function status(options: StatusOptions, context: Context): Promise<
       context.io.out(showLine(`  ${command}`));
     }
     sheet.say('');
-    if (logs.length > 0) printLogs(sheet, logs);
-    // The verdict may name one of Synod's own logs, which are not listed.
-    else if (code !== 'LOGS REFUSED' || options.log !== undefined) sheet.say(noLogs(options.log, members, canDecide));
+    if (logs.length === 0) sheet.say(noLogs(options.log, members, canDecide));
+    else printLogs(sheet, logs);
     const known = Math.max(...rows.map((row) => row.logs ?? 0));
     if (options.log === undefined && logs.length === logsMax && known > logsMax)
       context.io.out(`… of ${String(known)} logs; see --limit, --log, --all or synodctl logs`);

@@ -136,7 +136,7 @@ test('the verdict is not green if it holds only on a condition', () => {
   const said = (members: Member[]) => verdictOf(decidingOf(members), quorum, []);
   expect(said(cluster({})).health).toBe('good');
   const { health, why } = said(cluster({}).filter(({ place }) => place.role !== 'proposer'));
-  expect([health, why.en]).toEqual(['warn', expect.stringContaining('no proposer was asked')]);
+  expect([health, why.en]).toEqual(['warn', expect.stringContaining('only if a proposer runs')]);
 });
 
 test.each([
@@ -144,7 +144,7 @@ test.each([
   [{ isFull: false, failure: 'its port is in use' }, ['learner 1 does not serve a store']],
   [{ isFull: false, failure: '' }, []],
 ])('a store with %j has these troubles: %j', (store, expected) => {
-  const world = { says: { l1: { stores: [store] } } };
+  const world = { says: { l1: { stores: [{ number: 1, ...store }] } } };
   expect(titles(after(world, world, world))).toEqual(expected);
 });
 

@@ -1,4 +1,5 @@
 /** What is wrong with single members, by their own word or by their silence. */
+import { storeLog } from '../../../../shared/store/log.ts';
 import { refusedLogs } from '../../../../shared/view/deciding.ts';
 import type { Member, Said } from '../../../../shared/view/member.ts';
 import { bytesText } from '../../../../shared/view/text.ts';
@@ -155,11 +156,13 @@ function stoppedFindings(member: Who, said: Said): Finding[] {
 function storeFindings(member: Who, said: Said): Finding[] {
   const stores = said.role === 'learner' ? said.status.stores : [];
   const found: Finding[] = [];
-  if (stores.some(({ isFull }) => isFull)) {
+  const full = stores.find(({ isFull }) => isFull);
+  if (full !== undefined) {
+    const log = storeLog(full.number);
     const title = about(member, 'has a store that refuses new data', '有存储拒绝新数据');
     const detail = text(
-      'The store has the alarm NOSPACE. Make room, then switch it off: synodctl status says how.',
-      '该存储触发了 NOSPACE 告警。请先腾出空间再关闭告警，方法见 synodctl status。',
+      `The store with the log ${log} has the alarm NOSPACE, at all learners. Make room, then switch it off: synodctl status says how.`,
+      `日志为 ${log} 的存储在所有学习者上都触发了 NOSPACE 告警。请先腾出空间再关闭告警，方法见 synodctl status。`,
     );
     found.push({ kind: 'refuses', member, title, detail });
   }

@@ -1,5 +1,5 @@
 /** The verdict of `synodctl status` as a headline, and the quorum in words. */
-import { ALL_WELL } from '../../../../shared/view/deciding.ts';
+import { UNASKED } from '../../../../shared/view/deciding.ts';
 import type { Deciding, DecidingCode, Voters } from '../../../../shared/view/deciding.ts';
 import { countText } from '../../../../shared/view/text.ts';
 import { bitCount } from '../../../../shared/paxos/quorum/quorum.ts';
@@ -25,6 +25,24 @@ const REASONS: Readonly<Record<DecidingCode, Text | undefined>> = {
   'SAME ID': text('two members have the same id', '两个成员的 id 相同'),
 };
 
+/** No trouble tells of a role that the console does not ask. */
+const CONDITIONS: readonly (readonly [string, Text])[] = [
+  [
+    UNASKED.proposer,
+    text(
+      'This holds only if a proposer runs: the console asks none.',
+      '前提是有提议者在运行：控制台没有询问任何提议者。',
+    ),
+  ],
+  [
+    UNASKED.acceptor,
+    text(
+      'This holds only if the acceptors have room: the console asks none.',
+      '前提是接受者还有空间：控制台没有询问任何接受者。',
+    ),
+  ],
+];
+
 export function verdictOf(
   { canDecide, code, reason: rest }: Deciding,
   quorum: Quorum,
@@ -40,14 +58,13 @@ export function verdictOf(
   const [en, zh] = canDecide === true ? [', but ', '，但'] : [': ', '：'];
   const title = reason === undefined ? head : text(head.en + en + reason.en, head.zh + zh + reason.zh);
   const said = `${quoted(rest.charAt(0).toUpperCase() + rest.slice(1).replace('; see below', ''))}.`;
-  // Troubles say it better. Without any, the caveat of `status` must not go unseen.
-  const hasCaveat = code === 'OK' && rest !== ALL_WELL && troubles.length === 0;
+  const condition = CONDITIONS.find(([unasked]) => rest.includes(unasked))?.[1];
   const why =
-    code === 'OK' && !hasCaveat
-      ? quorum.words
+    code === 'OK'
+      ? (condition ?? quorum.words)
       : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
   const look = lookAt(troubles);
-  const isWell = code === 'OK' && troubles.length === 0 && !hasCaveat;
+  const isWell = code === 'OK' && troubles.length === 0 && condition === undefined;
   const health = canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad';
   return { health, canDecide, title, why: text(why.en + look.en, why.zh + look.zh) };
 }
