@@ -124,6 +124,17 @@ test('a store that another learner has begun is served, whatever becomes of the 
   expect(cluster.learner.stores.places.map(({ failure }) => failure)).toEqual(['', '']);
 });
 
+test('a store whose published address would lie beyond the last port is not served, and the others are', async () => {
+  cluster = await TestCluster.startAll();
+  for (const name of ['fits', 'beyond']) expect(await store('create', name)).toBe(0);
+  await cluster.stopLearner();
+  await cluster.startLearner({ ...SERVING, 'etcd.url': 'gateway.example:65520' });
+  await until(() => cluster.learner.stores.places.length === 3);
+  const of = (number: number) => cluster.learner.stores.places.find((place) => place.number === number);
+  await until(() => of(2)?.url === 'http://gateway.example:65530' && of(3)?.failure !== '');
+  expect(of(3)).toMatchObject({ url: '', failure: expect.stringContaining('choose a lower port in etcd.url') });
+});
+
 test('a learner does not start with an address for stores that its host lacks', async () => {
   cluster = await TestCluster.start();
   await cluster.stopLearner();

@@ -19,7 +19,11 @@ export function presentClaims(claims: readonly Claim[]): Claim[] {
   return claims.filter(({ entry, learner, urls }) => {
     const base = bases.get(learner);
     if (base === undefined || !URL.canParse(base)) return true;
-    const { origin } = new URL(urlAbove(base, entry.port));
-    return urls.some((url) => URL.canParse(url) && new URL(url).origin === origin);
+    const origin = originOf(urlAbove(base, entry.port));
+    return origin !== undefined && urls.some((url) => originOf(url) === origin);
   });
+}
+
+function originOf(url: string): string | undefined {
+  return URL.canParse(url) ? new URL(url).origin : undefined;
 }

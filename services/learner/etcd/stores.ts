@@ -181,8 +181,11 @@ export class Stores {
       const own = port === 0 ? 0 : port + entry.port;
       if (own > PORT_MAX)
         throw new SynodError('FAILED_PRECONDITION', `its port would be ${String(own)}: choose a lower etcd.listen`);
+      const url = server.urlAt(hostPortText({ host, port: own }));
+      if (this.#config['etcd.url'] !== undefined && !URL.canParse(url))
+        throw new SynodError('FAILED_PRECONDITION', `its address would be ${url}: choose a lower port in etcd.url`);
       // The port of the default store is the operator's choice.
-      if (own !== port) this.#requireUnclaimed(server.urlAt(hostPortText({ host, port: own })), entry, all);
+      if (own !== port) this.#requireUnclaimed(url, entry, all);
       if (!server.hasBegun) {
         void this.#begin(server, listen);
         return false;

@@ -19,3 +19,8 @@ test('control: addresses that fit the ports are claims, and so are all of a lear
   expect(presentClaims(fitting)).toEqual(fitting);
   expect(presentClaims([claim(2, 10, 2399)])).toHaveLength(1);
 });
+
+test('an address beyond the last port is no claim, and spoils no other', () => {
+  const sound = [claim(DEFAULT_STORE.number, 0, 65_520), claim(2, 10, 65_530)];
+  expect(presentClaims([...sound, claim(3, 20, 65_540)])).toEqual(sound);
+});
