@@ -30,7 +30,7 @@ import type { FolderLock } from '../../shared/platform/journal-lock.ts';
 import { openLearnerStore, readLearnerStore } from '../../shared/platform/lmdb/open.ts';
 import { LmdbRows, WriteFailure } from '../../shared/platform/lmdb/rows.ts';
 import { keys } from '../../shared/replica/rows.ts';
-import { readHead } from '../../shared/store/head.ts';
+import { readHead, revisionOfTime } from '../../shared/store/head.ts';
 import { storeLog, withStores } from '../../shared/store/log.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
@@ -504,6 +504,7 @@ describe('a restore', () => {
     }
     const restored = await readLearnerStore(join(into, 'learner-2'));
     const listed = restored.view(list, (rows) => decodeJson(stores.read(encodeJson({}), rows)));
+    const past = restored.view(list, (rows) => decodeJson(rows.get(Buffer.from('~'))!) as { revision: number });
     const ends = [list, storeLog(2), storeLog(10)].map((log) => restored.progress(log)?.next);
     await restored.close();
     expect(listed).toMatchObject({
@@ -511,13 +512,15 @@ describe('a restore', () => {
         { name: 'store-10', number: 10, port: 20 },
         { name: 'store-2', number: 2, port: 10 },
       ],
-      last: 10,
+      last: 11,
     });
-    expect(ends).toEqual([3, 3, 3]);
+    expect(ends).toEqual([5, 3, 3]);
+    // A later store gives no revision of a deleted one again.
+    expect(past.revision).toBeGreaterThan(revisionOfTime(Date.now() - 86_400_000));
     // No slot of the new list is decided again.
     const lines: string[] = [];
     await dump(join(into, 'acceptor-1'), {}, { out: (line: string) => lines.push(line) } as unknown as Io);
-    expect(lines).toContainEqual(expect.stringMatching(/log=synod\.machine\.stores .* floor=3/));
+    expect(lines).toContainEqual(expect.stringMatching(/log=synod\.machine\.stores .* floor=5/));
   });
 
   test('leaves out a log that was ended, where the learner stopped before it removed it', async () => {

@@ -109,7 +109,7 @@ function refuseUnlisted(source: Source): void {
 }
 
 /** The greatest number of a store that the list knows of. */
-function lastListed({ store, ends, relisted }: Source): number {
+function lastListed({ store, ends, relisted = [] }: Source): number {
   if (!ends.has(STORES_LOG)) return relisted.at(-1)?.number ?? DEFAULT_STORE.number;
   try {
     return store.view(STORES_LOG, lastStoreIn);
@@ -120,7 +120,7 @@ function lastListed({ store, ends, relisted }: Source): number {
   }
 }
 
-function holdings(folder: string, identity: StoreIdentity, { ends, disputed, relisted }: Source): string[] {
+function holdings(folder: string, identity: StoreIdentity, { ends, disputed, relisted = [] }: Source): string[] {
   const { learner, cluster, disk } = identity;
   const logs = [...ends].filter(([log]) => !log.startsWith(RESERVED_LOG_PREFIX));
   const stores = [...ends]
@@ -212,7 +212,7 @@ function resultOf(plan: Plan, learner: number, from: StoreIdentity, source: Sour
   return { from, cluster, configuration, acceptors, quorum, learner, into, ...logsOf(source) };
 }
 
-function logsOf({ ends, disputed, relisted }: Source): object {
+function logsOf({ ends, disputed, relisted = [] }: Source): object {
   return {
     logs: Object.fromEntries(ends),
     disputed: Object.fromEntries(disputed.map(([log, slot]) => [log, slot])),

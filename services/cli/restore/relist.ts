@@ -8,6 +8,7 @@ import { STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DEFAULT_STORE, lastStoreIn, PORT_STEP } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresCommand } from '../../../shared/machine/stores.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
+import { revisionOfTime } from '../../../shared/store/head.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { appendCommands } from './revisions.ts';
 
@@ -24,23 +25,34 @@ export function relisted(logs: Iterable<string>): Relisted {
     .map((number, at) => ({ name: `store-${String(number)}`, number, port: (at + 1) * PORT_STEP }));
 }
 
+/** The revisions of deleted stores went with the old list. So one more store comes and goes, and later ones begin above all of those. */
+function commandsFor(list: Relisted): StoresCommand[] {
+  return [
+    ...list.map(({ name, number }) => ({ create: name, used: number - 1 })),
+    { create: 'deleted' },
+    { delete: 'deleted', revision: revisionOfTime(Date.now()) },
+  ];
+}
+
 /** Where the logs end after `writeList`. */
-export function endsWithList(ends: ReadonlyMap<string, number>, list: Relisted): ReadonlyMap<string, number> {
-  return list.length === 0 ? ends : new Map(ends).set(STORES_LOG, 1 + list.length);
+export function endsWithList(
+  ends: ReadonlyMap<string, number>,
+  list: Relisted | undefined,
+): ReadonlyMap<string, number> {
+  return list === undefined ? ends : new Map(ends).set(STORES_LOG, 1 + commandsFor(list).length);
 }
 
 /** `store` must know the state machine of the list, and not have its log yet. */
-export function writeList(store: LearnerStore, list: Relisted): void {
-  const last = list.at(-1)?.number;
-  if (last === undefined) return;
-  const commands = list.map(({ name, number }): StoresCommand => ({ create: name, used: number - 1 }));
+export function writeList(store: LearnerStore, list: Relisted | undefined): void {
+  if (list === undefined) return;
+  const commands = commandsFor(list);
   appendCommands(
     store,
     STORES_LOG,
     0,
     commands.map((command) => encodeJson(command)),
   );
-  if (store.view(STORES_LOG, lastStoreIn) !== last)
+  if (store.view(STORES_LOG, lastStoreIn) < (list.at(-1)?.number ?? 0))
     throw new SynodError(
       'FAILED_PRECONDITION',
       `${String(list.length)} stores are too many for a list: leave some out with --without`,

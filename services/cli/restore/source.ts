@@ -22,7 +22,7 @@ export interface Source {
   /** Logs whose digests differed from those of other learners, and at which slot. */
   readonly disputed: readonly Disputed[];
   /** The stores of a new list, if one takes the place of the learner's. */
-  readonly relisted: Relisted;
+  readonly relisted: Relisted | undefined;
   readonly close: () => Promise<void>;
 }
 
@@ -53,7 +53,7 @@ export async function openSource(folder: string, options: RestoreOptions): Promi
       ends: new Map([...ends].sort(([a], [b]) => (a < b ? -1 : 1))),
       ended: ends.has(RETENTION_LOG) ? [...store.tombstones()] : [],
       disputed: disputed.filter(([log]) => ends.has(log)),
-      relisted: relists ? relisted(ends.keys()) : [],
+      relisted: relists ? relisted(ends.keys()) : undefined,
       close: async () => {
         await store.close();
         await lock.release();
