@@ -434,6 +434,7 @@ class AcceptorProcess implements RunningAcceptor {
     const own = this.configurations;
     return statusResponse(this.#host, own, {
       journalBytesMax: this.#config['journal.bytes.max'],
+      holders: this.#config['trim.holders'],
       queues: this.#queues(own.core),
       links: this.#links(),
       syncMs: this.#disk?.syncMs,

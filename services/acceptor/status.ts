@@ -24,6 +24,7 @@ const REFUSED_MAX = 100;
 
 export interface StatusParts {
   readonly journalBytesMax: number;
+  readonly holders: number;
   readonly queues: Queue[];
   readonly links: Link[];
   readonly syncMs?: number | undefined;
@@ -34,7 +35,7 @@ export interface StatusParts {
 export function statusResponse(
   host: Host,
   { acceptor, disk, core }: Configurations,
-  { journalBytesMax, queues, links, syncMs, silentBecause }: StatusParts,
+  { journalBytesMax, holders, queues, links, syncMs, silentBecause }: StatusParts,
 ): AcceptorServiceStatusResponse {
   // A spare has no part in the configuration, and no starts are counted for it.
   const spare = { acceptor, disk, roster: { kind: 'none' }, start: 1, draw: 0, position: -1 } as const;
@@ -48,6 +49,7 @@ export function statusResponse(
       synced: writeOrNone(core.journal.synced),
       bytes: core.journal.bytes,
       bytesMax: journalBytesMax,
+      holders,
       hasRoom: core.journal.hasRoom,
       ...keptFor(core.machine, core.journal.hasRoom),
       syncUs: syncMs === undefined ? undefined : Math.round(syncMs * 1_000),

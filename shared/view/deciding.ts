@@ -52,7 +52,8 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
     );
   const verdict = withUnserved(withStoppedList(withRefusals(verdictOf(members), members), members), members);
   const found =
-    (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ?? withUnasked(verdict, members);
+    (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ??
+    withFewHolders(withUnasked(verdict, members), members);
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
@@ -123,6 +124,23 @@ function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
   if (of('acceptor').length === 0) return although(verdict, UNASKED.acceptor);
   const isWhole = of('learner').length > 0 && of('learner').every(({ absent }) => absent !== 'not asked');
   return isWhole ? verdict : although(verdict, 'not all learners were asked');
+}
+
+/** A learner that DNS no longer lists is missed by nobody else. */
+function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding {
+  if (verdict.reason !== ALL_WELL) return verdict;
+  const acceptors = members.flatMap(({ said }) =>
+    typeof said !== 'string' && said.role === 'acceptor' ? said.status : [],
+  );
+  const holders = Math.max(0, ...acceptors.map(({ journal }) => journal?.holders ?? 0));
+  const following = acceptors.flatMap(({ links }) => links.filter(({ role }) => role === Role.ROLE_LEARNER));
+  const asked = members.filter(({ place }) => place.role === 'learner');
+  const { size } = new Set([...following, ...asked].map(({ id }) => id));
+  if (size >= holders) return verdict;
+  return although(
+    verdict,
+    `trim.holders is ${String(holders)} and fewer learners run, so acceptors drop no votes and no log can be ended`,
+  );
 }
 
 function although({ reason }: Deciding, flaw: string): Deciding {

@@ -88,7 +88,9 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
         // Clusters of one name look alike, but hardly at the same revision.
         const isSame = origin.store === room.store && origin.revision >= room.revision;
         if (isSame && origin.revision <= (await originOf(client)).revision)
-          throw new UsageError('--from and --to are the same store; --to names the store that is written');
+          throw new UsageError(
+            '--from and --to are the same store; --to names the store that is written. If they are two clusters with one id, at one revision by chance, put a key into one of them first',
+          );
         if (!target.json) io.out(`copying ${countText(origin.keys, 'key')} as of revision ${String(origin.revision)}`);
         const writer = new StoreWriter(client, isEmpty, written);
         const records = recordsOf(from, origin, (key) => {

@@ -131,6 +131,14 @@ test('a proposer that reaches fewer acceptors than another is named', () => {
   expect(after({ silent: /p1>a3/ }).quorum.words.en).toMatch(/^3 of 3 .* Proposer 1 reaches 2 of them\.$/);
 });
 
+test.each([
+  [2, 'values can be chosen'],
+  [3, expect.stringContaining('although trim.holders is 3 and fewer learners run')],
+])('with two learners and trim.holders %i, status says whether they are too few', (holders, reason) => {
+  const says = { a1: { journal: { hasRoom: true, refusedLogs: [], holders } } };
+  expect(decidingOf(cluster({ says })).reason).toEqual(reason);
+});
+
 test('the verdict is not green if it holds only on a condition', () => {
   const quorum = after({}).quorum;
   const said = (members: Member[]) => verdictOf(decidingOf(members), quorum, []);

@@ -559,6 +559,8 @@ export interface JournalStatus {
     | undefined;
   /** Logs that have used their parts of the journal, and get no new slots: the first 100 by name. */
   refusedLogs: string[];
+  /** The setting `trim.holders`; 0 from earlier versions. */
+  holders: number;
 }
 
 function createBasePrepare(): Prepare {
@@ -3652,6 +3654,7 @@ function createBaseJournalStatus(): JournalStatus {
     keptBecause: "",
     syncUs: undefined,
     refusedLogs: [],
+    holders: 0,
   };
 }
 
@@ -3680,6 +3683,9 @@ export const JournalStatus: MessageFns<JournalStatus> = {
     }
     for (const v of message.refusedLogs) {
       writer.uint32(66).string(v!);
+    }
+    if (message.holders !== 0) {
+      writer.uint32(72).uint32(message.holders);
     }
     return writer;
   },
@@ -3759,6 +3765,14 @@ export const JournalStatus: MessageFns<JournalStatus> = {
             }
 
             message.refusedLogs.push(reader.string());
+            continue;
+          }
+          case 9: {
+            if (tag !== 72) {
+              break;
+            }
+
+            message.holders = reader.uint32();
             continue;
           }
         }
