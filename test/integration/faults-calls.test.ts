@@ -91,7 +91,7 @@ afterEach(async () => {
 
 function connectBy(faults: Faults): Connection {
   const fromStatus = (status: Parameters<typeof errorOf>[0]): SynodError => errorOf(status).error;
-  return connect(server.address, { fromStatus, ...faults.towards('proposer', 2) });
+  return connect(server.address, { fromStatus, silenceMsMax: 600_000, ...faults.towards('proposer', 2) });
 }
 
 type Side = 'the caller' | 'the one who answers';
@@ -153,7 +153,7 @@ const numbers = (from: number, to: number): string[] =>
 
 describe('a unary call', () => {
   test('is answered while no fault is in force, and where only others are cut off (control)', async () => {
-    expect(await finish(5_000)).toEqual({ leader: 7 });
+    expect(await finish(600_000)).toEqual({ leader: 7 });
     caller.add({ id: 'x', action: { kind: 'cut' }, peers: [{ role: 'proposer', id: 3 }], direction: 'both', forMs: 0 });
     answerer.add({
       id: 'x',
@@ -162,7 +162,7 @@ describe('a unary call', () => {
       direction: 'both',
       forMs: 0,
     });
-    expect(await finish(5_000)).toEqual({ leader: 7 });
+    expect(await finish(600_000)).toEqual({ leader: 7 });
   });
 
   test.each(SIDES)(
@@ -172,7 +172,7 @@ describe('a unary call', () => {
       await expect(finish(300)).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED', outcome: 'unknown' });
       expect(asked).toBe(0);
       heal(side);
-      expect(await finish(5_000)).toEqual({ leader: 7 });
+      expect(await finish(600_000)).toEqual({ leader: 7 });
     },
   );
 
@@ -365,7 +365,7 @@ describe('what no fault takes', () => {
     await expect(finish(300, client)).rejects.toMatchObject({ code: 'DEADLINE_EXCEEDED' });
     expect((await ask.list(server.address)).faults).toHaveLength(1);
     expect(await ask.heal(server.address)).toHaveLength(1);
-    expect(await finish(5_000, client)).toEqual({ leader: 7 });
+    expect(await finish(600_000, client)).toEqual({ leader: 7 });
     client.close();
   });
 

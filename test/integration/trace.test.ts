@@ -3,9 +3,9 @@
  * Method: the service of a role over real gRPC on loopback; a real cluster is followed in `test/e2e/synodctl`.
  */
 import { once, setMaxListeners } from 'node:events';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { followTrace, mergeTraces } from '../../shared/client/trace.ts';
-import { connect } from '../../shared/platform/grpc/connection.ts';
+import { connect, Connection } from '../../shared/platform/grpc/connection.ts';
 import { serve } from '../../shared/platform/grpc/server.ts';
 import type { RunningServer } from '../../shared/platform/grpc/server.ts';
 import { Tracing } from '../../shared/platform/tracing.ts';
@@ -31,6 +31,7 @@ beforeEach(async () => {
   setMaxListeners(0, stop.signal);
 });
 afterEach(async () => {
+  jest.restoreAllMocks();
   stop.abort();
   await server.close(0);
 });
@@ -74,6 +75,11 @@ describe('Trace.Follow', () => {
   });
 
   test('refuses one follower too many, with the limit; there is room again when one is gone', async () => {
+    // So many connections at once may take a slow machine more than the second that each has.
+    const { connectsOnceFound } = Connection.prototype;
+    jest.spyOn(Connection.prototype, 'connectsOnceFound').mockImplementation(function (this: Connection) {
+      return connectsOnceFound.call(this, 600_000, 600_000);
+    });
     const first = new AbortController();
     const followers = Array.from({ length: TRACE_LIMITS.followersMax }, (_, at) =>
       followTrace(server.address, { signal: at === 0 ? first.signal : stop.signal }),

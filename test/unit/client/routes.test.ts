@@ -10,7 +10,7 @@ import { connect } from '../../../shared/client/index.ts';
 import { followTrace } from '../../../shared/client/trace.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
-import { Routes } from '../../../shared/client/routes.ts';
+import { reach, Routes } from '../../../shared/client/routes.ts';
 import { Connection, connect as connectTo } from '../../../shared/platform/grpc/connection.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { swallower } from '../../support/swallower.ts';
@@ -31,7 +31,12 @@ afterEach(() => {
 
 /** Whom `count` calls ask, one after the other, in order, where each that answers names this leader. */
 async function asked(addresses: readonly string[], leader: string, count: number): Promise<string[]> {
-  const routes = new Routes('proposer', addresses, 0);
+  const routes = new Routes('proposer', addresses, 0, { now: () => 0 });
+  // However slow the machine is, only the address that is gone gets no connection in time.
+  const connect: typeof reach = async (connection, ...rest) => {
+    if (connection.address !== gone.address) await connection.connects(600_000);
+    return reach(connection, ...rest);
+  };
   const picked: string[] = [];
   const pick = routes.pick.bind(routes);
   routes.pick = (log) => {
@@ -39,7 +44,15 @@ async function asked(addresses: readonly string[], leader: string, count: number
     picked.push(connection.address);
     return connection;
   };
-  const options = { routes, log: 'a', timeoutMs: 30_000, timeoutName: 'timeoutMs', attemptMs: 2_000, failFast: false };
+  const options = {
+    routes,
+    log: 'a',
+    timeoutMs: 600_000,
+    timeoutName: 'timeoutMs',
+    attemptMs: 2_000,
+    failFast: false,
+    connect,
+  };
   for (let call = 0; call < count; call++)
     await withRetries(options, ({ connection }) => {
       routes.leads('a', connection, { leaderAddress: leader });

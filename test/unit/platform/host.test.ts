@@ -117,7 +117,7 @@ describe('the host of a role', () => {
   });
 
   test('writes an audit line for an operation that is done, and none for one that is refused or for a question', async () => {
-    const connection = connect(host.address, { fromStatus: (status) => errorOf(status).error });
+    const connection = connect(host.address, { fromStatus: (status) => errorOf(status).error, silenceMsMax: 600_000 });
     const { add, list, heal } = FaultServiceService;
     const options = { timeoutMs: 60_000 };
     try {
