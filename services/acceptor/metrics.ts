@@ -21,7 +21,8 @@ const GAUGES = {
   journal_segments: 'Files of the journal',
   journal_queued_bytes: 'Bytes of entries waiting to be written',
   journal_has_room: '1 while the journal has room for new slots',
-  refused_logs: 'Logs that have used their part of the journal, and get no new slots',
+  refused_logs:
+    'Logs that have used their part of the journal, and get no new slots; 0 while the whole journal is full',
   held_messages: 'Messages waiting until everything they depend on is durable',
   logs: 'Logs that this acceptor knows',
   speaks: '1 once this acceptor is a member and may promise and vote',

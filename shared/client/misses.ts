@@ -29,8 +29,7 @@ export class Misses {
     this.#last.set(connection.address, error);
     this.#isStopped = isStoppedThere(error);
     this.#busy.delete(connection);
-    if (!this.#isStopped && !error.unreachable && !connection.isClosed && worthRetrying(error))
-      this.#busy.add(connection);
+    if (!this.#isStopped && !error.unreachable && worthRetrying(error)) this.#busy.add(connection);
     if (isOtherRole(error)) this.#otherRoles.add(connection);
     if (error.code === 'DEADLINE_EXCEEDED') this.#late++;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
@@ -58,7 +57,7 @@ export class Misses {
 
   /** If the last learner has stopped the log: another one that was only late or busy. Routes would avoid it for a while. */
   get insteadOfStopped(): Connection | undefined {
-    return this.#isStopped ? [...this.#busy][0] : undefined;
+    return this.#isStopped ? [...this.#busy].find(({ isClosed }) => !isClosed) : undefined;
   }
 
   /** The refusal of another cluster, if all were tried and nobody else could be reached: the cluster may have been replaced. */

@@ -66,13 +66,13 @@ export async function openStamp(
   requireOneDisk(whole);
   const format = Math.max(...whole.map((copy) => copy.format));
   const stamp = { ...one, format, begun: whole.some((copy) => copy.begun) };
-  // A copy that is damaged, missing, or outdated after a crash is written again from the good one.
+  // A copy that is damaged, missing, or outdated after a crash is written again from the good one. An outdated one must not stay.
   if (two === undefined) await mend(disk, stamp);
   else if (one.begun !== two.begun || one.format !== two.format) await write(disk, stamp);
   return stamp;
 }
 
-/** A start needs no free space, and one copy will do until the next start. */
+/** On a full disk, one copy will do until the next start. */
 async function mend(disk: Disk, stamp: Stamp): Promise<void> {
   try {
     await write(disk, stamp);

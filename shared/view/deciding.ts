@@ -110,8 +110,10 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
   return although(verdict, flaws.join(', and '));
 }
 
-/** The conditions in the reason of an OK for which a role was left out. */
-export const UNASKED = {
+/** The flaws of an OK that are no single member's. */
+export const CAVEATS = {
+  holders: 'fewer learners run than trim.holders, so acceptors drop no new votes and no log can be ended',
+  learner: 'not all learners were asked',
   proposer: 'no proposer was asked, so this holds only if one runs',
   acceptor: 'no acceptor was asked, so this holds only if they have room',
 } as const;
@@ -120,13 +122,13 @@ export const UNASKED = {
 function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.code !== 'OK') return verdict;
   const of = (role: RoleName): Member[] => members.filter(({ place }) => place.role === role);
-  if (of('proposer').length === 0) return although(verdict, UNASKED.proposer);
-  if (of('acceptor').length === 0) return although(verdict, UNASKED.acceptor);
+  if (of('proposer').length === 0) return although(verdict, CAVEATS.proposer);
+  if (of('acceptor').length === 0) return although(verdict, CAVEATS.acceptor);
   const isWhole = of('learner').length > 0 && of('learner').every(({ absent }) => absent !== 'not asked');
-  return isWhole ? verdict : although(verdict, 'not all learners were asked');
+  return isWhole ? verdict : although(verdict, CAVEATS.learner);
 }
 
-/** A learner that DNS no longer lists is missed by nobody else. */
+/** No other check notices a learner that DNS no longer lists. One that runs, but is not confirmed, has a note of its own. */
 function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.reason !== ALL_WELL) return verdict;
   const acceptors = members.flatMap(({ said }) =>
@@ -136,11 +138,7 @@ function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding
   const following = acceptors.flatMap(({ links }) => links.filter(({ role }) => role === Role.ROLE_LEARNER));
   const asked = members.filter(({ place }) => place.role === 'learner');
   const { size } = new Set([...following, ...asked].map(({ id }) => id));
-  if (size >= holders) return verdict;
-  return although(
-    verdict,
-    `trim.holders is ${String(holders)} and fewer learners run, so acceptors drop no votes and no log can be ended`,
-  );
+  return size >= holders ? verdict : although(verdict, CAVEATS.holders);
 }
 
 function although({ reason }: Deciding, flaw: string): Deciding {

@@ -323,7 +323,7 @@ spec:
             severity: critical
           annotations:
             summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots of some logs
-            description: At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, {{ $value | humanize }} of the logs have used their part of the journal. If this affects too many acceptors, their proposals are refused, and writes to their stores time out.
+            description: "At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, some logs have used their part of the journal: {{ $value | humanize }}. If this affects too many acceptors, their proposals are refused, and writes to their stores time out."
             runbook: docs/runbooks/log-refused.md
         - alert: SynodAcceptorBusy
           expr: sum by (cluster, id) (rate(synod_acceptor_rejects_total{reason=~"busy|space"}[5m])) > 0.1

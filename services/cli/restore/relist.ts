@@ -25,12 +25,12 @@ export function relisted(logs: Iterable<string>): Relisted {
     .map((number, at) => ({ name: `store-${String(number)}`, number, port: (at + 1) * PORT_STEP }));
 }
 
-/** The revisions of deleted stores went with the old list. So one more store comes and goes, and later ones begin above all of those. */
+/** The revisions of deleted stores went with the old list. So one more store comes and goes, and later ones begin at the revision of the present time, like a restored store. */
 function commandsFor(list: Relisted): StoresCommand[] {
   return [
     ...list.map(({ name, number }) => ({ create: name, used: number - 1 })),
     { create: 'deleted' },
-    { delete: 'deleted', revision: revisionOfTime(Date.now()) },
+    { delete: 'deleted', revision: Math.max(0, revisionOfTime(Date.now())) },
   ];
 }
 

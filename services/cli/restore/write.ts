@@ -98,7 +98,7 @@ async function writeAll(plan: Plan, source: Source, learner: number): Promise<vo
   if (isLocal(plan, learner)) writeClusterFile(plan);
 }
 
-/** `npm start -- --data DIR` goes on with it. That runs up to ten learners, and no six acceptors with majorities. */
+/** `npm start -- --data DIR` goes on with it. That runs up to ten learners, and refuses six acceptors with majority quorums. */
 export function isLocal({ cluster, acceptors, quorum }: Plan, learner: number): boolean {
   if (learner > 10 || (acceptors.length === 6 && quorum === 'majority')) return false;
   return LOCAL_ID.test(cluster) && acceptors.every((id, at) => id === at + 1);

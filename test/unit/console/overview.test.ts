@@ -132,11 +132,12 @@ test('a proposer that reaches fewer acceptors than another is named', () => {
 });
 
 test.each([
-  [2, 'values can be chosen'],
-  [3, expect.stringContaining('although trim.holders is 3 and fewer learners run')],
-])('with two learners and trim.holders %i, status says whether they are too few', (holders, reason) => {
+  [2, 'good', 'values can be chosen'],
+  [3, 'warn', expect.stringContaining('although fewer learners run than trim.holders')],
+])('with two learners and trim.holders %i, the verdict is %s', (holders, health, reason) => {
   const says = { a1: { journal: { hasRoom: true, refusedLogs: [], holders } } };
   expect(decidingOf(cluster({ says })).reason).toEqual(reason);
+  expect(after({ says }).verdict.health).toBe(health);
 });
 
 test('the verdict is not green if it holds only on a condition', () => {

@@ -402,7 +402,7 @@ groups:
         annotations:
           summary: Acceptor {{ $labels.id }} of cluster {{ $labels.cluster }} refuses new slots of some logs
           description: >-
-            At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, {{ $value | humanize }} of the logs have used their part of the journal. If
+            At acceptor {{ $labels.id }} of cluster {{ $labels.cluster }}, some logs have used their part of the journal: {{ $value | humanize }}. If
             this affects too many acceptors, their proposals are refused, and writes to their stores time out.
           runbook: docs/runbooks/log-refused.md
 

@@ -225,6 +225,6 @@ tests:
               cluster: hurt
               id: '2'
             exp_annotations:
-              description: 'At acceptor 2 of cluster hurt, 1 of the logs have used their part of the journal. If this affects too many acceptors, their proposals are refused, and writes to their stores time out.'
+              description: 'At acceptor 2 of cluster hurt, some logs have used their part of the journal: 1. If this affects too many acceptors, their proposals are refused, and writes to their stores time out.'
               runbook: 'docs/runbooks/log-refused.md'
               summary: 'Acceptor 2 of cluster hurt refuses new slots of some logs'

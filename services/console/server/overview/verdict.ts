@@ -1,5 +1,5 @@
 /** The verdict of `synodctl status` as a headline, and the quorum in words. */
-import { UNASKED } from '../../../../shared/view/deciding.ts';
+import { CAVEATS } from '../../../../shared/view/deciding.ts';
 import type { Deciding, DecidingCode, Voters } from '../../../../shared/view/deciding.ts';
 import { countText } from '../../../../shared/view/text.ts';
 import { bitCount } from '../../../../shared/paxos/quorum/quorum.ts';
@@ -25,20 +25,28 @@ const REASONS: Readonly<Record<DecidingCode, Text | undefined>> = {
   'SAME ID': text('two members have the same id', '两个成员的 id 相同'),
 };
 
-/** No trouble tells of a role that the console does not ask. */
+/** These produce no trouble, because no member is to blame. */
 const CONDITIONS: readonly (readonly [string, Text])[] = [
   [
-    UNASKED.proposer,
+    CAVEATS.proposer,
     text(
-      'This holds only if a proposer runs: the console asks none.',
+      ' This holds only if a proposer runs: the console asks none.',
       '前提是有提议者在运行：控制台没有询问任何提议者。',
     ),
   ],
   [
-    UNASKED.acceptor,
+    CAVEATS.acceptor,
     text(
-      'This holds only if the acceptors have room: the console asks none.',
+      ' This holds only if the acceptors have room: the console asks none.',
       '前提是接受者还有空间：控制台没有询问任何接受者。',
+    ),
+  ],
+  [CAVEATS.learner, text(' The console does not ask all learners.', '控制台没有询问所有学习者。')],
+  [
+    CAVEATS.holders,
+    text(
+      ' Fewer learners run than trim.holders, so acceptors drop no new votes.',
+      '运行中的学习者少于 trim.holders，因此接受者不会丢弃新的投票。',
     ),
   ],
 ];
@@ -58,10 +66,10 @@ export function verdictOf(
   const [en, zh] = canDecide === true ? [', but ', '，但'] : [': ', '：'];
   const title = reason === undefined ? head : text(head.en + en + reason.en, head.zh + zh + reason.zh);
   const said = `${quoted(rest.charAt(0).toUpperCase() + rest.slice(1).replace('; see below', ''))}.`;
-  const condition = CONDITIONS.find(([unasked]) => rest.includes(unasked))?.[1];
+  const condition = CONDITIONS.find(([caveat]) => rest.includes(caveat))?.[1];
   const why =
     code === 'OK'
-      ? (condition ?? quorum.words)
+      ? text(quorum.words.en + (condition?.en ?? ''), quorum.words.zh + (condition?.zh ?? ''))
       : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
   const look = lookAt(troubles);
   const isWell = code === 'OK' && troubles.length === 0 && condition === undefined;
