@@ -46,9 +46,10 @@ import { Writing } from './writing.ts';
  * command (`answers.ts`), and leaves no rows of long leases behind (`leases.ts`). Version 3 refuses requests whose token has
  * ended (`rights.ts`), and puts off those that need more than the budget of their command (`work.ts`). Version 4 adds, updates and
  * promotes members, and version 5 does not remove the last one (`members.ts`). Version 6 reads earlier revisions before a transaction
- * changes anything (`txn.ts`), and limits the bytes of the keys that a command deletes (`long-keys.ts`).
+ * changes anything (`txn.ts`), and limits the bytes of the keys that a command deletes (`long-keys.ts`). Version 7 sweeps the
+ * history that `begin` compacts.
  */
-export const STORE_VERSION = 6;
+export const STORE_VERSION = 7;
 /** The name under which learners tell one another that version. No module can give it to a machine. */
 export const STORE_MACHINE = 'store.*';
 
@@ -169,7 +170,7 @@ function* perform(state: State, { request, user, authRevision, login }: Request)
       return undefined;
     }
     case 'begin':
-      begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax));
+      begin(head, Math.min(Number(request.value), LIMITS.firstRevisionMax), state.version);
       return undefined;
     case 'publish':
       setMember(rows, request.value);
@@ -225,9 +226,10 @@ export function admit(head: Head, request: Change | undefined, permits: Permits)
 }
 
 /** As if everything before had been compacted: who asks for it hears so. */
-function begin(head: Head, revision: number): void {
+function begin(head: Head, revision: number, version: number): void {
   if (head.revision >= revision) return;
   head.revision = revision;
+  if (version >= 7) return compact(head, BigInt(revision));
   head.compacted = revision;
   head.swept = revision;
 }

@@ -31,8 +31,8 @@ export function skipRevisions(store: LearnerStore, ends: ReadonlyMap<string, num
     if (!isStoreLog(log)) continue;
     const revision = Math.max(store.view(log, readHead).revision + SKIPPED_REVISIONS, revisionOfTime(Date.now()));
     const requests = [{ request: { $case: 'begin', value: BigInt(revision) } } as const];
-    // Every learner understands version 1.
-    const payload = Command.encode(Command.fromPartial({ version: 1, requests })).finish();
+    // From version 7 on, the history is swept. Otherwise a store that is full of it could make no revision to compact at.
+    const payload = Command.encode(Command.fromPartial({ version: 7, requests })).finish();
     appendCommands(store, log, first, [payload]);
     if (store.view(log, readHead).revision < revision)
       throw new SynodError(

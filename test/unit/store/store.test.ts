@@ -81,6 +81,18 @@ describe('revisions', () => {
     expect(store.all()).toEqual(['a=1']);
   });
 
+  test.each([
+    [7, 2],
+    [6, 9],
+  ])('that a restore skips in version %i leave %i bytes after the sweep', (version, bytes) => {
+    const store = new TestStore();
+    for (const key of ['a', 'b']) for (const value of ['1', '3']) store.put(key, value);
+    store.delete('a');
+    store.apply({ version, requests: [{ user: '', authRevision: 0n, request: { $case: 'begin', value: 100n } }] });
+    while (store.head.swept !== store.head.compacted) store.run({ $case: 'sweep', value: { events: 2 } });
+    expect([store.all(), store.head.bytes]).toEqual([['b=3'], bytes]);
+  });
+
   test('a key that is made again has a new create revision, and version 1', () => {
     const store = new TestStore();
     store.put('a', '1');
