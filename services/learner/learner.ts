@@ -536,6 +536,7 @@ class LearnerProcess implements RunningLearner {
       digest_mismatches: () => agreement.mismatches,
       stopped_logs: () => stopped.length,
       store_bytes: () => this.#data.bytes,
+      disk_nearly_full: () => Number(store.isNearlyFull),
       connected_acceptors: () => bitCount(acceptors.answering),
       ...this.#stores.gauges(),
     });

@@ -31,10 +31,12 @@ const GAUGES = {
   digest_mismatches: "Digests that differed from another learner's",
   stopped_logs: 'Logs stopped at this learner; synodctl status shows the causes and remedies',
   store_bytes: 'Size of the store on disk',
+  disk_nearly_full: '1 while its disk is nearly full',
   connected_acceptors: 'Connected acceptors',
   kv_revision: 'Revisions of all stores for clients of etcd, added up',
   kv_bytes: 'Size of the keys and values of the fullest store, earlier revisions included',
   kv_bytes_max: 'The size above which that store takes no more',
+  kv_full: 'Stores that have the alarm NOSPACE, and take no new data',
   kv_watches: 'Open watches',
   kv_watches_behind: 'Watches that have not had all changes yet',
 } as const;

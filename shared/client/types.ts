@@ -238,7 +238,7 @@ export interface SubscribeOptions {
   readonly from?: number;
   /** Include no-ops, duplicates and session openings. Default false. */
   readonly all?: boolean;
-  /** Called with the reason when no learner has served the subscription for 5 s, once per outage. It goes on trying. Must not throw. */
+  /** Called with the reason when attempts have failed for 5 s, once per outage; one at a learner that hangs takes 11 s to fail. It goes on trying. Must not throw. */
   readonly onWaiting?: (error: ClientError) => void;
   /** Ends the subscription. */
   readonly signal?: AbortSignal;

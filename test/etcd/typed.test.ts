@@ -60,6 +60,7 @@ test('values are text, hex or base64, and keys may be bytes', () => {
   expect(() => readBytes('0', 'hex')).toThrow('not an even number of hex digits');
   expect(text(readBytes('YQ==', 'base64'))).toBe('a');
   expect([...readKey('base64:/w==')]).toEqual([255]);
+  expect(() => readKey('m\ufffdller')).toThrow('give it as base64:');
 });
 
 test('leases have the ids that etcdctl prints, to the last digit', () => {

@@ -30,7 +30,12 @@ export function readBytes(given: string | Uint8Array, form: Form): Uint8Array {
 
 /** A key: text, or `base64:…` as it is printed where it is none. Throws UsageError. */
 export function readKey(given: string): Uint8Array {
-  return given.startsWith('base64:') ? parseValue(given.slice('base64:'.length), true) : parseValue(given, false);
+  if (given.startsWith('base64:')) return parseValue(given.slice('base64:'.length), true);
+  if (given.includes('\ufffd'))
+    throw new UsageError(
+      'a KEY on the command line must be UTF-8, other bytes do not arrive as they are: give it as base64:…',
+    );
+  return parseValue(given, false);
 }
 
 /** The value of an argument, of a file (`-` is standard input), or else of standard input, with every byte of it. */

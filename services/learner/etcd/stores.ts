@@ -73,13 +73,14 @@ export class Stores {
     }));
   }
 
-  gauges(): Pick<Gauges, 'kv_revision' | 'kv_bytes' | 'kv_bytes_max' | 'kv_watches' | 'kv_watches_behind'> {
+  gauges(): Pick<Gauges, 'kv_revision' | 'kv_bytes' | 'kv_bytes_max' | 'kv_full' | 'kv_watches' | 'kv_watches_behind'> {
     const sum = (of: (server: StoreServer) => number): number =>
       [...this.#servers.values()].reduce((total, server) => total + of(server), 0);
     return {
       kv_revision: () => sum(({ node }) => node.known?.revision ?? 0),
       kv_bytes: () => this.#fullest()?.node.known?.bytes ?? 0,
       kv_bytes_max: () => this.#fullest()?.quotaBytes ?? 0,
+      kv_full: () => sum(({ node }) => Number((node.known?.full ?? 0) > 0)),
       kv_watches: () => sum(({ node }) => node.watches.length),
       kv_watches_behind: () => sum(({ node }) => node.watches.behind),
     };

@@ -473,6 +473,32 @@ groups:
             store.quota. Above the limit, the store takes no more until the alarm NOSPACE is switched off.
           runbook: docs/runbooks/kv-nearly-full.md
 
+      - alert: SynodKvFull
+        expr: |-
+          max by (cluster) (synod_learner_kv_full) > 0
+        for: 30s
+        labels:
+          severity: critical
+        annotations:
+          summary: A store of cluster {{ $labels.cluster }} takes no new data
+          description: >-
+            Stores of cluster {{ $labels.cluster }} that have the alarm NOSPACE: {{ $value | humanize }}. They refuse every put until somebody
+            switches it off.
+          runbook: docs/runbooks/kv-full.md
+
+      - alert: SynodLearnerDiskNearlyFull
+        expr: |-
+          max by (cluster, id) (synod_learner_disk_nearly_full) > 0
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: The disk of learner {{ $labels.id }} of cluster {{ $labels.cluster }} is nearly full
+          description: >-
+            At learner {{ $labels.id }} of cluster {{ $labels.cluster }}, large logs wait for space, and a write to a store raises the alarm
+            NOSPACE.
+          runbook: docs/runbooks/learner-disk-nearly-full.md
+
       - alert: SynodLearnerTooSlowToFollow
         expr: |-
           sum by (cluster, id) (min_over_time(synod_acceptor_followers_behind[5m])) > 0

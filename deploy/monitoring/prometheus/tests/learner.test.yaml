@@ -189,3 +189,46 @@ tests:
               description: '1 logs are stopped at learner 2 of cluster hurt. Other logs are not affected. synodctl status shows the causes and remedies.'
               runbook: 'docs/runbooks/log-stopped.md'
               summary: 'Logs are stopped at learner 2 of cluster hurt'
+  # SynodKvFull: a store has the alarm, however small it is.
+  - interval: 15s
+    input_series:
+      - series: 'synod_learner_kv_full{cluster="hurt",role="learner",id="1"}'
+        values: '0+0x8 1+0x40'
+      - series: 'synod_learner_kv_full{cluster="calm",role="learner",id="1"}'
+        values: '0+0x60'
+    alert_rule_test:
+      - eval_time: 2m30s
+        alertname: SynodKvFull
+        exp_alerts: []
+      - eval_time: 4m
+        alertname: SynodKvFull
+        exp_alerts:
+          - exp_labels:
+              severity: critical
+              cluster: hurt
+            exp_annotations:
+              description: 'Stores of cluster hurt that have the alarm NOSPACE: 1. They refuse every put until somebody switches it off.'
+              runbook: 'docs/runbooks/kv-full.md'
+              summary: 'A store of cluster hurt takes no new data'
+  # SynodLearnerDiskNearlyFull: the learner says so for a minute.
+  - interval: 15s
+    input_series:
+      - series: 'synod_learner_disk_nearly_full{cluster="hurt",role="learner",id="1"}'
+        values: '0+0x8 1+0x40'
+      - series: 'synod_learner_disk_nearly_full{cluster="calm",role="learner",id="1"}'
+        values: '0+0x60'
+    alert_rule_test:
+      - eval_time: 2m30s
+        alertname: SynodLearnerDiskNearlyFull
+        exp_alerts: []
+      - eval_time: 4m
+        alertname: SynodLearnerDiskNearlyFull
+        exp_alerts:
+          - exp_labels:
+              severity: warning
+              cluster: hurt
+              id: '1'
+            exp_annotations:
+              description: 'At learner 1 of cluster hurt, large logs wait for space, and a write to a store raises the alarm NOSPACE.'
+              runbook: 'docs/runbooks/learner-disk-nearly-full.md'
+              summary: 'The disk of learner 1 of cluster hurt is nearly full'
