@@ -62,6 +62,8 @@ export interface MemberRow {
   readonly role: Role;
   readonly id: number;
   readonly address: string;
+  /** Its name in DNS, with the port. Unlike `address`, it outlasts a restart of its pod. */
+  readonly lasting?: string | undefined;
   /** As in the overview, except for spares. */
   readonly state: Told;
   /** In English, as the member says them. */

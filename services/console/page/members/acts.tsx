@@ -98,8 +98,8 @@ function ChangeDialog({ verb, cluster }: { readonly verb: Verb; readonly cluster
           />
         )}
         {hasAddress && spares.length > 0 && (
-          <Choices of={spares.map((row) => row.address)} chosen={address} onChoose={setTyped}>
-            <span class="hint">{t('The console reaches it at', '控制台连接它所用的地址')}</span>
+          <Choices of={spares.map((row) => row.lasting ?? row.address)} chosen={address} onChoose={setTyped}>
+            <span class="hint">{t('The console found it at', '控制台找到它的地址')}</span>
           </Choices>
         )}
         {hasAddress && <p class="hint">{callText(cluster.hasTls)}</p>}

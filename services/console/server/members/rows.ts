@@ -33,8 +33,8 @@ export interface Heard {
 
 export function rowOf(member: Member, heard: Heard, certificate?: Certificate): MemberRow {
   const { place, id, said, spare } = member;
-  const { role, address } = place;
-  const own = { name: `${role}-${id}`, role, id, address, spare, state: stateOf(member, heard) };
+  const { role, address, lasting } = place;
+  const own = { name: `${role}-${id}`, role, id, address, lasting, spare, state: stateOf(member, heard) };
   if (typeof said === 'string') return { ...own, notes: [shortened(said)], faults: [] };
   const { process, logs } = said.status;
   const facts = factsOf(said, heard.members);
