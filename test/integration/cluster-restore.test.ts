@@ -426,6 +426,11 @@ describe('a restore', () => {
       err: expect.stringContaining(`give them up: --without ${created}`) as unknown,
     });
     expect(await restore([...whole(), '--without', list, '--without', created])).toMatchObject({ code: 0 });
+    // An empty list takes its place, and knows how far revisions may have come.
+    const restored = await readLearnerStore(join(into, 'learner-2'));
+    const slots = restored.progress(list)?.next;
+    await restored.close();
+    expect(slots).toBe(3);
   });
 
   test.each([
