@@ -84,17 +84,20 @@ function matched(
   stray: Pick<Member, 'spare'> = {},
 ): Member[] {
   const left = new Map(known);
-  const isElsewhere = (id: number): boolean =>
-    known.get(id)?.heardBy !== undefined ||
+  const isSilentAtHome = (id: number): boolean =>
     members.some(({ place, said }) => typeof said === 'string' && place.address === known.get(id)?.address);
+  const isElsewhere = (id: number): boolean => known.get(id)?.heardBy !== undefined || isSilentAtHome(id);
   // A spare under a member's id does not stand for that member while others hear the member, or its own address is silent.
   for (const { id, said, spare } of members)
     if (typeof said !== 'string' && (spare === undefined || (spare === 'lost' && !isElsewhere(id)))) left.delete(id);
   const found = members.flatMap((member): Member[] => {
     if (typeof member.said !== 'string') return [member];
-    const { address, listening } = member.place;
+    const { address, listening, lasting } = member.place;
     const named = [...left].find(([, each]) => each.address === address)?.[0];
-    const id = named ?? (left.has(member.id) ? member.id : listening ? [...left.keys()][0] : undefined);
+    // DNS gives a place its number. If that member has answered elsewhere, the address is an old one.
+    if (named === undefined && lasting !== undefined && known.has(member.id) && !left.has(member.id)) return [];
+    const free = listening && lasting === undefined ? [...left.keys()].find((id) => !isSilentAtHome(id)) : undefined;
+    const id = named ?? (left.has(member.id) ? member.id : free);
     // Nobody knows of a member there: `npm start` was told to run fewer.
     if (id === undefined) return listening ? [{ ...member, ...stray }] : [];
     left.delete(id);

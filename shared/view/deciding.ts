@@ -112,7 +112,7 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
 
 /** The flaws of an OK that are no single member's. */
 export const CAVEATS = {
-  holders: 'fewer learners run than trim.holders, so acceptors drop no new votes and no log can be ended',
+  holders: 'acceptors count fewer learners than trim.holders, so they drop no new votes and no log can be ended',
   learner: 'not all learners were asked',
   proposer: 'no proposer was asked, so this holds only if one runs',
   acceptor: 'no acceptor was asked, so this holds only if they have room',
@@ -128,16 +128,17 @@ function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
   return isWhole ? verdict : although(verdict, CAVEATS.learner);
 }
 
-/** No other check notices a learner that DNS no longer lists. One that runs, but is not confirmed, has a note of its own. */
+/** No other check notices a learner that DNS no longer lists. One that is not confirmed does not count either. */
 function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.reason !== ALL_WELL) return verdict;
   const acceptors = members.flatMap(({ said }) =>
     typeof said !== 'string' && said.role === 'acceptor' ? said.status : [],
   );
   const holders = Math.max(0, ...acceptors.map(({ journal }) => journal?.holders ?? 0));
-  const following = acceptors.flatMap(({ links }) => links.filter(({ role }) => role === Role.ROLE_LEARNER));
-  const asked = members.filter(({ place }) => place.role === 'learner');
-  const { size } = new Set([...following, ...asked].map(({ id }) => id));
+  const following = acceptors.flatMap(({ links }) =>
+    links.filter(({ role, doubt = '' }) => role === Role.ROLE_LEARNER && doubt === ''),
+  );
+  const { size } = new Set(following.map(({ id }) => id));
   return size >= holders ? verdict : although(verdict, CAVEATS.holders);
 }
 

@@ -412,6 +412,25 @@ describe('members that others are configured with', () => {
     expect(decidingOf(members).canDecide).toBe(true);
   });
 
+  test.each([
+    ['DNS', 'acceptor-2.synod:7101', ['1 ok', '2 ok', '3 down']],
+    ['a list', undefined, ['1 ok', '2 ok', '2 stray', '3 down']],
+  ])('an old address of one acceptor in %s does not take the id of another that is down', (_, lasting, expected) => {
+    const members = cluster({ down: ['a3'] });
+    const place = {
+      role: 'acceptor',
+      id: 2,
+      address: '10.0.0.9:7101',
+      listening: true,
+      ...(lasting && { lasting }),
+    } as const;
+    const all = withConfigured([{ place, id: 2, said: 'down' }, ...members], { roles: ['acceptor'], source: '' });
+    const rows = all.flatMap(({ place: { role }, id, said, spare }) =>
+      role === 'acceptor' ? `${String(id)} ${spare ? 'stray' : typeof said === 'string' ? 'down' : 'ok'}` : [],
+    );
+    expect(rows.sort()).toEqual(expected);
+  });
+
   test('a port that was only guessed has no row where nobody is configured there', () => {
     const members = cluster({});
     const place = { role: 'acceptor', id: 4, address: '127.0.0.1:7104', listening: false } as const;

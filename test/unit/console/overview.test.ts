@@ -4,6 +4,7 @@ import type { sendUnaryData } from '@grpc/grpc-js';
 import { expect, test } from '@jest/globals';
 import { keptFor } from '../../../services/acceptor/status.ts';
 import type { Overview } from '../../../services/console/api/overview.ts';
+import { rowOf } from '../../../services/console/server/members/rows.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Live } from '../../../services/console/server/overview/live.ts';
 import { recordedOverview } from '../../../services/console/server/overview/recorded.ts';
@@ -133,11 +134,23 @@ test('a proposer that reaches fewer acceptors than another is named', () => {
 
 test.each([
   [2, 'good', 'values can be chosen'],
-  [3, 'warn', expect.stringContaining('although fewer learners run than trim.holders')],
+  [3, 'warn', expect.stringContaining('although acceptors count fewer learners than trim.holders')],
 ])('with two learners and trim.holders %i, the verdict is %s', (holders, health, reason) => {
   const says = { a1: { journal: { hasRoom: true, refusedLogs: [], holders } } };
   expect(decidingOf(cluster({ says })).reason).toEqual(reason);
   expect(after({ says }).verdict.health).toBe(health);
+});
+
+test("a member's row has the name that outlasts its pod, which a change of acceptors must be given", () => {
+  const place = {
+    role: 'acceptor',
+    id: 4,
+    address: '10.0.0.9:7101',
+    lasting: 'acceptor-4.synod:7101',
+    listening: true,
+  } as const;
+  const row = rowOf({ place, id: 4, said: 'down' }, { members: [], overview: after({}) });
+  expect(row.lasting).toBe('acceptor-4.synod:7101');
 });
 
 test('the verdict is not green if it holds only on a condition', () => {

@@ -45,8 +45,8 @@ const CONDITIONS: readonly (readonly [string, Text])[] = [
   [
     CAVEATS.holders,
     text(
-      ' Fewer learners run than trim.holders, so acceptors drop no new votes.',
-      '运行中的学习者少于 trim.holders，因此接受者不会丢弃新的投票。',
+      ' Acceptors count fewer learners than trim.holders, so they drop no new votes.',
+      '接受者计入的学习者少于 trim.holders，因此不会丢弃新的投票。',
     ),
   ],
 ];
