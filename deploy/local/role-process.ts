@@ -257,7 +257,7 @@ export class RoleProcess {
   }
 
   #onExit(how: string, code: number | null, logBegin: number, ranMs: number): void {
-    const said = lastWords(this.logFile, logBegin);
+    const said = lastWords(this.logFile, logBegin, code === EXIT.refused);
     this.#lastEnd = `it ${how}${said === '' ? '' : `: ${said.slice(0, 500)}`}`;
     if (code === EXIT.refused) {
       this.#refusal = `${this.name} refused to run: ${said === '' ? `it could not say why in ${this.logFile}` : said}`;
@@ -301,12 +301,14 @@ export function openLog(file: string): number | undefined {
  * The last output of a process: its last lines of text, or else its newest error. What came before a fatal error is left out. If there is
  * nothing, says that the disk is full if that is the case.
  */
-export function lastWords(file: string, begin: number): string {
+export function lastWords(file: string, begin: number, hasRefused = false): string {
   const all = readEnd(file, begin)
     .split('\n')
     .filter((line) => line.trim() !== '');
   const fatal = all.findLastIndex((line) => parseLine(line)?.level === 'fatal');
-  const lines = all.slice(Math.max(0, fatal));
+  // A refusal has no stack. One before it is of an error that a module has printed.
+  const stack = hasRefused ? all.slice(0, -1).findLastIndex((line) => /^\s+at /.test(line)) : -1;
+  const lines = all.slice(Math.max(0, fatal, stack + 1));
   const plain = lines.filter((line) => !line.startsWith('{'));
   // For an uncaught exception, the line with the error; otherwise all lines.
   const thrown = plain.find((line) => /^\w*Error\b/.test(line));

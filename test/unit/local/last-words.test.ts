@@ -62,3 +62,10 @@ test('a folder of logs that was deleted is made again', () => {
   closeSync(openLog(file)!);
   expect(existsSync(file)).toBe(true);
 });
+
+test('an error that a module has printed does not take the place of a refusal', () => {
+  appendFileSync(file, 'Error: no prices.json\n    at load (module.mjs:1:1)\nthe folder is open to all\n');
+  expect(lastWords(file, 0, true)).toBe('the folder is open to all');
+  // The control: at another end, it may be the cause.
+  expect(lastWords(file, 0)).toBe('Error: no prices.json');
+});

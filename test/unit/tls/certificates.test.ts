@@ -32,6 +32,9 @@ beforeAll(async () => {
   [first, second] = [await issue(authority, options), await issue(authority, options)];
 });
 beforeEach(() => {
+  // The tests ask for each look at the files. One by the timer would be under way meanwhile, and take its place.
+  const every = setInterval;
+  jest.spyOn(globalThis, 'setInterval').mockImplementation((look: () => void) => every(look, 2 ** 31 - 1));
   folder = mkdtempSync(join(tmpdir(), 'synod-tls-'));
   write('ca', authority.certificate);
   writePair(first!);
