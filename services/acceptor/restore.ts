@@ -1,7 +1,9 @@
 /** Reads an acceptor's state back from its disk: stamp, configurations, journals, votes and promises, rosters. */
+import { SynodError } from '../../shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
+  isOnlyReserved,
   journalsOn,
   lostConfigurationsError,
   markBegun,
@@ -13,6 +15,7 @@ import {
   readRoster,
   readStamp,
   removePart,
+  withFileNames,
   writeConfigurations,
   writeRoster,
 } from '../../shared/journal/index.ts';
@@ -63,16 +66,26 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   let stamp = await openStamp(disk, { cluster, configuration, role: 'acceptor', id }, ports.newId, ports.newKey);
   if (hasChanged(stamp) && !isChanged) throw lostConfigurationsError();
   if (isChanged) stamp = await markChanged(disk, stamp);
+  let saved = state;
   return {
     disk: stamp.disk,
     state,
     async open(number, mayBeNew) {
       const create = mayBeNew && (number > 1 || !stamp.begun);
       const identity = { cluster, acceptor: id, disk: stamp.disk };
-      const part = await openPart(disk, { ...options, number, identity, create }, ports, async ({ prepared }) => {
-        if (number === 1) stamp = await markBegun(disk, stamp);
-        // A later configuration is chosen next, and clients then wait for every sync.
-        else await prepared;
+      const open = (): Promise<Opened> =>
+        openPart(disk, { ...options, number, identity, create }, ports, async ({ prepared }) => {
+          if (number === 1) stamp = await markBegun(disk, stamp);
+          // A later configuration is chosen next, and clients then wait for every sync.
+          else await prepared;
+        });
+      const part = await open().catch(async (error: unknown) => {
+        if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
+        if (!create || !(await isOnlyReserved(disk, saved, number)))
+          throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
+        // It is left over from a change that did not happen.
+        await removePart(disk, number);
+        return open();
       });
       const { key } = stamp;
       return key === undefined ? part : { ...part, seal: sealer(key, number) };
@@ -82,6 +95,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     },
     async save(next) {
       await writeConfigurations(disk, next);
+      saved = next;
       if (next.history.length > 0) stamp = await markChanged(disk, stamp);
     },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),

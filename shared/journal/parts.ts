@@ -42,6 +42,20 @@ export function isObsolete({ history, journals }: ConfigurationState, number: nu
   return number < (history.at(-1)?.number ?? 0) && !journals.some((journal) => journal.number === number);
 }
 
+/**
+ * Whether this journal was only made ready for a change. Nobody has relied on it: an acceptor lists a journal before it writes to it, and stores
+ * a roster before it takes part. The roster also tells a journal in use if the list is an old copy.
+ */
+export async function isOnlyReserved(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
+  if (number === 1 || journals.some((journal) => journal.number === number)) return false;
+  return !(await partOf(disk, number).list()).includes('roster');
+}
+
+/** A text about one configuration's journal, with the names that its segments have in the folder. */
+export function withFileNames(text: string, number: number): string {
+  return text.replaceAll(/(?<![\w.])\d{10}\.seg\b/g, (name) => prefixOf(number) + name);
+}
+
 /** Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. */
 export async function removePart(disk: Disk, number: number): Promise<void> {
   const part = partOf(disk, number);

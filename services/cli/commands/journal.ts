@@ -8,6 +8,7 @@ import {
   dumpJournal,
   hasChanged,
   isObsolete,
+  isOnlyReserved,
   journalsOn,
   lostConfigurationsError,
   lostJournalError,
@@ -20,12 +21,14 @@ import {
   requireUnrefused,
   sameIdentity,
   verifyJournal,
+  withFileNames,
 } from '../../../shared/journal/index.ts';
 import type { DumpItem, JournalIdentity, JournalReport, Stamp, Verdict } from '../../../shared/journal/index.ts';
 import { provesTakingPart } from '../../../shared/paxos/acceptor/inheritance.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import type { AcceptorRecord } from '../../../shared/paxos/messages.ts';
 import { readFolder } from '../../../shared/platform/disk.ts';
+import type { ConfigurationState } from '../../../shared/paxos/membership/successor.ts';
 import type { Disk } from '../../../shared/ports/disk.ts';
 import { decodeRecord } from '../../../shared/wire/codec/record.ts';
 import { EXIT } from '../exit.ts';
@@ -51,9 +54,9 @@ async function eachJournal(
   io: Io,
   run: (number: number) => Promise<number>,
 ): Promise<number> {
-  const all = await journalsOn(disk);
   // What is wrong with this file is told beside the journal.
   const state = await readConfigurations(disk).catch(() => undefined);
+  const all = await withoutReserved(disk, state, io);
   // A crash during a change can leave a part of an old journal.
   const found = all.filter((number) => state === undefined || !isObsolete(state, number));
   for (const number of all.filter((each) => !found.includes(each)))
@@ -91,6 +94,16 @@ async function eachJournal(
   return code;
 }
 
+/** The journals in the folder, but for one that a change made ready and did not use. A start does not read that. */
+async function withoutReserved(disk: Disk, state: ConfigurationState | undefined, io: Io): Promise<number[]> {
+  const all = await journalsOn(disk);
+  const last = all.at(-1);
+  if (state === undefined || last === undefined || all.length === 1 || isObsolete(state, last)) return all;
+  if (!(await isOnlyReserved(disk, state, last))) return all;
+  io.err(`the journal of configuration ${String(last)} was only made ready for a change, and is not read`);
+  return all.slice(0, -1);
+}
+
 async function verifyOne(
   disk: Disk,
   configuration: number,
@@ -105,7 +118,7 @@ async function verifyOne(
   const damage = report.verdict.kind === 'refused' ? undefined : await damageBeside(disk, configuration, read.identity);
   if (options.json === true) io.out(JSON.stringify({ folder, configuration, ...report, damage }));
   else for (const line of reportLines(folder, report, damage !== undefined)) io.out(line);
-  if (damage === undefined) return exitOf(report.verdict, folder, io);
+  if (damage === undefined) return exitOf(report.verdict, configuration, folder, io);
   io.err(`synodctl: ${folder}: ${damage}`);
   return EXIT.damaged;
 }
@@ -150,7 +163,7 @@ export async function dump(folder: string, options: JournalOptions, io: Io): Pro
       io.out(options.json === true ? JSON.stringify({ configuration, ...jsonItem(item) }) : showLine(itemLine(item)));
     });
     if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
-    return exitOf(report.verdict, folder, io);
+    return exitOf(report.verdict, configuration, folder, io);
   });
 }
 
@@ -180,9 +193,9 @@ async function refuseEmpty(disk: Disk, folder: string): Promise<never> {
   );
 }
 
-function exitOf(verdict: Verdict, folder: string, io: Io): number {
+function exitOf(verdict: Verdict, configuration: number, folder: string, io: Io): number {
   if (verdict.kind !== 'refused') return EXIT.ok;
-  io.err(`synodctl: ${folder}: ${refusalError(verdict).message}`);
+  io.err(`synodctl: ${folder}: ${withFileNames(refusalError(verdict).message, configuration)}`);
   return EXIT.damaged;
 }
 

@@ -1,7 +1,7 @@
 // Goal: a change survives accidents that come together. Method: shipped acceptors on disks in memory; calls are held back, and disks fail.
 import { describe, expect, test } from '@jest/globals';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { journalsOn, writeConfigurations } from '../../../shared/journal/index.ts';
+import { isOnlyReserved, journalsOn, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
 import { Calls } from '../../../shared/node/acceptor/calls.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
@@ -23,6 +23,32 @@ test('a member that was down through a whole configuration stands in for one who
   await cluster.start(3, asleep);
   await cluster.complete(third);
   expect(await cluster.find([3, 4, 5])).toBe('x');
+});
+
+describe('a damaged journal of the second configuration', () => {
+  const NAME = 'configuration-2.0000000000.seg';
+
+  test('is made anew if it was only reserved for a change that did not happen', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.vote([1, 2], 'x');
+    await cluster.wait(cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true }));
+    const disk = cluster.stop(3);
+    expect(await disk.list()).toContain(NAME);
+    disk.put(NAME, new Uint8Array(7));
+    await cluster.start(3, disk);
+    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+    expect([await cluster.find([2, 3, 4]), cluster.ends]).toEqual(['x', []]);
+  });
+
+  test('is refused by its name in the folder if it is in use (negative control)', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+    const disk = cluster.stop(3);
+    disk.put(NAME, new Uint8Array(7));
+    await expect(cluster.start(3, disk)).rejects.toThrow(`the journal is refused: ${NAME} at byte 0`);
+    // Its roster keeps it from being deleted even if the list of journals is an old copy.
+    expect(await isOnlyReserved(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
+  });
 });
 
 test('an acceptor that reserved a journal, and hears of that configuration only with its own removal, keeps what it inherits', async () => {
