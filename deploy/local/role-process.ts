@@ -307,7 +307,7 @@ export function lastWords(file: string, begin: number, hasRefused = false): stri
     .filter((line) => line.trim() !== '');
   const fatal = all.findLastIndex((line) => parseLine(line)?.level === 'fatal');
   // A refusal has no stack. One before it is of an error that a module has printed.
-  const stack = hasRefused ? all.slice(0, -1).findLastIndex((line) => /^\s+at /.test(line)) : -1;
+  const stack = hasRefused ? all.slice(0, -1).findLastIndex((line) => /^\s+at |^}$/.test(line)) : -1;
   const lines = all.slice(Math.max(0, fatal, stack + 1));
   const plain = lines.filter((line) => !line.startsWith('{'));
   // For an uncaught exception, the line with the error; otherwise all lines.

@@ -301,6 +301,9 @@ class AcceptorProcess implements RunningAcceptor {
             `the journal is open: ${verdict.kind}`,
           );
         },
+        onSpoiledReserve: (configuration) => {
+          log.warn({ configuration }, 'an unused journal was damaged, and is made anew: check the disk');
+        },
         onJournalFailed: (error) => {
           this.#own?.silenceForEver();
           onFatal('the journal could not be written (R4)', error);

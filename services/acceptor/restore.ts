@@ -3,7 +3,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
-  isOnlyReserved,
+  isSpoiledReserve,
   journalsOn,
   lostConfigurationsError,
   markBegun,
@@ -47,6 +47,8 @@ export interface RestorePorts {
   /** Generates the key of a new disk, which nobody must be able to guess. */
   readonly newKey: () => string;
   readonly onOpened: (opened: OpenedJournal) => void;
+  /** The journal that was made ready for this configuration is damaged, and is made anew. */
+  readonly onSpoiledReserve?: (configuration: number) => void;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
@@ -81,9 +83,10 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
         });
       const part = await open().catch(async (error: unknown) => {
         if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
-        if (!create || !(await isOnlyReserved(disk, saved, number)))
+        if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
         // It is left over from a change that did not happen.
+        ports.onSpoiledReserve?.(number);
         await removePart(disk, number);
         return open();
       });

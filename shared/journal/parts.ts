@@ -7,6 +7,7 @@
 import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
 import { isTemporary, segmentNumber } from './segment.ts';
+import { dumpJournal } from './verify.ts';
 
 /** What the names of a configuration's files begin with. */
 export function prefixOf(number: number): string {
@@ -43,12 +44,18 @@ export function isObsolete({ history, journals }: ConfigurationState, number: nu
 }
 
 /**
- * Whether this journal was only made ready for a change. Nobody has relied on it: an acceptor lists a journal before it writes to it, and stores
- * a roster before it takes part. The roster also tells a journal in use if the list is an old copy.
+ * Whether this journal is damaged, and was only made ready for a change, so that nobody has relied on it. An acceptor lists a journal before it
+ * writes to it. In case the list is an old copy, any other sign of use counts, too: a roster, a second segment, an entry.
  */
-export async function isOnlyReserved(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
+export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;
-  return !(await partOf(disk, number).list()).includes('roster');
+  const part = partOf(disk, number);
+  if ((await part.list()).some((name) => name === 'roster' || (segmentNumber(name) ?? 0) > 0)) return false;
+  let entries = 0;
+  const { verdict } = await dumpJournal(part, ({ kind }) => {
+    if (kind === 'entry') entries++;
+  });
+  return entries === 0 && verdict.kind === 'refused' && !['foreign', 'newer-format'].includes(verdict.damage);
 }
 
 /** A text about one configuration's journal, with the names that its segments have in the folder. */

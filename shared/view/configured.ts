@@ -97,7 +97,8 @@ function matched(
     // DNS gives a place its number. If that member has answered elsewhere, the address is an old one.
     if (named === undefined && lasting !== undefined && known.has(member.id) && !left.has(member.id)) return [];
     const free = listening && lasting === undefined ? [...left.keys()].find((id) => !isSilentAtHome(id)) : undefined;
-    const id = named ?? (left.has(member.id) ? member.id : free);
+    const id =
+      named ?? (left.has(member.id) && (lasting !== undefined || !isSilentAtHome(member.id)) ? member.id : free);
     // Nobody knows of a member there: `npm start` was told to run fewer.
     if (id === undefined) return listening ? [{ ...member, ...stray }] : [];
     left.delete(id);

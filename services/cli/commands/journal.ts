@@ -8,7 +8,7 @@ import {
   dumpJournal,
   hasChanged,
   isObsolete,
-  isOnlyReserved,
+  isSpoiledReserve,
   journalsOn,
   lostConfigurationsError,
   lostJournalError,
@@ -94,13 +94,15 @@ async function eachJournal(
   return code;
 }
 
-/** The journals in the folder, but for one that a change made ready and did not use. A start does not read that. */
+/** The journals in the folder, but for a damaged one that a change made ready and did not use. A start does not read that. */
 async function withoutReserved(disk: Disk, state: ConfigurationState | undefined, io: Io): Promise<number[]> {
   const all = await journalsOn(disk);
   const last = all.at(-1);
-  if (state === undefined || last === undefined || all.length === 1 || isObsolete(state, last)) return all;
-  if (!(await isOnlyReserved(disk, state, last))) return all;
-  io.err(`the journal of configuration ${String(last)} was only made ready for a change, and is not read`);
+  if (state === undefined || last === undefined || isObsolete(state, last)) return all;
+  if (!(await isSpoiledReserve(disk, state, last))) return all;
+  io.err(
+    `the journal of configuration ${String(last)} is damaged, but was only made ready for a change; the next change makes it anew`,
+  );
   return all.slice(0, -1);
 }
 

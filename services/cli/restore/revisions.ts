@@ -1,6 +1,6 @@
 /**
  * The old cluster may have given revisions, and so fencing tokens, that the learner never heard of. So each store goes on far above its
- * last one, as after etcd's `--bump-revision` with `--mark-compacted`. Two more entries in its log do that, which every learner can apply.
+ * last one, as after etcd's `--bump-revision` with `--mark-compacted`. Two more entries in its log do that.
  * An earlier restore from the same folder has left no trace in it, so only the clock can put this one above that.
  */
 import { randomBytes } from 'node:crypto';

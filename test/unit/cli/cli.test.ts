@@ -730,7 +730,7 @@ describe('operating', () => {
     const verified = () => synodctl(['journal', 'verify', folder]).then(({ code, err }) => `${code} ${err.join()}`);
     writeFileSync(join(folder, '0000000001.seg'), 'damaged');
     writeFileSync(join(folder, 'configuration-2.0000000000.seg'), 'damaged');
-    expect(await verified()).toMatch(/^5 the journal of configuration 2 was only made ready/);
+    expect(await verified()).toMatch(/^5 the journal of configuration 2 is damaged, but was only made ready/);
     rmSync(join(folder, 'configuration-2.0000000000.seg'));
     const history = [firstOf(), nextOf(firstOf(), [1, 2, 4])];
     await writeConfigurations(disk, { ...(await readConfigurations(disk)), history, journals: [] });

@@ -1,7 +1,12 @@
 // Goal: a change survives accidents that come together. Method: shipped acceptors on disks in memory; calls are held back, and disks fail.
 import { describe, expect, test } from '@jest/globals';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { isOnlyReserved, journalsOn, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
+import {
+  isSpoiledReserve,
+  journalsOn,
+  readConfigurations,
+  writeConfigurations,
+} from '../../../shared/journal/index.ts';
 import { Calls } from '../../../shared/node/acceptor/calls.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
@@ -47,7 +52,16 @@ describe('a damaged journal of the second configuration', () => {
     disk.put(NAME, new Uint8Array(7));
     await expect(cluster.start(3, disk)).rejects.toThrow(`the journal is refused: ${NAME} at byte 0`);
     // Its roster keeps it from being deleted even if the list of journals is an old copy.
-    expect(await isOnlyReserved(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
+    expect(await isSpoiledReserve(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
+  });
+
+  test('is not confused with a sound one whose roster and place in the list are both lost', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.vote([1, 2], 'x');
+    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+    const disk = cluster.stop(3);
+    disk.drop('configuration-2.roster');
+    expect(await isSpoiledReserve(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
   });
 });
 
