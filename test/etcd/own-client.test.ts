@@ -442,6 +442,13 @@ describe('a consumer', () => {
     expect([await Promise.all(commits), (await next(entries)).slot, await effects()]).toEqual([[false, false], 0, 0]);
   });
 
+  test('cannot commit past an entry whose effects were refused as arguments', async () => {
+    const { it, entries } = consumer();
+    const [a, b] = [await next(entries), await next(entries)];
+    await expect(it.commit(a, { then: [{ put: '', value: 'x' }] })).rejects.toThrow(TypeError);
+    expect([await it.commit(b, EFFECT), await it.position()]).toEqual([false, 0]);
+  });
+
   test('cannot commit past an entry whose commit has failed, until that one is committed', async () => {
     const { it, entries } = consumer();
     const failing = { then: [{ put: 'effect', value: '', lease: 'dead' }] };

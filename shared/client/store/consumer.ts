@@ -71,13 +71,25 @@ export class StoredConsumer implements Consumer {
   }
 
   async commit(entry: Entry, options: CommitOptions = {}): Promise<boolean> {
-    checkOptions('commit', options, COMMIT);
     const pass = this.#passes.get(entry);
     if (pass === undefined) throw new TypeError('commit takes an entry that a loop over this consumer has given');
-    const effects = requestOf(options);
+    const effects = this.#effectsOf(options, pass, entry.slot + 1);
     const done = this.#committed.then(() => this.#commit(pass, entry.slot + 1, effects, options));
     this.#committed = done.catch(() => undefined);
     return done;
+  }
+
+  /** Arguments that are refused hold the position like any other error. */
+  #effectsOf(options: CommitOptions, pass: Pass, next: number): TxnRequest {
+    try {
+      checkOptions('commit', options, COMMIT);
+      return requestOf(options);
+    } catch (error) {
+      this.#committed = this.#committed.then(() => {
+        if (next > pass.next) pass.owed = Math.min(pass.owed, next);
+      });
+      throw error;
+    }
   }
 
   async *#entries(ending: AbortSignal): AsyncGenerator<Entry, void, undefined> {

@@ -26,7 +26,7 @@ export class HeldLease {
   #endsAt = 0;
   #end: NodeJS.Timeout | undefined;
   #released: Promise<void> | undefined;
-  #key: Uint8Array | undefined;
+  #guarded: { readonly key: Uint8Array; readonly created: number } | undefined;
   #onEndsAt: (() => void) | undefined;
 
   private constructor(client: StoreClient, id: bigint, ttlMs: number, askedAt: number) {
@@ -70,9 +70,9 @@ export class HeldLease {
     return this.lost.aborted;
   }
 
-  /** From now on it is also lost if this key is gone at a renewal: the next in line goes on then, although the lease lives. */
-  guard(key: Uint8Array): void {
-    this.#key = key;
+  /** From now on it is also lost if this key is gone at a renewal, or was created again: the next in line has gone on then, although the lease lives. */
+  guard(key: Uint8Array, created: number): void {
+    this.#guarded = { key, created };
   }
 
   /** Calls the listener whenever `endsAt` has changed. */
@@ -130,11 +130,12 @@ export class HeldLease {
 
   /** False if the store does not tell before the next renewal. */
   async #isKeyGone(how: Persistence): Promise<boolean> {
-    if (this.#key === undefined) return false;
-    const request = RangeRequest.fromPartial({ key: this.#key, keysOnly: true });
+    if (this.#guarded === undefined) return false;
+    const { key, created } = this.#guarded;
+    const request = RangeRequest.fromPartial({ key, keysOnly: true });
     try {
       const { kvs } = await this.#client.ask(KVService.range, request, { ...how, timeoutMs: this.#ttlMs / RENEWALS });
-      return kvs.length === 0;
+      return Number(kvs[0]?.createRevision) !== created;
     } catch (error) {
       if (error instanceof ClientError) return false;
       throw error;

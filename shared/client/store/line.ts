@@ -88,7 +88,7 @@ async function waitInLine(
   try {
     const put = operationOf({ put: key, value, lease: lease.id.toString(16) });
     const token = await enter(client, key, put, how);
-    lease.guard(key);
+    lease.guard(key, token);
     for (;;) {
       const { isInLine, ahead, revision } = await lookAhead(client, name, { key, token }, how);
       if (!isInLine || lease.isLost) return undefined;

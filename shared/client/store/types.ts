@@ -207,7 +207,8 @@ export interface Lease extends AsyncDisposable {
   readonly id: string;
   /**
    * Aborted when the lease may be lost or is released; its `reason` is a ClientError with the cause. Without an answer to its renewals, that is
-   * a tenth of `ttlMs` before the store can end it. If somebody revokes it, that is at the next renewal, up to a third of `ttlMs` later.
+   * a tenth of `ttlMs` before the store can end it. If somebody revokes it, that is at the next renewal, up to a third of `ttlMs` later,
+   * unless a lease with the same id was granted meanwhile.
    */
   readonly signal: AbortSignal;
 

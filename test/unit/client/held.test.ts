@@ -21,7 +21,7 @@ afterEach(() => {
 class FakeStore {
   delayMs = 0;
   ttl: bigint | undefined = 30n;
-  keys: object[] | undefined = [{}];
+  keys: object[] | undefined = [{ createRevision: 5n }];
   renewals = 0;
 
   async take(): Promise<HeldLease> {
@@ -105,15 +105,21 @@ test('a lease is lost at the first renewal after it was revoked', async () => {
   expect([held.endsAt, String(held.lost.reason)]).toEqual([0, expect.stringContaining('was revoked')]);
 });
 
-test('a lock is lost at the first renewal that finds its key deleted, and not when the store does not tell', async () => {
-  const store = new FakeStore();
-  const held = await store.take();
-  held.guard(Uint8Array.of(1));
-  await jest.advanceTimersByTimeAsync(4 * RENEWAL_MS);
-  store.keys = undefined;
-  await jest.advanceTimersByTimeAsync(4 * RENEWAL_MS);
-  expect(held.isLost).toBe(false);
-  store.keys = [];
-  await jest.advanceTimersByTimeAsync(RENEWAL_MS + 100);
-  expect([held.endsAt, String(held.lost.reason)]).toEqual([0, expect.stringContaining('its key was deleted')]);
-});
+test.each([
+  ['deleted', []],
+  ['created again', [{ createRevision: 9n }]],
+])(
+  'a lock is lost at the first renewal that finds its key %s, and not when the store does not tell',
+  async (_, keys) => {
+    const store = new FakeStore();
+    const held = await store.take();
+    held.guard(Uint8Array.of(1), 5);
+    await jest.advanceTimersByTimeAsync(4 * RENEWAL_MS);
+    store.keys = undefined;
+    await jest.advanceTimersByTimeAsync(4 * RENEWAL_MS);
+    expect(held.isLost).toBe(false);
+    store.keys = keys;
+    await jest.advanceTimersByTimeAsync(RENEWAL_MS + 100);
+    expect([held.endsAt, String(held.lost.reason)]).toEqual([0, expect.stringContaining('its key was deleted')]);
+  },
+);
