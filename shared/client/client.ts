@@ -627,11 +627,11 @@ export class SynodClient {
     options: PartOptions & ProgressOptions,
   ): Promise<ProposeResponse> {
     const bytes = proposal.payload.length;
-    const line = this.#largeValues.of(bytes);
     // A member proposes for many callers, who must not wait for each other here.
-    if (line === undefined || this.#member !== undefined) return this.#send(log, proposal, options);
+    if (this.#largeValues.of(bytes) === undefined || this.#member !== undefined)
+      return this.#send(log, proposal, options);
     const { timeoutMs, wholeMs = timeoutMs, timeoutName, signal } = this.#retryOptions(log, options);
-    return line.inTurn(bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs) =>
+    return this.#largeValues.inTurn(log, bytes, { timeoutMs, wholeMs, timeoutName, signal }, (leftMs) =>
       this.#send(log, proposal, { ...options, timeoutMs: leftMs, wholeMs }),
     );
   }

@@ -85,6 +85,28 @@ export class Lines {
   readonly #medium = new Line(MEDIUM_BYTES_MAX);
   readonly #large = new Line();
 
+  /** For each log with calls under way, half of each line: its calls keep their turns while it refuses them. */
+  readonly #shares = new Map<string, { readonly medium: Line; readonly large: Line; calls: number }>();
+
+  /** Calls `send` when the value of a call has its turn, first among those of its log, and then among all. */
+  async inTurn<T>(log: string, bytes: number, patience: Patience, send: (leftMs: number) => Promise<T>): Promise<T> {
+    const line = this.of(bytes);
+    if (line === undefined) return send(patience.timeoutMs);
+    const share = this.#shares.get(log) ?? {
+      medium: new Line(MEDIUM_BYTES_MAX / 2),
+      large: new Line(BYTES_MAX / 2),
+      calls: 0,
+    };
+    this.#shares.set(log, share);
+    share.calls++;
+    try {
+      const own = line === this.#medium ? share.medium : share.large;
+      return await own.inTurn(bytes, patience, (timeoutMs) => line.inTurn(bytes, { ...patience, timeoutMs }, send));
+    } finally {
+      if (--share.calls === 0) this.#shares.delete(log);
+    }
+  }
+
   /** Where a value of so many bytes waits; undefined if it need not. */
   of(bytes: number): Line | undefined {
     if (bytes <= SMALL_VALUE_BYTES) return undefined;

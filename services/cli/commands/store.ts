@@ -16,7 +16,7 @@ import { askLearners, placesOf } from '../../../shared/view/store/served.ts';
 import type { Learner } from '../../../shared/view/store/served.ts';
 import type { Context } from '../context.ts';
 import { table } from '../../../shared/view/table.ts';
-import { ageText } from '../../../shared/view/text.ts';
+import { ageText, countText } from '../../../shared/view/text.ts';
 import { askBytes, executeAsSeen } from './machine.ts';
 
 export interface StoreOptions {
@@ -90,7 +90,7 @@ function limitsText({ quota, keepMs, keepRevisions }: StoreLimits): string {
   const limits = [
     ...(quota === undefined ? [] : [sizeText(quota)]),
     ...(keepMs === undefined ? [] : [`revisions of ${ageText(keepMs)}`]),
-    ...(keepRevisions === undefined ? [] : [`${String(keepRevisions)} revisions`]),
+    ...(keepRevisions === undefined ? [] : [countText(keepRevisions, 'revision')]),
   ];
   return limits.join(', ') || 'as set at the learners';
 }

@@ -57,15 +57,15 @@ const failure = (promise: Promise<unknown>): Promise<ClientError> =>
 const requests = () => [...one.requests, ...two.requests];
 
 describe('a burst of calls', () => {
-  test('sends 2 MiB of values of up to 64 KiB at once, and a small value does not wait for them', async () => {
+  test("sends 1 MiB of one log's values of up to 64 KiB at once, and a small value does not wait for them", async () => {
     const synod = client({ proposers: [one.address], attemptMs: 60_000 });
     await synod.propose('a', 'first');
     one.silent = true;
     for (let i = 0; i < 40; i++) void failure(synod.propose('a', Buffer.alloc(64 * 1024)));
-    await until(() => one.requests.length > 32);
+    await until(() => one.requests.length > 16);
     one.silent = false;
     await synod.propose('a', 'small');
-    expect(one.requests).toHaveLength(1 + 32 + 1);
+    expect(one.requests).toHaveLength(1 + 16 + 1);
   });
 
   test('opens 64 sessions at once, and the others after them', async () => {

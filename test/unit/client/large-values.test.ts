@@ -1,7 +1,7 @@
 /** A client sends large values a few at a time, so that each arrives in time. */
 import { expect, test } from '@jest/globals';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { Line } from '../../../shared/client/large-values.ts';
+import { Line, Lines } from '../../../shared/client/large-values.ts';
 
 const MIB = 1024 * 1024;
 
@@ -32,6 +32,16 @@ test('8 MiB are under way at once, and the next value leaves when one has ended,
   expect(await names()).toBe('abcdefgh');
   sent[3]?.fail();
   expect(await names()).toBe('abcdefghi');
+});
+
+test('the calls to a log that takes nothing leave room for other logs', async () => {
+  const lines = new Lines();
+  const patience = { timeoutMs: Infinity, wholeMs: Infinity, timeoutName: 'timeoutMs', signal: undefined };
+  const sent: string[] = [];
+  for (const log of [...Array<string>(20).fill('stuck'), 'good'])
+    void lines.inTurn(log, MIB, patience, () => new Promise(() => sent.push(log)));
+  await nextTurn();
+  expect(sent).toEqual(['stuck', 'stuck', 'stuck', 'stuck', 'good']);
 });
 
 test('a value whose time ends or whose caller gives up before its turn is never sent, and takes no room', async () => {
