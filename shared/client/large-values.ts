@@ -85,7 +85,7 @@ export class Lines {
   readonly #medium = new Line(MEDIUM_BYTES_MAX);
   readonly #large = new Line();
 
-  /** For each log with calls under way, half of each line: its calls keep their turns while it refuses them. */
+  /** Each log with calls under way gets half of each line, because calls that are refused keep their turns while they retry. */
   readonly #shares = new Map<string, { readonly medium: Line; readonly large: Line; calls: number }>();
 
   /** Calls `send` when the value of a call has its turn, first among those of its log, and then among all. */

@@ -53,7 +53,7 @@ export async function openSource(folder: string, options: RestoreOptions): Promi
       ends: new Map([...ends].sort(([a], [b]) => (a < b ? -1 : 1))),
       ended: ends.has(RETENTION_LOG) ? [...store.tombstones()] : [],
       disputed: disputed.filter(([log]) => ends.has(log)),
-      // A list that is only left out gets an empty one, which keeps later stores above the revisions of deleted ones.
+      // An empty list replaces one that is only left out, so that later stores begin at the revision of the present time.
       relisted: without.includes(STORES_LOG) ? relisted(relists ? ends.keys() : []) : undefined,
       close: async () => {
         await store.close();

@@ -376,7 +376,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   /** The log was ended, as two acceptors say, or a learner. */
   #onEnded(log: string): void {
-    // Somebody wanted this, so it is no loss that alerts should count.
+    // A log is ended on purpose, so alerts must not count this as a lost leadership.
     this.#drop(log, 'it was ended', 'resigned');
     const message = `log "${log}" was ended: it takes no more values, and no log can have its name again`;
     this.#refuseAll(log, 'NOT_FOUND', message);
