@@ -4,6 +4,8 @@ export default {
   maxWorkers: 2,
   // Only ends a test that hangs: no limit in a file is shorter (environment.mjs).
   testTimeout: 600_000,
+  // A worker needs more than the default 0.5 s to free its heap, and jest would report that as a leak.
+  workerGracefulExitTimeout: 20_000,
   roots: ['<rootDir>/test'],
   testMatch: ['**/*.test.ts'],
   testSequencer: '<rootDir>/test/sequencer.mjs',

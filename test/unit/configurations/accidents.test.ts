@@ -2,8 +2,10 @@
 import { describe, expect, test } from '@jest/globals';
 import { messageOf } from '../../../shared/base/errors.ts';
 import {
+  dumpJournal,
   isSpoiledReserve,
   journalsOn,
+  partOf,
   readConfigurations,
   writeConfigurations,
 } from '../../../shared/journal/index.ts';
@@ -13,7 +15,7 @@ import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
 import { headerIn } from '../../../shared/wire/codec/header.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { diskError } from '../../../services/embedded/memory-disk.ts';
-import { classic, prepare } from '../paxos/support.ts';
+import { classic, LOG, prepare } from '../paxos/support.ts';
 import { Cluster, isInheriting, refuse } from './cluster.ts';
 
 test('a member that was down through a whole configuration stands in for one whose disk is lost during the next change', async () => {
@@ -62,6 +64,27 @@ describe('a damaged journal of the second configuration', () => {
     const disk = cluster.stop(3);
     disk.drop('configuration-2.roster');
     expect(await isSpoiledReserve(disk, { ...(await readConfigurations(disk)), journals: [] }, 2)).toBe(false);
+  });
+
+  test('is kept for one readable entry, even if its roster and its place in the list are both lost', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+    for (const [slot, value] of ['x', 'y', 'z'].entries()) await cluster.vote([3], value, LOG, slot);
+    const disk = cluster.stop(3);
+    disk.drop('configuration-2.roster');
+    const unlisted = { ...(await readConfigurations(disk)), journals: [] };
+    const offsets: number[] = [];
+    await dumpJournal(partOf(disk, 2), ({ kind, offset }) => {
+      if (kind === 'entry' && !offsets.includes(offset)) offsets.push(offset);
+    });
+    const sound = disk.bytesOf(NAME).slice();
+    const isSpoiledByDamageAt = (offset: number): Promise<boolean> => {
+      disk.put(NAME, sound.with(offset, sound[offset]! ^ 1));
+      return isSpoiledReserve(disk, unlisted, 2);
+    };
+    expect(await isSpoiledByDamageAt(offsets[1]!)).toBe(false);
+    // Negative control: with no entry before the damage, nothing shows that it was used.
+    expect(await isSpoiledByDamageAt(offsets[0]!)).toBe(true);
   });
 });
 
