@@ -301,6 +301,12 @@ class AcceptorProcess implements RunningAcceptor {
             `the journal is open: ${verdict.kind}`,
           );
         },
+        onSingleStamp: () => {
+          log.warn(
+            {},
+            'one of identity.json and identity.copy.json is damaged or missing, and cannot be written now: free space, and the next start mends it',
+          );
+        },
         onSpoiledReserve: (configuration) => {
           log.warn({ configuration }, 'an unused journal was damaged, and is made anew: check the disk');
         },

@@ -49,6 +49,8 @@ export interface RestorePorts {
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal that was made ready for this configuration is damaged, and is made anew. */
   readonly onSpoiledReserve?: (configuration: number) => void;
+  /** Only one copy of the stamp is whole, and the disk has no space for the other. */
+  readonly onSingleStamp?: () => void;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
@@ -65,7 +67,8 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   if (isChanged) await disk.syncFolder();
   // R17: a disk that knows a later configuration does not ask what the settings say of the first.
   const { configuration } = (isChanged ? await readStamp(disk) : undefined) ?? options;
-  let stamp = await openStamp(disk, { cluster, configuration, role: 'acceptor', id }, ports.newId, ports.newKey);
+  const owner = { cluster, configuration, role: 'acceptor', id };
+  let stamp = await openStamp(disk, owner, ports.newId, ports.newKey, ports.onSingleStamp);
   if (hasChanged(stamp) && !isChanged) throw lostConfigurationsError();
   if (isChanged) stamp = await markChanged(disk, stamp);
   let saved = state;

@@ -45,13 +45,14 @@ const BEFORE_STAMP = /^(lock\.|identity\.new(\.moved-|$))/;
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns, and the key
  * from `drawKey`. Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies are
- * damaged. In these cases nothing is changed.
+ * damaged. In these cases nothing is changed. `onUnmended`: a copy is damaged or missing, and the disk has no space to write it again.
  */
 export async function openStamp(
   disk: Disk,
   owner: StampOwner,
   draw: () => string,
   drawKey?: () => string,
+  onUnmended?: () => void,
 ): Promise<Stamp> {
   const names = await disk.list();
   const copies = await readCopies(disk, names);
@@ -67,17 +68,18 @@ export async function openStamp(
   const format = Math.max(...whole.map((copy) => copy.format));
   const stamp = { ...one, format, begun: whole.some((copy) => copy.begun) };
   // A copy that is damaged, missing, or outdated after a crash is written again from the good one. An outdated one must not stay.
-  if (two === undefined) await mend(disk, stamp);
+  if (two === undefined) await mend(disk, stamp, onUnmended);
   else if (one.begun !== two.begun || one.format !== two.format) await write(disk, stamp);
   return stamp;
 }
 
 /** On a full disk, one copy will do until the next start. */
-async function mend(disk: Disk, stamp: Stamp): Promise<void> {
+async function mend(disk: Disk, stamp: Stamp, onUnmended?: () => void): Promise<void> {
   try {
     await write(disk, stamp);
   } catch (error) {
     if (!isShortage(error)) throw error;
+    onUnmended?.();
   }
 }
 

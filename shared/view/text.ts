@@ -8,9 +8,7 @@ const CONTROL = /[\p{Cc}\p{Cf}\u2028\u2029]/gu;
  * table nor move a terminal's cursor. What would be taken for something else without quotes gets them, too.
  */
 export function showName(text: string): string {
-  return text.search(CONTROL) >= 0 || text.startsWith('"') || text.startsWith('base64:')
-    ? showLine(JSON.stringify(text))
-    : text;
+  return text.search(CONTROL) >= 0 || /^["\s]|\s$|^base64:/.test(text) ? showLine(JSON.stringify(text)) : text;
 }
 
 /** A line or a cell that is made already: control characters that are left in it are written out. */

@@ -15,7 +15,7 @@ export function textOf(value: Uint8Array): string | undefined {
   return isUtf8(value) ? Buffer.from(value).toString('utf8') : undefined;
 }
 
-/** A value on one line: text as it is, text with control characters in quotes, other bytes as `base64:…`. */
+/** A value on one line: text as it is, text with control characters or spaces at its ends in quotes, other bytes as `base64:…`. */
 export function showValue(value: Uint8Array, base64: boolean): string {
   const text = base64 ? undefined : textOf(value);
   if (text === undefined) return `${base64 ? '' : 'base64:'}${base64Of(value)}`;

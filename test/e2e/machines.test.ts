@@ -84,6 +84,7 @@ test('a log that was ended is gone at all members, and its name is refused, also
     for (const protocol of ['multi', 'basic', 'fast'])
       await refused('propose', 'second', '--log', 'old', '--protocol', protocol);
     await refused('propose', 'two', '--log', 'old-decree', '--protocol', 'basic');
+    await refused('log', 'keep', 'old', '--slots', '5');
     await refused('log', '--log', 'old');
     expect(await ctl('logs')).not.toContain('old');
   };

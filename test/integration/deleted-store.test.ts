@@ -20,11 +20,23 @@ afterEach(async () => {
 
 const SERVING = { 'etcd.listen': '127.0.0.1:0' };
 
-function store(command: string, name = 'two', ...flags: string[]): Promise<number> {
-  const io = { out: () => undefined, err: () => undefined, env: {}, signal: new AbortController().signal };
+function synodctl(args: readonly string[], out: (line: string) => unknown = () => undefined): Promise<number> {
+  const io = { out, err: () => undefined, env: {}, signal: new AbortController().signal };
   const at = ['--timeout', '60', '--endpoints', `learner=${cluster.at('learners', 1)}`];
-  return run(['store', command, name, ...flags, ...at], io as unknown as Io);
+  return run([...args, ...at], io as unknown as Io);
 }
+
+function store(command: string, name = 'two', ...flags: string[]): Promise<number> {
+  return synodctl(['store', command, name, ...flags]);
+}
+
+test('the list of stores shows a time to keep as it was given', async () => {
+  cluster = await TestCluster.startAll();
+  expect(await store('create', 'two', '--keep-time', '1900ms')).toBe(0);
+  const lines: string[] = [];
+  expect(await synodctl(['store', 'list'], (line) => lines.push(line))).toBe(0);
+  expect(lines.join()).toContain('revisions of 1900ms');
+});
 
 test('a learner that serves no store ends the log of a deleted one, too', async () => {
   cluster = await TestCluster.startAll();

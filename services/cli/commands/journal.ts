@@ -113,7 +113,7 @@ async function verifyOne(
   options: JournalOptions,
   io: Io,
 ): Promise<number> {
-  const read = await verifyJournal(partOf(disk, configuration));
+  const read = withNamesInFolder(await verifyJournal(partOf(disk, configuration)), configuration);
   // A journal that cannot be read says nothing of its owner; the stamp beside it may.
   const report = read.identity === undefined ? { ...read, identity: await stampedIdentity(disk) } : read;
   if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
@@ -123,6 +123,17 @@ async function verifyOne(
   if (damage === undefined) return exitOf(report.verdict, configuration, folder, io);
   io.err(`synodctl: ${folder}: ${damage}`);
   return EXIT.damaged;
+}
+
+function withNamesInFolder(report: JournalReport, configuration: number): JournalReport {
+  const { verdict, segments } = report;
+  const named = (name: string): string => withFileNames(name, configuration);
+  const stray = 'stray' in verdict && verdict.stray !== undefined ? { stray: named(verdict.stray) } : {};
+  return {
+    ...report,
+    verdict: 'file' in verdict ? { ...verdict, file: named(verdict.file), ...stray } : verdict,
+    segments: segments.map((each) => ({ ...each, name: named(each.name) })),
+  };
 }
 
 /** Why a start would refuse the files beside the journal. */

@@ -49,6 +49,8 @@ export async function showRetention(context: Context): Promise<number> {
 async function change(command: RetentionCommand, log: string, context: Context): Promise<number> {
   const result = (await executeAsSeen(MACHINE, command, context)) as RetentionResult;
   if (result.refused !== undefined) throw new ClientError('FAILED_PRECONDITION', result.refused, 'none');
+  if (result.ended === true && !('end' in command))
+    throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');
   print(log, result, context);
   return OK;
 }

@@ -9,14 +9,14 @@ import type {
   StoresList,
   StoresResult,
 } from '../../../shared/machine/stores.ts';
-import { sizeText } from '../../../shared/platform/config/values.ts';
+import { durationText, sizeText } from '../../../shared/platform/config/values.ts';
 import { storeLog } from '../../../shared/store/log.ts';
 import { OK, parseDuration, parseNumber, parseSize } from '../context.ts';
 import { askLearners, placesOf } from '../../../shared/view/store/served.ts';
 import type { Learner } from '../../../shared/view/store/served.ts';
 import type { Context } from '../context.ts';
 import { table } from '../../../shared/view/table.ts';
-import { ageText, countText } from '../../../shared/view/text.ts';
+import { countText } from '../../../shared/view/text.ts';
 import { askBytes, executeAsSeen } from './machine.ts';
 
 export interface StoreOptions {
@@ -89,7 +89,7 @@ function cells(store: StoreEntry, learners: readonly Learner[]): string[] {
 function limitsText({ quota, keepMs, keepRevisions }: StoreLimits): string {
   const limits = [
     ...(quota === undefined ? [] : [sizeText(quota)]),
-    ...(keepMs === undefined ? [] : [`revisions of ${ageText(keepMs)}`]),
+    ...(keepMs === undefined ? [] : [`revisions of ${durationText(keepMs)}`]),
     ...(keepRevisions === undefined ? [] : [countText(keepRevisions, 'revision')]),
   ];
   return limits.join(', ') || 'as set at the learners';

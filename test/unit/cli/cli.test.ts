@@ -18,14 +18,21 @@ import { findEndpoints, parseEndpoints } from '../../../shared/view/endpoints.ts
 import type { Io } from '../../../services/cli/io.ts';
 import { noLogsText } from '../../../services/cli/commands/log-rows.ts';
 import { run } from '../../../services/cli/program.ts';
-import { EXIT, worseCode } from '../../../services/cli/exit.ts';
+import { errorLine, EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { table } from '../../../shared/view/table.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { ageText, bytesText } from '../../../shared/view/text.ts';
 import { linesOf, parseValue, showValue } from '../../../shared/view/values.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { ProposeStream, StreamAnswer } from '../../../shared/client/index.ts';
-import { markBegun, openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
+import {
+  markBegun,
+  openStamp,
+  partOf,
+  readConfigurations,
+  writeConfigurations,
+} from '../../../shared/journal/index.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
@@ -737,6 +744,19 @@ describe('operating', () => {
     expect(await verified()).toMatch(/^0 the journal of configuration 1 is no longer needed/);
   });
 
+  test('journal verify names the segments of a later configuration as the folder does', async () => {
+    const folder = mkdtempSync(join(tmpdir(), 'synod-cli-'));
+    cleanups.push(() => rmSync(folder, { recursive: true }));
+    const disk = await openFolder(folder);
+    await (await openJournalOn(partOf(disk, 2))).journal.close();
+    const name = 'configuration-2.0000000000.seg';
+    const printed = async () => (await synodctl(['journal', 'verify', folder])).out.join('\n');
+    expect(await printed()).toContain(`\n${name} `);
+    writeFileSync(join(folder, 'configuration-2.roster'), '');
+    writeFileSync(join(folder, name), 'damaged');
+    expect(await printed()).toMatch(new RegExp(`verdict: refused .*file ${name}`));
+  });
+
   test('journal verify reads both copies of the identity, as a start does', async () => {
     const root = mkdtempSync(join(tmpdir(), 'synod-cli-'));
     cleanups.push(() => rmSync(root, { recursive: true }));
@@ -847,8 +867,15 @@ describe('values', () => {
     ['\u202ereversed', '"\\u202ereversed"'],
     ['"quoted"', '"\\"quoted\\""'],
     ['base64:AA==', '"base64:AA=="'],
+    ['a ', '"a "'],
+    [' a', '" a"'],
   ])('%j is shown as %j', (text, shown) => {
     expect(showValue(Buffer.from(text), false)).toBe(shown);
+  });
+
+  test('an error is one line, and a line break in a name does not become a space', () => {
+    const error = new UsageError('log "a\nb" is odd:\n  see "c"');
+    expect(errorLine(error, false)).toBe(String.raw`synodctl: log "a\u000ab" is odd: see "c"`);
   });
 
   test('what is no text is shown as base64, and base64 is read back', () => {

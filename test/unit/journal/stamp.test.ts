@@ -93,11 +93,13 @@ describe('the stamp of a data folder', () => {
     await expect(openStamp(await failing(code, ...NAMES), owner, never)).rejects.toMatchObject({ code });
   });
 
-  test('a damaged copy stays so while the disk is full, and the start goes on', async () => {
+  test('a damaged copy stays so while the disk is full, and the start says so and goes on', async () => {
     const disk = await failing('ENOSPC', 'identity.new');
     disk.put('identity.copy.json', new Uint8Array(3));
-    const stamp = await openStamp(disk, owner, never);
+    let told = 0;
+    const stamp = await openStamp(disk, owner, never, undefined, () => told++);
     expect(stamp).toMatchObject(owner);
+    expect(told).toBe(1);
     // The control: what is new must be durable.
     await expect(markBegun(disk, stamp)).rejects.toMatchObject({ code: 'ENOSPC' });
   });

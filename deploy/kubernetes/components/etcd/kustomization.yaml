@@ -44,7 +44,7 @@ patches:
       - op: add
         path: /spec/template/spec/containers/0/env/-
         value: { name: SYNOD_ENDPOINT, value: '$(STORE_SERVICE).$(POD_NAMESPACE):2379' }
-  # Also for `synod ctl kv` and `snapshot`, which run in the pod of a proposer or, with TLS, in their own; and for the console.
+  # Also for `synod ctl kv`, which runs in the pod of a proposer or, with TLS, in its own; and for the console.
   - target:
       kind: NetworkPolicy
       name: client-to-learner-ingress|proposer-to-learner-ingress|ctl-ingress|console-ingress
