@@ -38,6 +38,8 @@ COPY package.json LICENSE ./
 COPY bin/synod.mjs bin/synodctl.mjs bin/load.mjs bin/
 COPY --from=packages /synod/node_modules node_modules
 COPY --from=build /synod/dist dist
+# COPY keeps the modes of the checkout, which under a strict umask only its owner can read.
+RUN chmod -R a+rX .
 RUN ln -s /synod/bin/synod.mjs /usr/local/bin/synod && ln -s /synod/bin/synodctl.mjs /usr/local/bin/synodctl \
   && chmod 0755 bin/synod.mjs bin/synodctl.mjs
 

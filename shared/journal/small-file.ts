@@ -9,13 +9,15 @@
 import { crc32 } from 'node:zlib';
 import { messageOf, SynodError } from '../base/errors.ts';
 import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
-import { isDenied, isShortage } from '../ports/disk.ts';
+import { diskErrorCode, isDenied, isShortage } from '../ports/disk.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
 
 /** A roster of 65,535 acceptors is smaller than this. */
 const BYTES_MAX = 16 * 1024 * 1024;
 /** Allocated for the next replacement: one block on most file systems, enough for the roster of a usual cluster. */
 const SPARE_BYTES = 4_096;
+/** If so many drafts in a row are gone, the folder cannot be written. */
+const DRAFTS_MAX = 100;
 
 /** Reads the record; undefined if there is no such file. Rejects with DATA_LOSS if it is damaged. */
 export async function readSmallFile<T>(
@@ -45,11 +47,25 @@ export async function writeSmallFile(disk: Disk, name: string, record: Uint8Arra
   const bytes = Buffer.alloc(4 + record.length);
   bytes.writeUInt32BE(crc32(record), 0);
   bytes.set(record, 4);
-  // Not truncated first: the space is allocated already.
-  await replaceBytes(disk, temporary, bytes, true);
-  await disk.rename(temporary, name);
-  await disk.syncFolder();
+  await replaceFile(disk, temporary, name, bytes);
   await makeSpare(disk, temporary);
+}
+
+/**
+ * Writes the bytes to a draft, and gives it the name, durably. If somebody removes the draft meanwhile, a cleaner of temporary files for
+ * example, it is written again: nothing depended on it.
+ */
+export async function replaceFile(disk: Disk, draft: string, name: string, bytes: Uint8Array): Promise<void> {
+  for (let tries = 1; ; tries++) {
+    await replaceBytes(disk, draft, bytes, true);
+    try {
+      await disk.rename(draft, name);
+      break;
+    } catch (error) {
+      if (diskErrorCode(error) !== 'ENOENT' || tries === DRAFTS_MAX) throw error;
+    }
+  }
+  await disk.syncFolder();
 }
 
 /**
@@ -78,6 +94,7 @@ export function openDraft(disk: Disk, name: string): Promise<DiskFile> {
 async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, syncs: boolean): Promise<void> {
   const file = await openDraft(disk, temporary);
   try {
+    // Not truncated first: the space may be allocated already.
     await file.write(0, bytes);
     await file.truncate(bytes.length);
     if (syncs) await file.sync();

@@ -9,7 +9,7 @@ import { decodeText } from '../base/text.ts';
 import { diskErrorCode, isDenied, isShortage } from '../ports/disk.ts';
 import type { Disk } from '../ports/disk.ts';
 import { journalOf } from './parts.ts';
-import { openDraft } from './small-file.ts';
+import { replaceFile } from './small-file.ts';
 
 /** The identity that the process claims. */
 export interface StampOwner {
@@ -196,19 +196,8 @@ function compare(stamp: Stamp, owner: StampOwner): void {
 
 async function write(disk: Disk, stamp: Stamp): Promise<void> {
   const bytes = new TextEncoder().encode(JSON.stringify({ ...stamp, check: checkOf(stamp) }, undefined, 2) + '\n');
-  for (const name of NAMES) {
-    const file = await openDraft(disk, TEMPORARY);
-    try {
-      await file.truncate(0);
-      await file.write(0, bytes);
-      await file.sync();
-    } finally {
-      await file.close();
-    }
-    await disk.rename(TEMPORARY, name);
-    // One copy is durable before the other is changed.
-    await disk.syncFolder();
-  }
+  // One copy is durable before the other is changed.
+  for (const name of NAMES) await replaceFile(disk, TEMPORARY, name, bytes);
 }
 
 async function readCopy(disk: Disk, name: string): Promise<Stamp | 'damaged'> {

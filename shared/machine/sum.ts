@@ -6,7 +6,10 @@
 /** Stands for the checksum of a value that an older version saved without one. */
 export const NO_SUM = 0;
 
-/** 32 bits, never `NO_SUM`. Two values have the same checksum once in 2^32. Nothing that is chosen or applied depends on it. */
+/**
+ * 32 bits, never `NO_SUM`. Nothing that is chosen or applied depends on it. Two unrelated values have the same checksum about once in 2^32,
+ * but some related ones always do, such as the bytes 01 and 04 00 00 00. So it finds most mistakes, and proves nothing.
+ */
 export function sumOf(value: Uint8Array): number {
   const { length } = value;
   const words = length & ~3;

@@ -3,7 +3,7 @@
  * Method: its steps are done in a folder, its launcher is run from there. What a container engine does itself is read from the text.
  */
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdtempSync, readdirSync, rmSync, symlinkSync } from 'node:fs';
+import { constants, existsSync, mkdtempSync, readdirSync, rmSync, statSync, symlinkSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -92,6 +92,12 @@ describe('the image', () => {
       expect(existsSync(join(image.root, 'synod/node_modules', name))).toBe(false);
     const files = readdirSync(join(image.root, 'synod'), { recursive: true, encoding: 'utf8' });
     expect(files.filter((name) => !name.startsWith('node_modules') && /\.(ts|map|proto)$/.test(name))).toEqual([]);
+  });
+
+  test('can be read by its user, although only the owner could read the checkout', () => {
+    const root = join(image.root, 'synod');
+    const files = readdirSync(root, { recursive: true, encoding: 'utf8' });
+    expect(files.filter((name) => (statSync(join(root, name)).mode & constants.S_IROTH) === 0)).toEqual([]);
   });
 
   test('is one layer on nothing, runs as a user without rights, and ends on SIGTERM', () => {

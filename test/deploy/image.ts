@@ -21,7 +21,7 @@ export interface Image {
 }
 
 /** Commands that are run as they stand. Others change what the base image brings, which is not here. */
-const RUN_HERE = /^(npm run build|npx --no-install buf build|find dist)/;
+const RUN_HERE = /^(npm run build|npx --no-install buf build|find dist|chmod -R)/;
 
 export interface AssembleOptions {
   /** Take what the repository has built for what the steps would build, which is the same and takes half a minute. Default false. */
@@ -73,7 +73,10 @@ function copy(rest: string, workdir: string, root: string, roots: ReadonlyMap<st
   for (const source of words) {
     const path = from === undefined ? join(ROOT, source) : join(roots.get(from)!, source);
     const intoFolder = target.endsWith('/') && target !== '/';
-    cpSync(path, intoFolder ? join(to, basename(source)) : to, { recursive: true, verbatimSymlinks: true });
+    const copied = intoFolder ? join(to, basename(source)) : to;
+    cpSync(path, copied, { recursive: true, verbatimSymlinks: true });
+    // As from a checkout that was made under umask 077.
+    if (from === undefined) execFileSync('chmod', ['-R', 'go=', copied]);
   }
 }
 

@@ -39,6 +39,12 @@ test('the example reserves a seat for the first who asks, and refuses what it do
     });
 });
 
+test('a counter that would leave its range says so, also if the addition has a condition', async () => {
+  await ctl('counter', 'set', 'top', String(Number.MAX_SAFE_INTEGER));
+  const { code, err } = await synodctl(harness.cluster.portBase, ['counter', 'add', 'top', '--at-least', '0']);
+  expect({ code, err }).toEqual({ code: 1, err: expect.stringContaining('counters go from') as unknown });
+});
+
 test('counters survive the death of every process, and a learner with an empty disk takes them from the other', async () => {
   for (let i = 1; i <= 5; i++) expect(await ctl('counter', 'add', 'visits')).toBe(`visits ${i}`);
   const members = harness.cluster.members.map(({ role, id }) => ({ role, id }));

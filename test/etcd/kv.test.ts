@@ -144,6 +144,12 @@ describe('keys', () => {
     expect(watched).toEqual({ code: 0, out: ['put\ta\t1', 'del\ta', 'put\ta\t2'], err: [] });
   });
 
+  test('differ by a line break at the end, too', async () => {
+    for (const value of ['secret', 'secret\n']) await kv('put', 'a', value);
+    expect((await kv('diff', 'a')).out.slice(2)).toEqual(['+ (a line break at the end)']);
+    expect((await kv('diff', 'a', '3', '2')).out.slice(2)).toEqual(['- (a line break at the end)']);
+  });
+
   test('have a history, and differences, as far as they are not compacted', async () => {
     expect(await kv('history', 'a')).toMatchObject({ code: 1, err: ['no revision of a key a is stored'] });
     for (const value of ['x\ny', 'x\nz']) await kv('put', 'a', value);

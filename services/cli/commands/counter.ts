@@ -78,8 +78,8 @@ async function change(name: string, command: CounterCommand, context: Context): 
   if (context.json) context.io.out(JSON.stringify({ name, value, done }));
   else if (done) print(name, value, context);
   else {
-    const isPlain = 'add' in command && command.atLeast === undefined;
-    const why = isPlain ? 'counters go from −(2^53 − 1) to 2^53 − 1' : 'the condition does not hold';
+    const isBeyond = 'add' in command && !Number.isSafeInteger(value + command.by);
+    const why = isBeyond ? 'counters go from −(2^53 − 1) to 2^53 − 1' : 'the condition does not hold';
     context.io.err(`${showName(name)} is ${String(value)} and was not changed: ${why}`);
   }
   return done ? OK : EXIT.refused;

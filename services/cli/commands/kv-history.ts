@@ -140,12 +140,18 @@ export async function diffKey(
   io.out(`--- ${showBytes(key)}  ${title(before)}`);
   io.out(`+++ ${showBytes(key)}  ${title(after)}`);
   for (const line of changedLines(linesOf(before, form), linesOf(after, form))) io.out(showLine(line));
+  const [was, is] = [before, after].map((kv) => shownText(kv, form)?.endsWith('\n'));
+  if (was !== undefined && is !== undefined && was !== is) io.out(`${is ? '+' : '-'} (a line break at the end)`);
   return OK;
+}
+
+function shownText(kv: KeyValue | undefined, form: Form): string | undefined {
+  return kv !== undefined && form === 'text' ? textOf(kv.value) : undefined;
 }
 
 function linesOf(kv: KeyValue | undefined, form: Form): string[] {
   if (kv === undefined) return [];
-  const text = form === 'text' ? textOf(kv.value) : undefined;
+  const text = shownText(kv, form);
   return text === undefined ? [showBytes(kv.value, form)] : text.replace(/\n$/, '').split('\n');
 }
 
