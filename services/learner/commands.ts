@@ -3,6 +3,7 @@
  * much; a log that nobody uses has none.
  */
 import type { SynodClient } from '../../shared/client/client.ts';
+import { ClientError } from '../../shared/client/errors.ts';
 import type { ProposeStream } from '../../shared/client/propose-stream.ts';
 
 /** What goes beyond this is sent with a call for each command, so that proposers need not keep thousands of streams. */
@@ -11,6 +12,12 @@ const STREAMS_MAX = 100;
 interface Open {
   readonly stream: ProposeStream;
   isUsed: boolean;
+}
+
+/** The learner closes its own client when it stops. Its caller has cancelled nothing, and should try another learner. */
+export function asStopping(error: unknown): unknown {
+  if (!(error instanceof ClientError) || error.code !== 'CANCELLED') return error;
+  return new ClientError('UNAVAILABLE', 'the learner is stopping', error.outcome, { cause: error });
 }
 
 export class Commands {
@@ -22,7 +29,13 @@ export class Commands {
   }
 
   /** Resolves with the slot once the command is chosen. Rejects with a ClientError that says whether the outcome is known. */
-  async propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
+  propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
+    return this.#send(log, command, timeoutMs).catch((error: unknown) => {
+      throw asStopping(error);
+    });
+  }
+
+  async #send(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
     let open = this.#open.get(log);
     if (open === undefined && this.#open.size >= STREAMS_MAX) return this.#client.propose(log, command, { timeoutMs });
     if (open === undefined || open.stream.isClosed) {

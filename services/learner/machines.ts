@@ -26,6 +26,7 @@ import type {
   ExecuteRequest,
   ExecuteResponse,
 } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { asStopping } from './commands.ts';
 import { ATTEMPT_MS, signalOf } from './patience.ts';
 import type { Peers } from './peers.ts';
 
@@ -93,10 +94,14 @@ export class Machines {
     if (machine === retention) this.#log.info(audit, 'an operator changes how much of logs is kept');
     if (machine === stores) this.#log.info(audit, 'an operator changes the stores');
     // Whoever waits hears the reason if no proposer can be reached, and not only that time is over.
-    const { slot } = await this.#client.propose(log, command, {
-      timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),
-      ...(timeoutMs > ATTEMPT_MS && { signal: signalOf(call) }),
-    });
+    const { slot } = await this.#client
+      .propose(log, command, {
+        timeoutMs: Math.max(1, leftMs() - Math.min(500, timeoutMs / 5)),
+        ...(timeoutMs > ATTEMPT_MS && { signal: signalOf(call) }),
+      })
+      .catch((error: unknown) => {
+        throw call.isCancelled ? error : asStopping(error);
+      });
     try {
       await barrier.applied(log, slot + 1, leftMs(), 'command');
     } catch (error) {

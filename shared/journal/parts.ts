@@ -6,7 +6,7 @@
  */
 import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
-import { isTemporary, segmentNumber } from './segment.ts';
+import { isTemporary, removeIfThere, segmentNumber } from './segment.ts';
 import { dumpJournal } from './verify.ts';
 
 /** What the names of a configuration's files begin with. */
@@ -68,6 +68,7 @@ export async function removePart(disk: Disk, number: number): Promise<void> {
   const part = partOf(disk, number);
   const names = await part.list();
   const others = names.filter((name) => isTemporary(name) || name === 'roster' || name === 'roster.new');
-  for (const name of [...others, ...names.filter((each) => segmentNumber(each) !== undefined)]) await part.remove(name);
+  for (const name of [...others, ...names.filter((each) => segmentNumber(each) !== undefined)])
+    await removeIfThere(part, name);
   await part.syncFolder();
 }

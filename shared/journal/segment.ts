@@ -126,6 +126,15 @@ export async function fill(file: DiskFile, from: number, to: number, word: Uint8
   await file.sync();
 }
 
+/** Removes a file that is not needed. A cleaner of temporary files may have been faster. */
+export async function removeIfThere(disk: Disk, name: string): Promise<void> {
+  try {
+    await disk.remove(name);
+  } catch (error) {
+    if (diskErrorCode(error) !== 'ENOENT') throw error;
+  }
+}
+
 /** Frees the space of a file that does not become a segment. It never fails. */
 export async function discard(disk: Disk, { name, file }: Pick<Blank, 'name' | 'file'>): Promise<void> {
   const ignore = (): void => undefined; // The next start removes the file; that it is still there harms nothing.

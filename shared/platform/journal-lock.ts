@@ -30,6 +30,8 @@ const ADDRESS_BYTES_MAX = 100;
 
 /** Sooner than another process can start on a folder whose lock is gone. */
 const LOOK_MS = 250;
+/** For a socket that is removed as soon as it is made. */
+const TRIES_MAX = 10;
 
 /**
  * Takes a folder for this process. Rejects with FAILED_PRECONDITION while another one holds it. `onLost`: another process took the folder
@@ -103,7 +105,7 @@ interface Socket {
 }
 
 /** Listens in the folder under a new name, unless somebody else does. `before`: this process's last name, which may come back. */
-async function take(folder: string, fd: number, before?: string): Promise<Socket> {
+async function take(folder: string, fd: number, before?: string, tries = 1): Promise<Socket> {
   const name = `lock.${randomBytes(6).toString('hex')}.sock`;
   const address = (of: string): string => socketAddress(folder, fd, of);
   const server = net.createServer((socket) => socket.destroy());
@@ -114,10 +116,12 @@ async function take(folder: string, fd: number, before?: string): Promise<Socket
     giveToOwner(join(folder, name), fs.fstatSync(fd));
     await refuseIfHeld(folder, before === undefined ? [name] : [name, before], address);
     // Somebody who looked between our bind and our listen may have taken us for dead.
-    if (!isThere(join(folder, name))) throw new HeldError(folder);
+    fs.lstatSync(join(folder, name));
   } catch (error) {
     await close(server);
     if (error instanceof SynodError) throw error;
+    // That the name is gone proves no other owner. If there is one, the next try finds it.
+    if (diskErrorCode(error) === 'ENOENT' && tries < TRIES_MAX) return take(folder, fd, before, tries + 1);
     throw folderError(`the data folder ${folder} cannot be locked`, error, folder);
   }
   // The lock alone keeps no process alive.

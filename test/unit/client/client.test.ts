@@ -743,6 +743,18 @@ describe('a member', () => {
       expect([await resultOf(propose), await resultOf(propose)]).toEqual(['done', 'done']);
   });
 
+  test('tells its callers that the learner is stopping, not that they have cancelled', async () => {
+    const own = client();
+    const commands = new Commands(own);
+    const propose = () => commands.propose('a', Buffer.from('x'), 60_000);
+    await propose();
+    const waiting = propose();
+    own.close();
+    const stopping = { code: 'UNAVAILABLE', message: 'the learner is stopping' };
+    await expect(waiting).rejects.toMatchObject(stopping);
+    await expect(propose()).rejects.toMatchObject({ ...stopping, outcome: 'none' });
+  });
+
   test('sends commands of very many logs without a stream for each', async () => {
     const commands = new Commands(client());
     const names = Array.from({ length: 110 }, (_, i) => `log ${i}`);

@@ -176,6 +176,15 @@ describe('the lock of a folder', () => {
     expect(fs.readdirSync(folder)).toEqual([]);
   });
 
+  test('a socket that is removed as soon as it is made is made again', async () => {
+    const locking = lockFolder(folder);
+    const [name = ''] = fs.readdirSync(folder);
+    fs.rmSync(join(folder, name));
+    const lock = await locking;
+    await expect(lockFolder(folder)).rejects.toThrow(/another process/);
+    await lock.release();
+  });
+
   test('a lock that was out of sight for a moment is not taken for that of another process, nor is a folder', async () => {
     const lost: Error[] = [];
     jest.useFakeTimers({ doNotFake: ['nextTick', 'setImmediate'] });

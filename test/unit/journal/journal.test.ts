@@ -528,6 +528,31 @@ describe('the preallocated next segment is removed by somebody else', () => {
     await journal.close();
   });
 
+  test('a start prepares another one, for a new journal and after a crash, but not for ever', async () => {
+    const dropping = (disk: MemoryDisk, count: number): MemoryDisk => {
+      const rename = disk.rename.bind(disk);
+      disk.rename = (from, to) => {
+        if (count-- > 0) disk.drop(from);
+        return rename(from, to);
+      };
+      return disk;
+    };
+    await expect(open(dropping(new MemoryDisk(), Infinity))).rejects.toThrow('ENOENT');
+    const disk = dropping(new MemoryDisk(), 2);
+    const { journal } = await open(disk);
+    await appendSynced(journal, 1, 16);
+    const after = await open(dropping(disk.kill(), 2));
+    expect([after.verdict.kind, await positions(after.journal)]).toEqual(['unmarked', [0]]);
+  });
+
+  test('a start does not miss one that it was about to remove', async () => {
+    const disk = new MemoryDisk();
+    disk.put('0000000000.tmp', new Uint8Array(1));
+    const remove = disk.remove.bind(disk);
+    disk.remove = (name) => remove(name).then(() => remove(name));
+    expect((await open(disk)).verdict.kind).toBe('new');
+  });
+
   test('any other failure to name it ends the journal (R4)', async () => {
     const disk = new MemoryDisk();
     const fatals: string[] = [];
