@@ -7,6 +7,7 @@
 #
 # Ports are those of npm start, on this machine alone: synodctl outside of it finds the cluster, too. Grafana is at http://127.0.0.1:3000.
 # The console is at http://127.0.0.1:7701; its log has the token to sign in with.
+# Prometheus and Grafana read files of this checkout as other users. If your umask is stricter than 022, run chmod -R a+rX deploy first.
 name: synod
 
 x-role: &role

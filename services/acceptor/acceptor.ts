@@ -301,10 +301,10 @@ class AcceptorProcess implements RunningAcceptor {
             `the journal is open: ${verdict.kind}`,
           );
         },
-        onSingleStamp: () => {
+        onUnmended: () => {
           log.warn(
             {},
-            'one of identity.json and identity.copy.json is damaged or missing, and cannot be written now: free space, and the next start mends it',
+            'identity.json or its copy was damaged or missing, and there is no space to write both again. Free some space; the next start mends what is left',
           );
         },
         onSpoiledReserve: (configuration) => {

@@ -49,8 +49,8 @@ export interface RestorePorts {
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal that was made ready for this configuration is damaged, and is made anew. */
   readonly onSpoiledReserve?: (configuration: number) => void;
-  /** Only one copy of the stamp is whole, and the disk has no space for the other. */
-  readonly onSingleStamp?: () => void;
+  /** A copy of the stamp was damaged or missing, and the disk has no space to write both again. */
+  readonly onUnmended?: () => void;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
@@ -68,7 +68,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   // R17: a disk that knows a later configuration does not ask what the settings say of the first.
   const { configuration } = (isChanged ? await readStamp(disk) : undefined) ?? options;
   const owner = { cluster, configuration, role: 'acceptor', id };
-  let stamp = await openStamp(disk, owner, ports.newId, ports.newKey, ports.onSingleStamp);
+  let stamp = await openStamp(disk, owner, ports.newId, ports.newKey, ports.onUnmended);
   if (hasChanged(stamp) && !isChanged) throw lostConfigurationsError();
   if (isChanged) stamp = await markChanged(disk, stamp);
   let saved = state;

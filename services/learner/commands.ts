@@ -14,10 +14,10 @@ interface Open {
   isUsed: boolean;
 }
 
-/** The learner closes its own client when it stops. Its caller has cancelled nothing, and should try another learner. */
+/** The learner closes its own client when it stops. Its caller has cancelled nothing; the outcome says whether it may try another learner. */
 export function asStopping(error: unknown): unknown {
   if (!(error instanceof ClientError) || error.code !== 'CANCELLED') return error;
-  return new ClientError('UNAVAILABLE', 'the learner is stopping', error.outcome, { cause: error });
+  return new ClientError('UNAVAILABLE', 'this learner is stopping', error.outcome, { cause: error });
 }
 
 export class Commands {

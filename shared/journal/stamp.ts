@@ -45,7 +45,7 @@ const BEFORE_STAMP = /^(lock\.|identity\.new(\.moved-|$))/;
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns, and the key
  * from `drawKey`. Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies are
- * damaged. In these cases nothing is changed. `onUnmended`: a copy is damaged or missing, and the disk has no space to write it again.
+ * damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and the disk has no space to write both again.
  */
 export async function openStamp(
   disk: Disk,

@@ -55,13 +55,23 @@ export function notAFile(path: string): SynodError {
   );
 }
 
+const DRAFTS_MAX = 100;
+
 /** Writes a file that only its owner reads, in the place of the one that was there. It is on disk when this returns. */
 export function writeWhole(file: string, text: string): void {
   // What has this name may be a pipe, or readable by others.
   if (lstatSync(`${file}.tmp`, { throwIfNoEntry: false })?.isDirectory() === true) throw notAFile(`${file}.tmp`);
-  rmSync(`${file}.tmp`, { force: true });
-  writeFileSync(`${file}.tmp`, text, { mode: 0o600, flush: true });
-  renameSync(`${file}.tmp`, file);
+  for (let tries = 1; ; tries++) {
+    rmSync(`${file}.tmp`, { force: true });
+    writeFileSync(`${file}.tmp`, text, { mode: 0o600, flush: true });
+    try {
+      renameSync(`${file}.tmp`, file);
+      break;
+    } catch (error) {
+      // A cleaner of temporary files may have removed it.
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || tries === DRAFTS_MAX) throw error;
+    }
+  }
   const folder = openSync(dirname(file), 'r');
   try {
     fsyncSync(folder);

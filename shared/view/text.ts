@@ -7,8 +7,17 @@ const CONTROL = /[\p{Cc}\p{Cf}\u2028\u2029]/gu;
  * A name or a value on one line: as it is, or in quotes and with control characters written out, so that it can neither break a
  * table nor move a terminal's cursor. What would be taken for something else without quotes gets them, too.
  */
-export function showName(text: string): string {
-  return text.search(CONTROL) >= 0 || /^["\s]|\s$|^base64:/.test(text) ? showLine(JSON.stringify(text)) : text;
+export function showText(text: string): string {
+  return text.search(CONTROL) >= 0 || text.startsWith('"') || text.startsWith('base64:') ? quoted(text) : text;
+}
+
+/** As `showText`. A name with a space at either end gets quotes, too: in a table it would look like another one. */
+export function showName(name: string): string {
+  return name === name.trim() ? showText(name) : quoted(name);
+}
+
+function quoted(text: string): string {
+  return showLine(JSON.stringify(text));
 }
 
 /** A line or a cell that is made already: control characters that are left in it are written out. */

@@ -3,7 +3,7 @@ import { isUtf8 } from 'node:buffer';
 import { readFileSync } from 'node:fs';
 import { messageOf } from '../base/errors.ts';
 import { UsageError } from './usage.ts';
-import { showName } from './text.ts';
+import { showText } from './text.ts';
 
 const LF = 0x0a;
 const CR = 0x0d;
@@ -15,11 +15,11 @@ export function textOf(value: Uint8Array): string | undefined {
   return isUtf8(value) ? Buffer.from(value).toString('utf8') : undefined;
 }
 
-/** A value on one line: text as it is, text with control characters or spaces at its ends in quotes, other bytes as `base64:…`. */
+/** A value on one line: text as it is, text with control characters in quotes, other bytes as `base64:…`. */
 export function showValue(value: Uint8Array, base64: boolean): string {
   const text = base64 ? undefined : textOf(value);
   if (text === undefined) return `${base64 ? '' : 'base64:'}${base64Of(value)}`;
-  return showName(text);
+  return showText(text);
 }
 
 /** A value in JSON: `value` when it is text, otherwise `value_base64`. */

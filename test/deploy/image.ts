@@ -86,7 +86,7 @@ function runStep(command: string, cwd: string, built: boolean): void {
     return;
   }
   if (!RUN_HERE.test(command)) return;
-  if (built) {
+  if (built && !command.startsWith('chmod')) {
     const parts = command.startsWith('npm run build') ? ['shared', 'services', 'synod.binpb'] : [];
     for (const part of parts) cpSync(join(ROOT, 'dist', part), join(cwd, 'dist', part), { recursive: true });
     return;

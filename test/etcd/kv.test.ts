@@ -146,8 +146,8 @@ describe('keys', () => {
 
   test('differ by a line break at the end, too', async () => {
     for (const value of ['secret', 'secret\n']) await kv('put', 'a', value);
-    expect((await kv('diff', 'a')).out.slice(2)).toEqual(['+ (a line break at the end)']);
-    expect((await kv('diff', 'a', '3', '2')).out.slice(2)).toEqual(['- (a line break at the end)']);
+    expect((await kv('diff', 'a')).out.slice(2)).toEqual(['\\ a line break at the end was added']);
+    expect((await kv('diff', 'a', '3', '2')).out.slice(2)).toEqual(['\\ a line break at the end was removed']);
   });
 
   test('have a history, and differences, as far as they are not compacted', async () => {

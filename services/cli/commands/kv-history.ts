@@ -141,7 +141,8 @@ export async function diffKey(
   io.out(`+++ ${showBytes(key)}  ${title(after)}`);
   for (const line of changedLines(linesOf(before, form), linesOf(after, form))) io.out(showLine(line));
   const [was, is] = [before, after].map((kv) => shownText(kv, form)?.endsWith('\n'));
-  if (was !== undefined && is !== undefined && was !== is) io.out(`${is ? '+' : '-'} (a line break at the end)`);
+  if (was !== undefined && is !== undefined && was !== is)
+    io.out(`\\ a line break at the end was ${is ? 'added' : 'removed'}`);
   return OK;
 }
 

@@ -21,7 +21,7 @@ import { run } from '../../../services/cli/program.ts';
 import { errorLine, EXIT, worseCode } from '../../../services/cli/exit.ts';
 import { table } from '../../../shared/view/table.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
-import { ageText, bytesText } from '../../../shared/view/text.ts';
+import { ageText, bytesText, showName } from '../../../shared/view/text.ts';
 import { linesOf, parseValue, showValue } from '../../../shared/view/values.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
@@ -752,6 +752,8 @@ describe('operating', () => {
     const name = 'configuration-2.0000000000.seg';
     const printed = async () => (await synodctl(['journal', 'verify', folder])).out.join('\n');
     expect(await printed()).toContain(`\n${name} `);
+    const { out } = await synodctl(['journal', 'verify', folder, '--json']);
+    expect(JSON.parse(out.join())).toMatchObject({ segments: [{ name }] });
     writeFileSync(join(folder, 'configuration-2.roster'), '');
     writeFileSync(join(folder, name), 'damaged');
     expect(await printed()).toMatch(new RegExp(`verdict: refused .*file ${name}`));
@@ -867,10 +869,13 @@ describe('values', () => {
     ['\u202ereversed', '"\\u202ereversed"'],
     ['"quoted"', '"\\"quoted\\""'],
     ['base64:AA==', '"base64:AA=="'],
-    ['a ', '"a "'],
-    [' a', '" a"'],
+    ['a ', 'a '],
   ])('%j is shown as %j', (text, shown) => {
     expect(showValue(Buffer.from(text), false)).toBe(shown);
+  });
+
+  test('a name with a space at either end is shown in quotes', () => {
+    expect(['a b', 'a ', ' a'].map(showName)).toEqual(['a b', '"a "', '" a"']);
   });
 
   test('an error is one line, and a line break in a name does not become a space', () => {

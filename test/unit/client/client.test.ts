@@ -750,7 +750,7 @@ describe('a member', () => {
     await propose();
     const waiting = propose();
     own.close();
-    const stopping = { code: 'UNAVAILABLE', message: 'the learner is stopping' };
+    const stopping = { code: 'UNAVAILABLE', message: 'this learner is stopping' };
     await expect(waiting).rejects.toMatchObject(stopping);
     await expect(propose()).rejects.toMatchObject({ ...stopping, outcome: 'none' });
   });

@@ -176,10 +176,18 @@ describe('the lock of a folder', () => {
     expect(fs.readdirSync(folder)).toEqual([]);
   });
 
-  test('a socket that is removed as soon as it is made is made again', async () => {
+  test.each(['at once', 'while others are tried'])('a new socket that is removed %s is made again', async (when) => {
+    const dead = 'lock.dead.sock';
+    fs.writeFileSync(join(folder, dead), '');
     const locking = lockFolder(folder);
-    const [name = ''] = fs.readdirSync(folder);
-    fs.rmSync(join(folder, name));
+    const own = join(
+      folder,
+      fs.readdirSync(folder).find((name) => name !== dead)!,
+    );
+    // The socket gets its mode just before the others are tried, and their answers take another tick.
+    while (when !== 'at once' && (fs.statSync(own).mode & 0o777) !== 0o600)
+      await new Promise((done) => process.nextTick(done));
+    fs.rmSync(own);
     const lock = await locking;
     await expect(lockFolder(folder)).rejects.toThrow(/another process/);
     await lock.release();

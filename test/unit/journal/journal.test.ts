@@ -545,7 +545,7 @@ describe('the preallocated next segment is removed by somebody else', () => {
     expect([after.verdict.kind, await positions(after.journal)]).toEqual(['unmarked', [0]]);
   });
 
-  test('a start does not miss one that it was about to remove', async () => {
+  test('a start goes on if somebody else removes an old one first', async () => {
     const disk = new MemoryDisk();
     disk.put('0000000000.tmp', new Uint8Array(1));
     const remove = disk.remove.bind(disk);

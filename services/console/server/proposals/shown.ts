@@ -5,7 +5,7 @@ import { memberShort } from '../../../../shared/client/trace.ts';
 import type { Traced, TraceMember } from '../../../../shared/client/trace.ts';
 import { isStoreLog } from '../../../../shared/machine/stores.ts';
 import { sameBallot } from '../../../../shared/paxos/ballot.ts';
-import { countText, showName } from '../../../../shared/view/text.ts';
+import { countText, showText } from '../../../../shared/view/text.ts';
 import type { Lane, Proposal, Row, Step } from '../../api/proposals.ts';
 import type { Role, Text } from '../../api/protocol.ts';
 import { text } from '../route.ts';
@@ -135,7 +135,7 @@ function whatOf(story: Story): Text {
   const [value] = values;
   if (value === undefined) return text('a proposal', '一个提案');
   if (values.some((other) => !other.equals(value))) return text('competing values', '相互竞争的值');
-  return text(isUtf8(value) ? `“${showName(value.toString())}”` : `0x${value.toString('hex', 0, 16)}`);
+  return text(isUtf8(value) ? `“${showText(value.toString())}”` : `0x${value.toString('hex', 0, 16)}`);
 }
 
 function verdictOf(story: Story): Pick<Row, 'outcome' | 'health' | 'verdict'> {
