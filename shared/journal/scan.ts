@@ -123,18 +123,19 @@ export interface SegmentEnd {
   /** The last whole record, and the checksum of the one before it. */
   readonly last: Found;
   readonly beforeLast: number;
-  /** For the newest segment: what follows the last whole record. */
+  /** For the newest segment: what follows the last whole record. Undefined if the owner wrote on while a reader looked. */
   readonly tail: TailVerdict | undefined;
 }
 
 /**
  * Reads the records of a segment. `until`: where it ends according to the next segment; undefined for the newest segment, whose end is
- * judged. Sets `end` and the index of the segment.
+ * judged. Sets `end` and the index of the segment. To `read`, it leaves out what is written while the end is judged.
  */
 export async function scanSegment(
   open: OpenSegment,
   seed: number,
   until: number | undefined,
+  mode: 'read' | 'write',
   visit: (found: Found) => void,
 ): Promise<SegmentEnd | Refusal> {
   const { segment, start } = open;
@@ -165,11 +166,14 @@ export async function scanSegment(
     if (!whole || header === undefined) {
       if (until !== undefined || tail !== undefined) break;
       tail = judgeTail(await lookBehind(segment, seed, at, last.type));
-      // A running owner may have written here during the scan. Then the scan continues, and the verdict does not count.
+      // A running owner may have written here during the scan. Then the verdict does not count.
       window = new Window(segment.file, segment.size);
       continue;
     }
+    // Judging can mean reading the rest of the segment, so a reader might never catch up. A start leaves out nothing.
+    const isLate = tail !== undefined && mode === 'read';
     tail = undefined;
+    if (isLate) break;
     const damage = damageOf(header, bytes, {
       segment: segment.number,
       offset: at,
@@ -192,17 +196,8 @@ export async function scanSegment(
   // A segment gets its name only after its beginning is synced, so damage there is never a torn write.
   if (heads > 0) return refuse('damaged-start', at, next);
   if (until !== undefined && at !== until) return refuse('damaged-before-later-write', at, next);
-  switch (tail) {
-    case undefined:
-    case 'clean':
-    case 'unmarked':
-    case 'torn':
-      return { kind: 'end', previous: last.header.crc, next, oldest: last.header.oldest, last, beforeLast, tail };
-    case 'damaged-before-later-write':
-    case 'rotten-last-write':
-    case 'not-sector-shaped':
-      return refuse(tail, at, next);
-  }
+  if (tail !== undefined && tail !== 'clean' && tail !== 'unmarked' && tail !== 'torn') return refuse(tail, at, next);
+  return { kind: 'end', previous: last.header.crc, next, oldest: last.header.oldest, last, beforeLast, tail };
 }
 
 /**
@@ -332,7 +327,7 @@ async function readAll(
     // R6: a segment continues the previous one, exactly where that one ends.
     if (end !== undefined && (open.header.previous !== end.previous || open.header.first !== end.next))
       return { kind: 'refused', damage: 'broken-chain', file: open.segment.name, offset: 0, position: end.next };
-    const scanned = await scanSegment(open, seed, segments[i + 1]?.start.previousEnd, visit);
+    const scanned = await scanSegment(open, seed, segments[i + 1]?.start.previousEnd, mode, visit);
     if (scanned.kind === 'refused') return scanned;
     end = scanned;
   }

@@ -21,6 +21,8 @@ export interface JournalReport {
   /** The first and the newest position; −1 if there is none. */
   readonly first: number;
   readonly newest: number;
+  /** The owner keeps writing. The report is about the records up to `newest`. */
+  readonly isBeingWritten?: true;
 }
 
 export interface SegmentReport {
@@ -117,6 +119,7 @@ async function look(disk: Disk, visit: (found: Found) => void): Promise<JournalR
       hasHead: segment.hasHead,
     })),
     ...counts,
+    ...(scanned.end.tail === undefined && { isBeingWritten: true }),
   };
 }
 

@@ -229,6 +229,7 @@ function reportLines(folder: string, report: JournalReport, isDamagedBeside: boo
     `${folder}: ${owner}`,
     `${String(records)} records with ${String(entries)} entries, positions ${String(first)} to ${String(newest)}`,
     ...(rows.length === 0 ? [] : table(['segment', 'first', 'used', 'size', 'head'], rows)),
+    ...(report.isBeingWritten === true ? ['the acceptor keeps writing; later records were not read'] : []),
     `verdict: ${isDamagedBeside ? 'refused (a file beside the journal)' : verdictText(verdict)}`,
   ];
 }

@@ -505,6 +505,21 @@ test('a last write without a mark is moved to a new segment once, however often 
   expect(counts).toEqual([2, 2, 2, 2, 2]);
 });
 
+test('a reader does not follow an owner that writes faster than the end is judged', async () => {
+  const disk = new MemoryDisk();
+  const { journal } = await open(disk, {
+    segmentBytes: 8 * SEGMENT,
+    reserveBytes: 8 * SEGMENT,
+    bytesMax: 64 * SEGMENT,
+  });
+  let writes = 0;
+  disk.gate = ({ kind }) => (kind === 'read' && writes++ < 100 ? appendSynced(journal, 1, 16) : undefined);
+  expect(await verifyJournal(disk)).toMatchObject({ verdict: { kind: 'clean' }, isBeingWritten: true });
+  expect(writes).toBeLessThan(100);
+  disk.gate = () => undefined;
+  expect(await verifyJournal(disk)).not.toHaveProperty('isBeingWritten');
+});
+
 describe('the preallocated next segment is removed by somebody else', () => {
   const dropBlanks = async (disk: MemoryDisk): Promise<void> => {
     await settled();
