@@ -1,51 +1,79 @@
 /**
  * The acceptors of a local cluster after they were changed (R17). The first ones always run, also when they are removed: the flags of all
- * roles name them as where to ask. A further one runs while it has a folder, or is a member.
+ * roles name them as where to ask. A further one runs while it has a folder, or is a member at the address that it would get here.
  */
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
+import { readPortBase } from '../../shared/client/places.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { readConfigurations } from '../../shared/journal/configuration-file.ts';
+import { readStamp } from '../../shared/journal/stamp.ts';
 import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { readFolder } from '../../shared/platform/disk.ts';
+import { clusterIdIn } from './folder.ts';
 import { DEFAULT_PORT_BASE, memberOf } from './layout.ts';
 import type { Member } from './layout.ts';
 import { shellText } from '../../shared/view/text.ts';
 
-export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [] };
+export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [], elsewhere: [] };
 
 export interface OnDisk {
-  /** The newest configuration that an acceptor has stored; undefined while that is the first. */
+  /** The newest configuration that an acceptor of this cluster has stored; undefined while that is the first. */
   readonly later: Configuration | undefined;
-  /** The ids of all acceptors that have a folder or are members, ascending. */
+  /** The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. */
   readonly ids: readonly number[];
+  /** Members that somebody else runs: they have no folder here, and another address. */
+  readonly elsewhere: readonly number[];
 }
 
-/** Rejects if `data` cannot be listed. An acceptor says by itself what is wrong with its own folder. */
-export async function acceptorsIn(data: string): Promise<OnDisk> {
+/**
+ * `first`: the number of acceptors that the cluster began with. Rejects if `data` cannot be listed. An acceptor says by itself what is wrong
+ * with its own folder.
+ */
+export async function acceptorsIn(data: string, first: number, portBase: number): Promise<OnDisk> {
   const names = await readdir(data);
   const folders = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
-  const states = await Promise.all(
-    folders.map((id) => readConfigurations(readFolder(join(data, `acceptor-${String(id)}`))).catch(() => undefined)),
+  const cluster = clusterIdIn(data);
+  const known = await Promise.all(
+    folders.map((id) => newestIn(join(data, `acceptor-${String(id)}`), cluster).catch(() => undefined)),
   );
-  const [later] = states.flatMap((state) => state?.history.at(-1) ?? []).sort((a, b) => b.number - a.number);
+  const [later] = known.flatMap((each) => each ?? []).sort((a, b) => b.number - a.number);
+  const elsewhere = (later?.members ?? [])
+    .filter(({ acceptor }) => acceptor > first && !folders.includes(acceptor))
+    .filter(({ acceptor, address }) => address !== memberOf('acceptor', acceptor, portBase, data).grpc)
+    .map(({ acceptor }) => acceptor);
   const ids = [...new Set([...folders, ...(later === undefined ? [] : idsOf(later))])];
-  return { later, ids: ids.filter((id) => id <= LOOKED_AT).sort((a, b) => a - b) };
+  return {
+    later,
+    elsewhere,
+    ids: ids.filter((id) => id <= LOOKED_AT && !elsewhere.includes(id)).sort((a, b) => a - b),
+  };
 }
 
-/** Throws FAILED_PRECONDITION if the configuration has a member at another port than it would get: nobody would find it. */
-export function checkPortBase({ later }: OnDisk, first: number, portBase: number, data: string): void {
+/** The newest configuration in an acceptor's folder, unless that belongs to another cluster. */
+async function newestIn(folder: string, cluster: string | undefined): Promise<Configuration | undefined> {
+  const disk = readFolder(folder);
+  const newest = (await readConfigurations(disk)).history.at(-1);
+  if (newest === undefined || cluster === undefined) return newest;
+  return ((await readStamp(disk))?.cluster ?? cluster) === cluster ? newest : undefined;
+}
+
+/** Throws FAILED_PRECONDITION if the members are at the ports of another port base: nobody would find them. */
+export function checkPortBase({ later, elsewhere }: OnDisk, first: number, portBase: number, data: string): void {
   for (const { acceptor, address, isPinned } of later?.members ?? []) {
     const { grpc } = memberOf('acceptor', acceptor, portBase, data);
     const [host, port] = address.split(':');
     const [ownHost, ownPort] = grpc.split(':');
-    if ((acceptor <= first && !isPinned) || host !== ownHost || port === ownPort) continue;
+    if ((acceptor <= first && !isPinned) || elsewhere.includes(acceptor) || host !== ownHost || port === ownPort)
+      continue;
+    const fitting = readPortBase(String(portBase + Number(port) - Number(ownPort)));
+    if (fitting === undefined || fitting % LOOKED_AT !== 0) continue;
     throw new SynodError(
       'FAILED_PRECONDITION',
       `The cluster in ${data} has acceptor ${String(acceptor)} at ${address}, not at ${grpc}. ` +
-        `Start it with --port-base ${String(portBase + Number(port) - Number(ownPort))}.`,
+        `Start it with --port-base ${String(fitting)}.`,
     );
   }
 }

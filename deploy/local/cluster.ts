@@ -265,8 +265,8 @@ class LocalCluster implements Cluster {
 
   /** Resolves with the ids of the acceptors that should run. */
   async #readFolders(): Promise<readonly number[]> {
-    const { later, ids } = await acceptorsIn(this.#options.data);
-    if (later !== undefined) this.#deciders = decidersOf(idsOf(later), later.quorum);
+    const { later, ids, elsewhere } = await acceptorsIn(this.#options.data, this.#shape.acceptors, this.portBase);
+    if (later !== undefined) this.#deciders = { ...decidersOf(idsOf(later), later.quorum), elsewhere };
     return ids;
   }
 
@@ -388,7 +388,7 @@ async function claimPlace(options: ClusterOptions, shape: Shape): Promise<Place>
   const claim = await claimPorts(options.portBase ?? 7000, shape);
   try {
     // The folder may be new; what else is wrong with it is said when it is claimed.
-    const onDisk = await acceptorsIn(options.data).catch(() => NONE_ON_DISK);
+    const onDisk = await acceptorsIn(options.data, shape.acceptors, claim.base).catch(() => NONE_ON_DISK);
     checkPortBase(onDisk, shape.acceptors, claim.base, options.data);
     const further = onDisk.ids.flatMap((id) =>
       id > shape.acceptors ? memberOf('acceptor', id, claim.base, options.data) : [],

@@ -121,6 +121,16 @@ export function noteRun(folder: string): void {
   }
 }
 
+/** The id in cluster.json; undefined if it cannot be read. `claimFolder` says why. */
+export function clusterIdIn(folder: string): string | undefined {
+  try {
+    const kept: unknown = JSON.parse(readWhole(join(folder, 'cluster.json')).toString());
+    return isKept(kept) ? kept.cluster : undefined;
+  } catch {
+    return undefined;
+  }
+}
+
 function lockOf(folder: string): string {
   return join(folder, 'supervisor.lock');
 }

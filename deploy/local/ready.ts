@@ -12,6 +12,8 @@ import type { RoleProcess } from './role-process.ts';
 export interface Deciders {
   readonly ids: readonly number[];
   readonly quorum: QuorumSystem;
+  /** Those that somebody else runs. They count as serving, because their state is not known here. */
+  readonly elsewhere?: readonly number[];
 }
 
 /** Throws INVALID_ARGUMENT if the setting does not fit the ids. */
@@ -34,7 +36,7 @@ function mayServe({ refusal, spare }: RoleProcess): boolean {
 
 /** Whether a quorum of acceptors, a proposer and a learner are among the given members; by default, all that may yet serve. */
 export function suffices(
-  { ids, quorum }: Deciders,
+  { ids, quorum, elsewhere = [] }: Deciders,
   processes: readonly RoleProcess[],
   counts: (each: RoleProcess) => boolean = mayServe,
 ): boolean {
@@ -43,7 +45,7 @@ export function suffices(
     if (role !== 'acceptor') return left.length > 0;
     // Without a proposer, no value is ever chosen.
     const positions = ids.reduce(
-      (set, id, at) => (left.some(({ member }) => member.id === id) ? set | (1 << at) : set),
+      (set, id, at) => (elsewhere.includes(id) || left.some(({ member }) => member.id === id) ? set | (1 << at) : set),
       0,
     );
     return hasBothQuorums(quorum, positions);

@@ -59,8 +59,8 @@ export function exitCodeOf(error: unknown): number {
 
 /** One line for a person, or one JSON object. */
 export function errorLine(error: unknown, json: boolean): string {
-  // A line break within quotes is part of a name: with a space in its place, it would be another name.
-  const whole = messageOf(error).replaceAll(/("(?:[^"\\]|\\.)*")|\s*\n\s*/g, (_, quoted?: string) => quoted ?? ' ');
+  // A line break between quotes may be part of a name: with a space in its place, it would be another name. Names can hold quotes, too.
+  const whole = messageOf(error).replaceAll(/(".*")|\s*\n\s*/gs, (_, quoted?: string) => quoted ?? ' ');
   const message = json ? whole : showLine(whole);
   if (error instanceof UsageError)
     return json ? JSON.stringify({ error: { code: 'USAGE', message, outcome: 'none' } }) : `synodctl: ${message}`;

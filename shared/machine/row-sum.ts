@@ -1,7 +1,8 @@
 /**
  * The fingerprint of a set of rows: the sum of the hashes of all rows, 64 bits. Changing a row costs the hashes of its old and its new
- * value, however many rows there are. Equal sets have equal sums; sets that differ have different sums except with probability 2^-64.
- * It protects against bugs and damage, not against somebody who chooses the rows.
+ * value, however many rows there are. Equal sets have equal sums; unrelated sets hardly ever do. But some pairs of changed bits in one
+ * row cancel one another, such as bit 7 of byte 3 and bit 4 of byte 5. So it finds most bugs and damage, and does not protect against
+ * somebody who chooses the rows. Sums are saved and compared between versions, so the function must not change.
  */
 import type { Row } from './state-machine.ts';
 

@@ -144,6 +144,12 @@ describe('keys', () => {
     expect(watched).toEqual({ code: 0, out: ['put\ta\t1', 'del\ta', 'put\ta\t2'], err: [] });
   });
 
+  test('differ if one is a text that spells the bytes of the other', async () => {
+    await kv('put', 'a', 'base64:/w==');
+    await kv('put', 'a', '--hex', 'ff');
+    expect((await kv('diff', 'a')).out.slice(2)).toEqual(['- "base64:/w=="', '+ base64:/w==']);
+  });
+
   test('differ by a line break at the end, too', async () => {
     for (const value of ['secret', 'secret\n']) await kv('put', 'a', value);
     expect((await kv('diff', 'a')).out.slice(2)).toEqual(['\\ a line break at the end was added']);

@@ -139,21 +139,22 @@ export async function diffKey(
     kv === undefined ? 'absent' : `revision ${String(kv.modRevision)}`;
   io.out(`--- ${showBytes(key)}  ${title(before)}`);
   io.out(`+++ ${showBytes(key)}  ${title(after)}`);
-  for (const line of changedLines(linesOf(before, form), linesOf(after, form))) io.out(showLine(line));
-  const [was, is] = [before, after].map((kv) => shownText(kv, form)?.endsWith('\n'));
-  if (was !== undefined && is !== undefined && was !== is)
-    io.out(`\\ a line break at the end was ${is ? 'added' : 'removed'}`);
+  for (const line of differences(before?.value, after?.value, form)) io.out(showLine(line));
   return OK;
 }
 
-function shownText(kv: KeyValue | undefined, form: Form): string | undefined {
-  return kv !== undefined && form === 'text' ? textOf(kv.value) : undefined;
-}
-
-function linesOf(kv: KeyValue | undefined, form: Form): string[] {
-  if (kv === undefined) return [];
-  const text = shownText(kv, form);
-  return text === undefined ? [showBytes(kv.value, form)] : text.replace(/\n$/, '').split('\n');
+/** Texts are compared line by line. If either value is no text, both are shown whole, so that no text can be mistaken for bytes. */
+function differences(before: Uint8Array | undefined, after: Uint8Array | undefined, form: Form): string[] {
+  const isText =
+    form === 'text' && [before, after].every((value) => value === undefined || textOf(value) !== undefined);
+  const linesOf = (value: Uint8Array | undefined): string[] => {
+    if (value === undefined) return [];
+    return isText ? (textOf(value) ?? '').replace(/\n$/, '').split('\n') : [showBytes(value, form)];
+  };
+  const lines = changedLines(linesOf(before), linesOf(after));
+  const [had, has] = [before, after].map((value) => value?.at(-1) === 0x0a);
+  if (!isText || before === undefined || after === undefined || had === has) return lines;
+  return [...lines, `\\ a line break at the end was ${has === true ? 'added' : 'removed'}`];
 }
 
 /** The lines that were replaced, and those in their place, without what both have at the beginning and at the end. */

@@ -41,7 +41,9 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
         context.io.err(`another learner answers now, which has only the slots below ${String(page.applied)}`);
       end = isLocal ? page.applied : (end ?? page.applied);
       if (from < page.first)
-        context.io.err(`the slots below ${String(page.first)} were dropped; see synodctl log kept`);
+        context.io.err(
+          `the slots below ${String(page.first)} were dropped by log trim or log keep; synodctl log kept shows the present limits`,
+        );
       for (const entry of page.entries) print(entry, options, context);
       left -= page.entries.length;
       if (page.next <= from || (page.next >= end && !isLocal)) return OK;

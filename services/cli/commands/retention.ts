@@ -68,7 +68,7 @@ export function keptText({ below, slots, bytes, ended = false }: Retention): str
     ...(slots === undefined ? [] : [slots === 1 ? 'the latest slot' : `the latest ${String(slots)} slots`]),
     ...(bytes === undefined ? [] : [`the latest ${sizeText(bytes)}`]),
   ];
-  if (limits.length === 0) return 'everything is kept';
+  if (limits.length === 0) return 'no limit; what was dropped earlier stays gone';
   const more = `up to ${String(CHECKPOINT_SLOTS - 1)} older slots, which they need`;
   return `learners keep only ${limits.join(', and of these ')}; and ${more}`;
 }

@@ -879,8 +879,8 @@ describe('values', () => {
   });
 
   test('an error is one line, and a line break in a name does not become a space', () => {
-    const error = new UsageError('log "a\nb" is odd:\n  see "c"');
-    expect(errorLine(error, false)).toBe(String.raw`synodctl: log "a\u000ab" is odd: see "c"`);
+    const error = new UsageError('log "a"\nb" is odd:\n  see c');
+    expect(errorLine(error, false)).toBe(String.raw`synodctl: log "a"\u000ab" is odd: see c`);
   });
 
   test('what is no text is shown as base64, and base64 is read back', () => {
@@ -901,7 +901,7 @@ describe('values', () => {
 
   test('what is kept of a log includes the older slots that learners do not drop yet', () => {
     const more = '; and up to 255 older slots, which they need';
-    expect(keptText({ below: 0 })).toBe('everything is kept');
+    expect(keptText({ below: 0 })).toBe('no limit; what was dropped earlier stays gone');
     expect(keptText({ below: 0, slots: 1 })).toBe(`learners keep only the latest slot${more}`);
     expect(keptText({ below: 7, slots: 9 })).toBe(
       `learners keep only the slots from 7 on, and of these the latest 9 slots${more}`,

@@ -3,12 +3,16 @@ import { EventEmitter } from 'node:events';
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { expect, test } from '@jest/globals';
-import { acceptorsIn } from '../../../deploy/local/acceptors.ts';
+import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { acceptorsIn, checkPortBase } from '../../../deploy/local/acceptors.ts';
 import { hasLostAll, noteRun } from '../../../deploy/local/folder.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
+import { openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
+import { openFolder } from '../../../shared/platform/disk.ts';
+import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
+import { diskOf, firstOf } from '../configurations/support.ts';
 
 test.each([
   ['SIGHUP', false, false],
@@ -79,7 +83,57 @@ test('a role that got no log is not quoted from the file of that name', async ()
 });
 
 test('a folder that cannot be listed is an error, not a folder without acceptors', async () => {
-  await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'))).rejects.toMatchObject({ code: 'ENOENT' });
+  await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'), 3, 7000)).rejects.toMatchObject({ code: 'ENOENT' });
+});
+
+describe('the acceptors of a changed cluster', () => {
+  const OURS = 'a'.repeat(32);
+  let data: string;
+  beforeEach(() => {
+    data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
+    writeFileSync(join(data, 'cluster.json'), JSON.stringify({ format: 1, cluster: OURS, acceptors: 3 }));
+  });
+  afterEach(() => rmSync(data, { recursive: true }));
+
+  /** The folder of an acceptor that knows a configuration with members at these ports. */
+  async function store(id: number, cluster: string, ports: Record<number, number>): Promise<void> {
+    const disk = await openFolder(join(data, `acceptor-${id}`));
+    await openStamp(disk, { cluster, configuration: 'c', role: 'acceptor', id }, () => diskOf(id));
+    const members = Object.entries(ports).map(([each, port]) => ({
+      acceptor: Number(each),
+      disk: diskOf(Number(each)),
+      address: `127.0.0.1:${port}`,
+      isPinned: false,
+    }));
+    const next = successorOf(firstOf(), { members, quorum: 'majority', by: 'a test', change: 'others', atMs: 5 });
+    await writeConfigurations(disk, { ...(await readConfigurations(disk)), history: [firstOf(), next] });
+    await disk.close();
+  }
+
+  test.each([
+    ['this', [3, 4, 5], OURS],
+    ['another', [4], 'b'.repeat(32)],
+  ])('a folder of %s cluster makes %j run', async (_, ids, cluster) => {
+    await store(4, cluster, { 3: 7103, 4: 7104, 5: 7105 });
+    const found = await acceptorsIn(data, 3, 7000);
+    expect([found.ids, found.later !== undefined]).toEqual([ids, cluster === OURS]);
+  });
+
+  test.each([7555, 7124])('a member at port %i without a folder here is left alone', async (port) => {
+    await store(1, OURS, { 1: 7101, 2: 7102, 4: port });
+    const found = await acceptorsIn(data, 3, 7000);
+    expect(found).toMatchObject({ ids: [1, 2], elsewhere: [4] });
+    checkPortBase(found, 3, 7000, data);
+  });
+
+  test('a member with a folder here names the port base that it needs (negative control)', async () => {
+    await store(4, OURS, { 1: 7101, 2: 7102, 4: 7124 });
+    const found = await acceptorsIn(data, 3, 7000);
+    expect(() => checkPortBase(found, 3, 7000, data)).toThrow('--port-base 7020');
+    // No port base that would be refused is advised.
+    await store(4, OURS, { 1: 7101, 2: 7102, 4: 7555 });
+    checkPortBase(await acceptorsIn(data, 3, 7000), 3, 7000, data);
+  });
 });
 
 test('a cluster has lost all if it was ready once, and the folders of its members hold nothing', () => {
