@@ -52,12 +52,24 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
   };
 }
 
-/** The newest configuration in an acceptor's folder, unless that belongs to another cluster. */
+/** The newest configuration in an acceptor's folder, if that is known to belong to this cluster. */
 async function newestIn(folder: string, cluster: string | undefined): Promise<Configuration | undefined> {
   const disk = readFolder(folder);
   const newest = (await readConfigurations(disk)).history.at(-1);
-  if (newest === undefined || cluster === undefined) return newest;
-  return ((await readStamp(disk))?.cluster ?? cluster) === cluster ? newest : undefined;
+  if (newest === undefined || cluster === undefined) return undefined;
+  return (await readStamp(disk))?.cluster === cluster ? newest : undefined;
+}
+
+/** What a person is told of further members that the others call at another address than they would get here. */
+export function addressLines({ later, elsewhere }: OnDisk, first: number, portBase: number, data: string): string[] {
+  return (later?.members ?? []).flatMap(({ acceptor, address }) => {
+    const { grpc } = memberOf('acceptor', acceptor, portBase, data);
+    if (acceptor <= first || address === grpc) return [];
+    const member = `acceptor ${String(acceptor)} is a member at ${address}`;
+    return elsewhere.includes(acceptor)
+      ? `${member}, and is not run here. If it should be, start with the --port-base that gave it that address.`
+      : `${member}, but its folder is in ${data}, so it is started at ${grpc}, where nobody calls it.`;
+  });
 }
 
 /** Throws FAILED_PRECONDITION if the members are at the ports of another port base: nobody would find them. */

@@ -14,7 +14,7 @@ import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { duration, durationText, integer, optional, text, yesNo } from '../../shared/platform/config/values.ts';
 import { standardError, standardOutput } from '../../shared/platform/telemetry/output.ts';
 import { IS_INSTALLED, LOOKED_AT, START_WITH } from '../../shared/client/local-ports.ts';
-import { NONE_ON_DISK, acceptorsIn, checkPortBase, spareLine } from './acceptors.ts';
+import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, exportLine, filesFor, tlsVariables } from './certificates.ts';
 import { LocalConsole } from './console.ts';
 import { portBase as portBaseFlag, readFlags } from './flags.ts';
@@ -164,6 +164,8 @@ class LocalCluster implements Cluster {
   #stopping: Promise<void> | undefined;
   /** Of each acceptor: the last line that people were told of it as a spare. */
   readonly #told = new Map<number, string>();
+  /** Lines about addresses that people were told. */
+  readonly #said = new Set<string>();
   /** Further acceptors that could not be started, and for each, when it is tried again. */
   readonly #failed = new Map<number, number>();
 
@@ -265,7 +267,15 @@ class LocalCluster implements Cluster {
 
   /** Resolves with the ids of the acceptors that should run. */
   async #readFolders(): Promise<readonly number[]> {
-    const { later, ids, elsewhere } = await acceptorsIn(this.#options.data, this.#shape.acceptors, this.portBase);
+    const { data } = this.#options;
+    const onDisk = await acceptorsIn(data, this.#shape.acceptors, this.portBase);
+    const { later, ids, elsewhere } = onDisk;
+    for (const line of addressLines(onDisk, this.#shape.acceptors, this.portBase, data).filter(
+      (each) => !this.#said.has(each),
+    )) {
+      this.#said.add(line);
+      this.#say(line);
+    }
     if (later !== undefined) this.#deciders = { ...decidersOf(idsOf(later), later.quorum), elsewhere };
     return ids;
   }
@@ -294,6 +304,7 @@ class LocalCluster implements Cluster {
       role === 'acceptor' && id > this.#shape.acceptors ? id : [],
     );
     for (const id of this.#failed.keys()) if (!ids.includes(id) || running.includes(id)) this.#failed.delete(id);
+    for (const id of running.filter((each) => this.#deciders.elsewhere?.includes(each))) await this.#stopAcceptor(id);
     // The configuration that was read last counts, also if no folder can be read now.
     for (const id of running.filter((each) => !ids.includes(each) && !this.#deciders.ids.includes(each))) {
       await this.#stopAcceptor(id);

@@ -53,12 +53,13 @@ export function suffices(
 }
 
 /** One line for people about a role that is not needed for a quorum. */
-export function goesOn(who: RoleProcess, { ids }: Deciders, processes: readonly RoleProcess[]): string {
+export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, processes: readonly RoleProcess[]): string {
   const { role } = who.member;
   const members = processes.filter(
     ({ member }) => member.role === role && (role !== 'acceptor' || ids.includes(member.id)),
   );
-  const left = `${String(members.filter(mayServe).length)} of ${String((role === 'acceptor' ? ids : members).length)} ${role}s`;
+  const serving = members.filter(mayServe).length + (role === 'acceptor' ? elsewhere.length : 0);
+  const left = `${String(serving)} of ${String((role === 'acceptor' ? ids : members).length)} ${role}s`;
   return (
     `${(who.refusal ?? '').replaceAll('\n', ' ')} (log ${who.logFile}). ${members.includes(who) ? 'The other' : 'It is no member, and'} ` +
     `${left} go on without it; put right what it says, then stop and start again.`

@@ -239,7 +239,7 @@ function retentionCommands(log: Command, add: Add, cluster: Cluster): void {
   )
     .option('--empty', 'also if it has no values, or acceptors cannot inherit it')
     .action(cluster(([name = ''], options, context) => endLog(name, options, context)));
-  clusterOptions(add(log, 'kept', 'Show which logs are trimmed, and how far.', ['synodctl log kept'])).action(
+  clusterOptions(add(log, 'kept', 'Show the limits that were set for logs.', ['synodctl log kept'])).action(
     cluster((_args, _options, context) => showRetention(context)),
   );
 }

@@ -123,13 +123,13 @@ export interface SegmentEnd {
   /** The last whole record, and the checksum of the one before it. */
   readonly last: Found;
   readonly beforeLast: number;
-  /** For the newest segment: what follows the last whole record. Undefined if the owner wrote on while a reader looked. */
+  /** For the newest segment: what follows the last whole record. Undefined if the owner kept writing while a reader looked. */
   readonly tail: TailVerdict | undefined;
 }
 
 /**
  * Reads the records of a segment. `until`: where it ends according to the next segment; undefined for the newest segment, whose end is
- * judged. Sets `end` and the index of the segment. To `read`, it leaves out what is written while the end is judged.
+ * judged. Sets `end` and the index of the segment. In mode `read`, it leaves out what is written while the end is judged.
  */
 export async function scanSegment(
   open: OpenSegment,

@@ -21,7 +21,7 @@ export interface JournalReport {
   /** The first and the newest position; −1 if there is none. */
   readonly first: number;
   readonly newest: number;
-  /** The owner keeps writing. The report is about the records up to `newest`. */
+  /** The owner keeps writing. The report is about the records up to `newest`; the end was not judged. */
   readonly isBeingWritten?: true;
 }
 

@@ -171,7 +171,7 @@ export class Sessions {
   }
 
   /**
-   * Bytes that differ between any two tables that differ (except with probability 2^-64), for the digest of the log. The cost depends
+   * A fingerprint of 64 bits, not cryptographic, for the digest of the log. The cost depends
    * only on what changed since the last call.
    */
   fingerprint(): Uint8Array {

@@ -4,7 +4,7 @@
 const CONTROL = /[\p{Cc}\p{Cf}\u2028\u2029]/gu;
 
 /**
- * A name or a value on one line: as it is, or in quotes and with control characters written out, so that it can neither break a
+ * A text on one line: as it is, or in quotes and with control characters written out, so that it can neither break a
  * table nor move a terminal's cursor. What would be taken for something else without quotes gets them, too.
  */
 export function showText(text: string): string {

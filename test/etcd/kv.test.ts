@@ -150,6 +150,11 @@ describe('keys', () => {
     expect((await kv('diff', 'a')).out.slice(2)).toEqual(['- "base64:/w=="', '+ base64:/w==']);
   });
 
+  test('are told apart by a space at the end of their names', async () => {
+    for (const key of ['a', 'a ']) await kv('put', key, 'x');
+    expect((await kv('get', 'a', '--prefix')).out).toEqual(['a\tx', '"a "\tx']);
+  });
+
   test('differ by a line break at the end, too', async () => {
     for (const value of ['secret', 'secret\n']) await kv('put', 'a', value);
     expect((await kv('diff', 'a')).out.slice(2)).toEqual(['\\ a line break at the end was added']);

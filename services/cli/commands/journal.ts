@@ -37,6 +37,8 @@ import type { Io } from '../io.ts';
 import { table } from '../../../shared/view/table.ts';
 import { bytesText, showLine, showName } from '../../../shared/view/text.ts';
 
+const STILL_WRITING = 'the acceptor keeps writing; later records were not read';
+
 export interface JournalOptions {
   readonly json?: boolean;
 }
@@ -176,6 +178,7 @@ export async function dump(folder: string, options: JournalOptions, io: Io): Pro
       io.out(options.json === true ? JSON.stringify({ configuration, ...jsonItem(item) }) : showLine(itemLine(item)));
     });
     if (report.verdict.kind === 'new') await refuseEmpty(disk, folder);
+    if (report.isBeingWritten === true) io.err(STILL_WRITING);
     return exitOf(report.verdict, configuration, folder, io);
   });
 }
@@ -229,7 +232,7 @@ function reportLines(folder: string, report: JournalReport, isDamagedBeside: boo
     `${folder}: ${owner}`,
     `${String(records)} records with ${String(entries)} entries, positions ${String(first)} to ${String(newest)}`,
     ...(rows.length === 0 ? [] : table(['segment', 'first', 'used', 'size', 'head'], rows)),
-    ...(report.isBeingWritten === true ? ['the acceptor keeps writing; later records were not read'] : []),
+    ...(report.isBeingWritten === true ? [STILL_WRITING] : []),
     `verdict: ${isDamagedBeside ? 'refused (a file beside the journal)' : verdictText(verdict)}`,
   ];
 }

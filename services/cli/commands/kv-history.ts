@@ -12,7 +12,7 @@ import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { spanOf } from '../../../shared/client/store/keys.ts';
 import type { StoreContext } from '../store/place.ts';
 import { leaseText } from '../../../shared/view/store/lease.ts';
-import { formOf, jsonBytes, jsonKey, jsonKeyValue, showBytes } from '../store/shown.ts';
+import { formOf, jsonBytes, jsonKey, jsonKeyValue, showBytes, showKey } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { CompactedError } from '../../../shared/client/errors.ts';
 import { watch } from '../../../shared/client/store/watching.ts';
@@ -46,7 +46,7 @@ export async function showKeyHistory(given: string, options: FormOptions, contex
     }
   });
   if (count > 0) return OK;
-  io.err(`no revision of a key ${showBytes(key)} is stored`);
+  io.err(`no revision of a key ${showKey(key)} is stored`);
   return EXIT.refused;
 }
 
@@ -105,7 +105,7 @@ async function lastChange(
   for await (const change of changesOf(client, key, io)) [before, last] = [last, change];
   const isFirst = last?.kv?.version === 1n || last === undefined;
   if (before === undefined && !isFirst)
-    throw new ClientError('OUT_OF_RANGE', `what ${showBytes(key)} was before its last change is compacted`, 'none');
+    throw new ClientError('OUT_OF_RANGE', `what ${showKey(key)} was before its last change is compacted`, 'none');
   return [before?.kv, last?.kv];
 }
 
@@ -132,13 +132,13 @@ export async function diffKey(
     return OK;
   }
   if (before === undefined && after === undefined) {
-    io.err(`there is no key ${showBytes(key)} at either revision`);
+    io.err(`there is no key ${showKey(key)} at either revision`);
     return EXIT.refused;
   }
   const title = (kv: KeyValue | undefined): string =>
     kv === undefined ? 'absent' : `revision ${String(kv.modRevision)}`;
-  io.out(`--- ${showBytes(key)}  ${title(before)}`);
-  io.out(`+++ ${showBytes(key)}  ${title(after)}`);
+  io.out(`--- ${showKey(key)}  ${title(before)}`);
+  io.out(`+++ ${showKey(key)}  ${title(after)}`);
   for (const line of differences(before?.value, after?.value, form)) io.out(showLine(line));
   return OK;
 }

@@ -12,7 +12,7 @@ import { takeTurn } from '../../../shared/client/store/line.ts';
 import type { Turn } from '../../../shared/client/store/line.ts';
 import type { StoreContext } from '../store/place.ts';
 import { leaseText, readLease } from '../../../shared/view/store/lease.ts';
-import { formOf, jsonBytes, jsonKey, readBytes, showBytes } from '../store/shown.ts';
+import { formOf, jsonBytes, jsonKey, readBytes, showBytes, showKey } from '../store/shown.ts';
 import type { FormOptions } from '../store/shown.ts';
 import { requireKey } from './kv.ts';
 
@@ -49,9 +49,7 @@ export async function lock(
       if (held.isLost) throw held.lost.reason;
       return code;
     }
-    io.out(
-      json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showBytes(key)}, until Ctrl-C`,
-    );
+    io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showKey(key)}, until Ctrl-C`);
     return untilEnd(held, io);
   });
 }
@@ -187,7 +185,7 @@ export async function showLeases(given: string | undefined, context: StoreContex
         io.out(JSON.stringify({ lease: leaseText(ID), left, ttl, ...named }));
       } else {
         io.out(`${leaseText(ID)}\t${String(left)} of ${String(ttl)} seconds left`);
-        for (const key of keys) io.out(`\t${showBytes(key)}`);
+        for (const key of keys) io.out(`\t${showKey(key)}`);
       }
     }
     return OK;

@@ -20,7 +20,7 @@ import { withStore } from '../../../shared/client/store/client.ts';
 import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
 import type { StoreContext } from '../store/place.ts';
 import { readLease } from '../../../shared/view/store/lease.ts';
-import { formOf, givenValue, jsonKey, jsonKeyValue, printValue, readKey, showBytes } from '../store/shown.ts';
+import { formOf, givenValue, jsonKey, jsonKeyValue, printValue, readKey, showBytes, showKey } from '../store/shown.ts';
 import type { Form, FormOptions } from '../store/shown.ts';
 import { readCondition, readOperation } from '../store/transaction.ts';
 import { follow } from '../../../shared/client/store/watching.ts';
@@ -66,13 +66,13 @@ export async function getKeys(given: string, options: KeysOptions, context: Stor
       found += kvs.length;
       for (const kv of kvs)
         if (json) io.out(JSON.stringify(keysOnly ? jsonKey(kv.key) : jsonKeyValue(kv, form)));
-        else if (keysOnly) io.out(showBytes(kv.key));
-        else if (isPrefix) io.out(`${showBytes(kv.key)}\t${showBytes(kv.value, form)}`);
+        else if (keysOnly) io.out(showKey(kv.key));
+        else if (isPrefix) io.out(`${showKey(kv.key)}\t${showBytes(kv.value, form)}`);
         else printValue(kv.value, form, io);
     }
   });
   if (found > 0 || isPrefix) return OK;
-  io.err(`there is no key ${showBytes(span.key)}${options.rev === undefined ? '' : ` at revision ${options.rev}`}`);
+  io.err(`there is no key ${showKey(span.key)}${options.rev === undefined ? '' : ` at revision ${options.rev}`}`);
   return EXIT.refused;
 }
 
@@ -91,7 +91,7 @@ export async function putKey(
   const { header } = await withStore(place, (client) => client.call(KVService.put, request));
   const revision = Number(header?.revision ?? 0n);
   io.out(
-    json ? JSON.stringify({ ...jsonKey(key), revision }) : `${showBytes(key)} is set at revision ${String(revision)}`,
+    json ? JSON.stringify({ ...jsonKey(key), revision }) : `${showKey(key)} is set at revision ${String(revision)}`,
   );
   return OK;
 }
@@ -237,12 +237,12 @@ function printEvent({ type, kv }: Event, form: Form, { io, json }: StoreContext)
   if (kv === undefined) return;
   const revision = Number(kv.modRevision);
   if (type === Type.DELETE)
-    io.out(json ? JSON.stringify({ type: 'del', ...jsonKey(kv.key), revision }) : `del\t${showBytes(kv.key)}`);
+    io.out(json ? JSON.stringify({ type: 'del', ...jsonKey(kv.key), revision }) : `del\t${showKey(kv.key)}`);
   else io.out(json ? JSON.stringify({ type: 'put', ...jsonKeyValue(kv, form) }) : `put\t${line(kv, form)}`);
 }
 
 function line({ key, value }: KeyValue, form: Form): string {
-  return `${showBytes(key)}\t${showBytes(value, form)}`;
+  return `${showKey(key)}\t${showBytes(value, form)}`;
 }
 
 function deletedText(deleted: bigint): string {

@@ -42,7 +42,7 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
       end = isLocal ? page.applied : (end ?? page.applied);
       if (from < page.first)
         context.io.err(
-          `the slots below ${String(page.first)} were dropped by log trim or log keep; synodctl log kept shows the present limits`,
+          `the slots below ${String(page.first)} were dropped; synodctl log kept shows the limits that are set now`,
         );
       for (const entry of page.entries) print(entry, options, context);
       left -= page.entries.length;

@@ -13,7 +13,7 @@ import { ALL_KEYS } from '../../../shared/client/store/keys.ts';
 import { parseStore, parseUser } from '../../../shared/view/store/place.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
-import { showBytes } from '../store/shown.ts';
+import { showKey } from '../store/shown.ts';
 import { checkSnapshot, isRestorable, recordsOfFile, saveSnapshot } from '../store/snapshot-file.ts';
 import { originOf, recordsOf } from '../store/source.ts';
 import { StoreWriter } from '../store/writer.ts';
@@ -95,7 +95,7 @@ export async function importStore(options: ImportOptions, io: Io): Promise<numbe
         const writer = new StoreWriter(client, isEmpty, written);
         const records = recordsOf(from, origin, (key) => {
           writer.spare(key);
-          writer.done.refused.push(`key ${showBytes(key)}: its value is too large`);
+          writer.done.refused.push(`key ${showKey(key)}: its value is too large`);
         });
         try {
           await copy(records, writer, target);

@@ -9,7 +9,7 @@ import { AuthService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { isRefusal } from '../../../shared/client/store/client.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { nameOf } from '../../../shared/client/store/keys.ts';
-import { showBytes } from './shown.ts';
+import { showKey } from './shown.ts';
 
 /** Where it notes what people must know. */
 type Notes = Readonly<Record<'users' | 'keptRoot' | 'refused', string[]>>;
@@ -41,7 +41,7 @@ export class RightsWriter {
     for (const [range, each] of wanted)
       if (there.get(range)?.permType !== each.permType)
         await this.#isAdded(
-          `permission of role ${name} for ${showBytes(each.key)}`,
+          `permission of role ${name} for ${showKey(each.key)}`,
           this.#client.call(AuthService.roleGrantPermission, { name, perm: each }),
         );
   }

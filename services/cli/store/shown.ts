@@ -6,7 +6,7 @@ import type { Io } from '../io.ts';
 import { jsonValue, parseValue, showValue, textOf } from '../../../shared/view/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { leaseText } from '../../../shared/view/store/lease.ts';
-import { showLine } from '../../../shared/view/text.ts';
+import { showLine, showName } from '../../../shared/view/text.ts';
 
 export interface FormOptions {
   readonly hex?: boolean;
@@ -62,7 +62,13 @@ function readFile(path: string): Uint8Array {
   }
 }
 
-/** A key or value on one line. */
+/** A key on one line. Like other names, it is in quotes if it has a space at either end. */
+export function showKey(key: Uint8Array): string {
+  const text = textOf(key);
+  return text === undefined ? showBytes(key) : showName(text);
+}
+
+/** A value on one line. */
 export function showBytes(bytes: Uint8Array, form: Form = 'text'): string {
   return form === 'hex' ? Buffer.from(bytes).toString('hex') : showValue(bytes, form === 'base64');
 }

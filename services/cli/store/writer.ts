@@ -23,7 +23,7 @@ import { isSame, leaseOf, Operations, txnOf } from './operations.ts';
 import type { Change } from './operations.ts';
 import { RightsWriter } from './rights-writer.ts';
 import { leaseText } from '../../../shared/view/store/lease.ts';
-import { showBytes } from './shown.ts';
+import { showKey } from './shown.ts';
 
 /** What was done, for progress and for the end. */
 export interface Written {
@@ -281,7 +281,7 @@ export class StoreWriter {
       const [{ put, seen } = {}] = changes.length === 1 ? changes : [];
       if (put === undefined || !isTooLarge(error)) throw error;
       if (((await this.#read(put.key))?.modRevision ?? 0n) !== seen) return undefined;
-      const what = `write of key ${showBytes(put.key)}`;
+      const what = `write of key ${showKey(put.key)}`;
       const { header } = await this.#insistWithoutCondition(what, () => this.#client.call(KVService.put, put));
       return header?.revision ?? 0n;
     }
@@ -343,7 +343,7 @@ export class StoreWriter {
       if (lease !== undefined) lease.keys--;
       this.done.keys--;
     }
-    this.done.refused.push(`${put === undefined ? 'deletion of ' : ''}key ${showBytes(key)}: ${why}`);
+    this.done.refused.push(`${put === undefined ? 'deletion of ' : ''}key ${showKey(key)}: ${why}`);
   }
 
   async #grant(lease: SnapshotLease): Promise<void> {

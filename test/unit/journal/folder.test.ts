@@ -185,7 +185,7 @@ describe('the lock of a folder', () => {
       fs.readdirSync(folder).find((name) => name !== dead)!,
     );
     // The socket gets its mode just before the others are tried, and their answers take another tick.
-    while (when !== 'at once' && (fs.statSync(own).mode & 0o777) !== 0o600)
+    for (let ticks = 0; ticks < 100 && when !== 'at once' && (fs.statSync(own).mode & 0o777) !== 0o600; ticks++)
       await new Promise((done) => process.nextTick(done));
     fs.rmSync(own);
     const lock = await locking;

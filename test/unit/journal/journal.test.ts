@@ -520,6 +520,27 @@ test('a reader does not follow an owner that writes faster than the end is judge
   expect(await verifyJournal(disk)).not.toHaveProperty('isBeingWritten');
 });
 
+test('a start leaves out no record that is whole at a second look', async () => {
+  const written = new MemoryDisk();
+  const { journal } = await open(written);
+  for (let i = 0; i < 3; i++) await appendSynced(journal, 1, 16);
+  const offsets: number[] = [];
+  await dumpJournal(written, ({ kind, offset }) => void (kind === 'entry' && offsets.push(offset)));
+  const disk = written.kill();
+  const openFile = disk.open.bind(disk);
+  // The first read is of the segment's beginning, the second of its records.
+  let reads = 0;
+  disk.open = async (name, mode) => {
+    const file = await openFile(name, mode);
+    const read: typeof file.read = async (offset, length) => {
+      const bytes = await file.read(offset, length);
+      return ++reads === 2 ? bytes.fill(0, offsets[1]! - offset) : bytes;
+    };
+    return { ...file, read };
+  };
+  expect(await positions((await open(disk)).journal)).toEqual([0, 1, 2]);
+});
+
 describe('the preallocated next segment is removed by somebody else', () => {
   const dropBlanks = async (disk: MemoryDisk): Promise<void> => {
     await settled();

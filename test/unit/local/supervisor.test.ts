@@ -4,9 +4,10 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { acceptorsIn, checkPortBase } from '../../../deploy/local/acceptors.ts';
+import { acceptorsIn, addressLines, checkPortBase } from '../../../deploy/local/acceptors.ts';
 import { hasLostAll, noteRun } from '../../../deploy/local/folder.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
+import { decidersOf, suffices } from '../../../deploy/local/ready.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
 import { openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
@@ -124,6 +125,20 @@ describe('the acceptors of a changed cluster', () => {
     const found = await acceptorsIn(data, 3, 7000);
     expect(found).toMatchObject({ ids: [1, 2], elsewhere: [4] });
     checkPortBase(found, 3, 7000, data);
+    expect(addressLines(found, 3, 7000, data)).toEqual([expect.stringContaining(`:${port}, and is not run here`)]);
+  });
+
+  test('a member that somebody else runs counts for the quorum', () => {
+    const roles = ['acceptor', 'proposer', 'learner'] as const;
+    const running = roles.map((role) => ({ member: memberOf(role, 1, 7000, data) }) as RoleProcess);
+    const deciders = decidersOf([1, 2, 4], 'majority');
+    expect([suffices(deciders, running), suffices({ ...deciders, elsewhere: [4] }, running)]).toEqual([false, true]);
+  });
+
+  test('a folder without its identity, as during a copy, names no members', async () => {
+    await store(4, OURS, { 3: 7103, 4: 7104, 5: 7105 });
+    for (const name of ['identity.json', 'identity.copy.json']) rmSync(join(data, 'acceptor-4', name));
+    expect((await acceptorsIn(data, 3, 7000)).ids).toEqual([4]);
   });
 
   test('a member with a folder here names the port base that it needs (negative control)', async () => {
