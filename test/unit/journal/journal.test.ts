@@ -525,7 +525,9 @@ test('a start leaves out no record that is whole at a second look', async () => 
   const { journal } = await open(written);
   for (let i = 0; i < 3; i++) await appendSynced(journal, 1, 16);
   const offsets: number[] = [];
-  await dumpJournal(written, ({ kind, offset }) => void (kind === 'entry' && offsets.push(offset)));
+  await dumpJournal(written, ({ kind, offset }) => {
+    if (kind === 'entry') offsets.push(offset);
+  });
   const disk = written.kill();
   const openFile = disk.open.bind(disk);
   // The first read is of the segment's beginning, the second of its records.

@@ -130,7 +130,7 @@ describe('the acceptors of a changed cluster', () => {
 
   test('a member that somebody else runs counts for the quorum', () => {
     const roles = ['acceptor', 'proposer', 'learner'] as const;
-    const running = roles.map((role) => ({ member: memberOf(role, 1, 7000, data) }) as RoleProcess);
+    const running = roles.map((role) => ({ member: memberOf(role, 1, 7000, data) }) as unknown as RoleProcess);
     const deciders = decidersOf([1, 2, 4], 'majority');
     expect([suffices(deciders, running), suffices({ ...deciders, elsewhere: [4] }, running)]).toEqual([false, true]);
   });
