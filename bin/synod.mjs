@@ -48,7 +48,7 @@ if (word === '--help' || word === '-h') {
   const { VERSION } = await load('shared/platform/version.js');
   process.stdout.write(`${VERSION}\n`);
 } else if (word === 'start') {
-  const { main } = await load('deploy/local/cluster.js');
+  const { main } = await load('deploy/local/main.js');
   await main(process.argv.slice(3));
 } else if (word === undefined || !Object.hasOwn(PROGRAMS, word)) {
   const fault = word === undefined ? 'no role is named' : `there is no role ${JSON.stringify(word)}`;

@@ -24,7 +24,7 @@ export interface OnDisk {
   readonly later: Configuration | undefined;
   /** The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. */
   readonly ids: readonly number[];
-  /** Members that somebody else runs: they have no folder here, and another address. */
+  /** Members that somebody else runs: they have another address, and their data is not here. */
   readonly elsewhere: readonly number[];
 }
 
@@ -37,11 +37,15 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
   const folders = names.flatMap((name) => /^acceptor-([1-9]\d*)$/.exec(name)?.[1] ?? []).map(Number);
   const cluster = clusterIdIn(data);
   const known = await Promise.all(
-    folders.map((id) => newestIn(join(data, `acceptor-${String(id)}`), cluster).catch(() => undefined)),
+    folders.map((id) => knownIn(join(data, `acceptor-${String(id)}`), cluster).catch(() => undefined)),
   );
-  const [later] = known.flatMap((each) => each ?? []).sort((a, b) => b.number - a.number);
+  const [later] = known.flatMap((each) => each?.newest ?? []).sort((a, b) => b.number - a.number);
+  const disks = known.map((each) => each?.disk);
+  // A first acceptor gets a folder in any case, and is called at its address here unless it was given another one.
   const elsewhere = (later?.members ?? [])
-    .filter(({ acceptor }) => acceptor > first && !folders.includes(acceptor))
+    .filter(({ acceptor, disk, isPinned }) =>
+      acceptor > first ? !folders.includes(acceptor) : isPinned && !disks.includes(disk),
+    )
     .filter(({ acceptor, address }) => address !== memberOf('acceptor', acceptor, portBase, data).grpc)
     .map(({ acceptor }) => acceptor);
   const ids = [...new Set([...folders, ...(later === undefined ? [] : idsOf(later))])];
@@ -52,20 +56,26 @@ export async function acceptorsIn(data: string, first: number, portBase: number)
   };
 }
 
-/** The newest configuration in an acceptor's folder, if that is known to belong to this cluster. */
-async function newestIn(folder: string, cluster: string | undefined): Promise<Configuration | undefined> {
+/** The newest configuration in an acceptor's folder and the id of its disk, if it has one and is known to belong to this cluster. */
+async function knownIn(
+  folder: string,
+  cluster: string | undefined,
+): Promise<{ readonly newest: Configuration; readonly disk: string } | undefined> {
   const disk = readFolder(folder);
   const newest = (await readConfigurations(disk)).history.at(-1);
   if (newest === undefined || cluster === undefined) return undefined;
-  return (await readStamp(disk))?.cluster === cluster ? newest : undefined;
+  const stamp = await readStamp(disk);
+  return stamp?.cluster === cluster ? { newest, disk: stamp.disk } : undefined;
 }
 
-/** What a person is told of further members that the others call at another address than they would get here. */
+/** What a person is told of members that the others call at another address than they would get here. */
 export function addressLines({ later, elsewhere }: OnDisk, first: number, portBase: number, data: string): string[] {
-  return (later?.members ?? []).flatMap(({ acceptor, address }) => {
+  return (later?.members ?? []).flatMap(({ acceptor, address, isPinned }) => {
     const { grpc } = memberOf('acceptor', acceptor, portBase, data);
-    if (acceptor <= first || address === grpc) return [];
+    if ((acceptor <= first && !isPinned) || address === grpc) return [];
     const member = `acceptor ${String(acceptor)} is a member at ${address}`;
+    if (acceptor <= first && elsewhere.includes(acceptor))
+      return `${member}, and is not run here. The one at ${grpc} is a spare.`;
     return elsewhere.includes(acceptor)
       ? `${member}, and is not run here. If it should be, start with the --port-base that gave it that address.`
       : `${member}, but its folder is in ${data}, so it is started at ${grpc}, where nobody calls it.`;

@@ -56,7 +56,8 @@ export function suffices(
 export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, processes: readonly RoleProcess[]): string {
   const { role } = who.member;
   const members = processes.filter(
-    ({ member }) => member.role === role && (role !== 'acceptor' || ids.includes(member.id)),
+    ({ member }) =>
+      member.role === role && (role !== 'acceptor' || (ids.includes(member.id) && !elsewhere.includes(member.id))),
   );
   const serving = members.filter(mayServe).length + (role === 'acceptor' ? elsewhere.length : 0);
   const left = `${String(serving)} of ${String((role === 'acceptor' ? ids : members).length)} ${role}s`;

@@ -1,5 +1,5 @@
 /** Reads an acceptor's state back from its disk: stamp, configurations, journals, votes and promises, rosters. */
-import { SynodError } from '../../shared/base/errors.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
@@ -14,17 +14,19 @@ import {
   readConfigurations,
   readRoster,
   readStamp,
+  removeBlanks,
   removePart,
   withFileNames,
   writeConfigurations,
   writeRoster,
 } from '../../shared/journal/index.ts';
-import type { JournalOptions, OpenedJournal } from '../../shared/journal/index.ts';
+import type { JournalOptions, OpenedJournal, Stamp } from '../../shared/journal/index.ts';
 import { replay } from '../../shared/node/acceptor/node.ts';
 import type { Folder, Opened } from '../../shared/node/configurations/parts.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
+import { diskErrorCode } from '../../shared/ports/disk.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 import { sealer } from '../../shared/platform/seal.ts';
@@ -68,9 +70,9 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   // R17: a disk that knows a later configuration does not ask what the settings say of the first.
   const { configuration } = (isChanged ? await readStamp(disk) : undefined) ?? options;
   const owner = { cluster, configuration, role: 'acceptor', id };
-  let stamp = await openStamp(disk, owner, ports.newId, ports.newKey, ports.onUnmended);
+  let stamp = await withRoom(disk, () => openStamp(disk, owner, ports.newId, ports.newKey, ports.onUnmended));
   if (hasChanged(stamp) && !isChanged) throw lostConfigurationsError();
-  if (isChanged) stamp = await markChanged(disk, stamp);
+  if (isChanged) stamp = await withRoom(disk, () => markChanged(disk, stamp));
   let saved = state;
   return {
     disk: stamp.disk,
@@ -106,6 +108,25 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),
   };
+}
+
+/** A start may have to finish a write of the stamp that a crash or a full disk has interrupted. */
+async function withRoom(disk: Disk, write: () => Promise<Stamp>): Promise<Stamp> {
+  for (let isLast = false; ; isLast = true) {
+    try {
+      return await write();
+    } catch (error) {
+      if (diskErrorCode(error) !== 'ENOSPC' && diskErrorCode(error) !== 'EDQUOT') throw error;
+      if (isLast)
+        throw new SynodError(
+          'RESOURCE_EXHAUSTED',
+          `the disk is full, and this start must write identity.json (${messageOf(error)}). Free some space outside the data folder, and start the acceptor again`,
+          'none',
+          error,
+        );
+    }
+    await removeBlanks(disk);
+  }
 }
 
 /** `onBegun`: called when the journal exists. */

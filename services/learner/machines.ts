@@ -1,4 +1,5 @@
 /** Commands and questions of clients to state machines. */
+import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
@@ -75,9 +76,10 @@ export class Machines {
     // Operators must always be able to make room.
     const isOfOperators = machine === retention || machine === stores;
     if (!isOfOperators) requireRoom(this.#node, log);
+    // A copy: the request is a view into memory that holds the requests of others, too.
     const checked = ofMachine(request.machine, () =>
       bytesOfMachine(
-        machine.check(request.command, this.#others.versionOf(request.machine)),
+        machine.check(copyOf(request.command), this.#others.versionOf(request.machine)),
         'the command that `check` returned',
       ),
     );

@@ -7,6 +7,7 @@ import type { ProposerNodeOptions } from '../../shared/node/proposer/node.ts';
 import { ProposerTrace } from '../../shared/node/trace/proposer-trace.ts';
 import { idsOf, isNewer, originOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { FAILED_PROBES_MAX } from '../../shared/paxos/proposer/probe.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
@@ -30,9 +31,6 @@ import { Propose } from './propose.ts';
 import { proposerServices } from './service.ts';
 import { statusPage, sumsOf } from './status.ts';
 import type { StatusParts } from './status.ts';
-
-/** Acceptors that are connected and do not answer, as with disks that hang, are found by probes. One may be late. */
-const FAILED_PROBES_MAX = 2;
 
 /** How often the acceptors are asked for the number of logs, and how long they have for an answer about logs. Milliseconds. */
 const LOGS_MS = 1_000;

@@ -63,6 +63,13 @@ export function withFileNames(text: string, number: number): string {
   return text.replaceAll(/(?<![\w.])\d{10}\.seg\b/g, (name) => prefixOf(number) + name);
 }
 
+/** Frees the space of the blank segments that a crash has left, in all configurations. No journal may be open. */
+export async function removeBlanks(disk: Disk): Promise<void> {
+  for (const name of await disk.list())
+    if (isTemporary(name.replace(/^configuration-\d+\./, ''))) await removeIfThere(disk, name);
+  await disk.syncFolder();
+}
+
 /** Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. */
 export async function removePart(disk: Disk, number: number): Promise<void> {
   const part = partOf(disk, number);

@@ -7,7 +7,7 @@ import { messageOf, SynodError } from '../base/errors.ts';
 import { decodeText } from '../base/text.ts';
 import { diskErrorCode } from '../ports/disk.ts';
 import type { Disk, DiskFile } from '../ports/disk.ts';
-import { align, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
+import { align, isPattern, patternBytes, patternWord, recordBytes, SECTOR, VERSION, writeRecord } from './record.ts';
 import { openDraft } from './small-file.ts';
 
 /** The owner of a journal. Every segment contains all three fields. */
@@ -142,7 +142,7 @@ export async function discard(disk: Disk, { name, file }: Pick<Blank, 'name' | '
   await disk.remove(name).catch(ignore);
 }
 
-/** Somebody removed a blank file, a cleaner of temporary files for example. Nothing depended on it, so another one will do. */
+/** Somebody removed or truncated a blank file, a cleaner of temporary files for example. Nothing depended on it, so another one will do. */
 export class BlankGone extends Error {}
 
 /** The beginning of a segment. */
@@ -172,6 +172,10 @@ export async function beginSegment(
   if (size > blank.size) await fill(blank.file, blank.size, size, word);
   await blank.file.write(0, bytes);
   await blank.file.sync();
+  if (!(await isPreallocated(blank.file, bytes.length, size, word))) {
+    await discard(disk, blank);
+    throw new BlankGone(`somebody else has truncated ${blank.name}`);
+  }
   const name = segmentName(blank.number);
   try {
     await disk.rename(blank.name, name);
@@ -196,6 +200,12 @@ export async function beginSegment(
   };
   if (beginning.entries.length > 0) indexRecord(segment, beginning.first, entriesAt);
   return { segment, previous, headBytes: entriesAt };
+}
+
+/** Whether the file still has the contents that `fill` gave it. If it was emptied during `fill`, it has its size, but begins with a hole. */
+async function isPreallocated(file: DiskFile, end: number, size: number, word: Uint8Array): Promise<boolean> {
+  const [found, next] = await Promise.all([file.size(), file.read(end, SECTOR)]);
+  return found >= size && isPattern(next, 0, next.length, word);
 }
 
 interface Composed {

@@ -116,7 +116,8 @@ export class MachineState {
 
   read(question: Uint8Array): Uint8Array {
     const draft = new Draft(this.#rows);
-    return draft.lend(() => bytesOfMachine(this.#machine.read(question, draft), 'the answer of the state machine'));
+    const read = (): unknown => this.#machine.read(copyOf(question), draft);
+    return draft.lend(() => bytesOfMachine(read(), 'the answer of the state machine'));
   }
 }
 

@@ -284,6 +284,26 @@ test('limits for logs that do not exist are refused where there are as many as a
   expect(lines).toMatchObject([{ audit: true }]);
 });
 
+test('a module gets commands and questions in memory of their own, so that it cannot change those of other callers', async () => {
+  const machines = join(cluster.folder, 'sizes.mjs');
+  const say = '(bytes) => { throw new Error(`${bytes.length} of ${bytes.buffer.byteLength} bytes`); }';
+  writeFileSync(machines, `export const machines = { sizes: { check: ${say}, apply: (c) => c, read: ${say} } };`);
+  const sizes = (await loadMachines(machines)).get('sizes')!;
+  const shared = new Uint8Array(100).subarray(10, 13);
+  const store = await LearnerStore.open(new LmdbRows({ folder: join(cluster.folder, 'sizes') }), {
+    identity: learner.store.identity,
+    machineOf: () => sizes,
+    newHash: () => createHash('sha256'),
+  });
+  const node = { store, stopped: { of: () => undefined }, applier: { isFarBehind: () => false } };
+  const others = { versionOf: () => 1, requireEverywhere: () => undefined };
+  const front = new Machines(new Map([['sizes', sizes]]), node as never, {} as never, others, silentLog);
+  const request = { header: undefined, machine: 'sizes', command: shared as Buffer };
+  await expect(front.execute(request, { timeoutMs: 1_000 } as never)).rejects.toThrow('3 of 3 bytes');
+  expect(() => store.ask(machineLog('sizes'), shared)).toThrow('3 of 3 bytes');
+  await store.close();
+});
+
 test('a module behind a symbolic link is known by the file that its stacks name', async () => {
   const [file, link] = [join(cluster.folder, 'real.mjs'), join(cluster.folder, 'link.mjs')];
   writeFileSync(file, 'export const machines = {};');

@@ -207,8 +207,8 @@ export const PLANTED_FAULTS: readonly PlantedFault[] = [
   {
     name: 'a floor is not durable before votes are dropped',
     file: 'shared/paxos/acceptor/acceptor.ts',
-    find: "this.#persist({ kind: 'floor', log: log.name, floor });\n    this.#setFloor(log, floor);",
-    replace: 'this.#setFloor(log, floor);',
+    find: "this.#persist({ kind: 'floor', log: log.name, floor });\n    setFloor(log, floor);",
+    replace: 'setFloor(log, floor);',
   },
   {
     name: 'an ended log is forgotten with the segments that spoke of it',

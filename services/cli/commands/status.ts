@@ -228,7 +228,8 @@ function inConfiguration(
     };
   }
   if (numberOf(said) >= (later?.number ?? 1)) return row;
-  return { ...row, quorum: null, notes: [`it has not heard of configuration ${number} yet`, ...row.notes] };
+  // An acceptor may have heard of it, and wait for space to store it.
+  return { ...row, quorum: null, notes: [`it has not moved to configuration ${number} yet`, ...row.notes] };
 }
 
 /** A later configuration than the first. */

@@ -19,7 +19,6 @@ import {
 import {
   acceptedAt,
   ALONE_BYTES,
-  dropBelowFloor,
   headOf,
   higherOf,
   isCrowded,
@@ -38,6 +37,7 @@ import {
   RECORD_BYTES,
   reliefBytes,
   restoreHead,
+  setFloor,
   skipsTooFar,
   watermarkAfter,
   type Kept,
@@ -540,7 +540,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
   #onQuestion(to: string, question: TipQuestion): void {
     const log = this.#logs.get(question.log);
     const none = this.#isEnded(question.log) ? ENDED_TIP : -1;
-    const tip = log === undefined ? none : Math.max(log.highest, log.floor - 1);
+    const tip = log === undefined ? none : log.highest;
     this.#out.push({ kind: 'reply-tip', to, message: { kind: 'tip', log: question.log, id: question.id, tip } });
   }
 
@@ -618,7 +618,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     // R10: the floor is durable before the votes are dropped. The shell carries out `trim` only after everything before it is synced, and
     // the journal keeps the votes until then.
     this.#persist({ kind: 'floor', log: log.name, floor });
-    this.#setFloor(log, floor);
+    setFloor(log, floor);
     this.#note({ kind: 'trimmed', log: log.name, floor });
   }
 
@@ -665,14 +665,6 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     }
     // R10: a load that began before may find nothing where these votes were, because the journal can be trimmed now.
     log.oldVotesVersion++;
-  }
-
-  #setFloor(log: LogRecord, floor: number): void {
-    log.floor = Math.max(log.floor, floor);
-    log.watermark = Math.max(log.watermark, log.floor);
-    log.kept = Math.max(log.kept, log.watermark);
-    log.votes.dropBelow(log.kept);
-    dropBelowFloor(log);
   }
 
   #onForget(to: string, disk: string, force: boolean): void {
@@ -735,11 +727,11 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         if (sameBallot(log.promised, record.ballot)) log.state = 'closed';
         return;
       case 'floor':
-        return this.#setFloor(log, record.floor);
+        return setFloor(log, record.floor);
       case 'log':
         restoreHead(log, record);
         this.#raiseWatermark(log, record.watermark);
-        return this.#setFloor(log, record.floor);
+        return setFloor(log, record.floor);
       default:
         return assertNever(record);
     }

@@ -150,8 +150,14 @@ function bytesKept({ index }: LogRecord): number {
   return index.bytes + index.records * ALONE_BYTES;
 }
 
-/** The votes below the floor are no longer needed in the journal. */
-export function dropBelowFloor(log: LogRecord): void {
+/** Raises the floor. The votes below it are no longer needed, in memory or in the journal. */
+export function setFloor(log: LogRecord, floor: number): void {
+  log.floor = Math.max(log.floor, floor);
+  // At a start, those votes may be gone already, and the head of the oldest segment counts only those below its watermark.
+  log.highest = Math.max(log.highest, log.floor - 1);
+  log.watermark = Math.max(log.watermark, log.floor);
+  log.kept = Math.max(log.kept, log.watermark);
+  log.votes.dropBelow(log.kept);
   const before = bytesKept(log);
   log.index.dropBelow(log.floor);
   log.trimmedMost = Math.max(log.trimmedMost, before - bytesKept(log));

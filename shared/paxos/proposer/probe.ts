@@ -5,6 +5,9 @@ import { deliver } from './attempt.ts';
 import { note, type Context } from './types.ts';
 import { Round } from './round.ts';
 
+/** Acceptors that are connected and do not answer, as with disks that hang, are found by probes. One may be late. */
+export const FAILED_PROBES_MAX = 2;
+
 export class Probe {
   readonly #ctx: Context;
   readonly #log: string;
@@ -61,6 +64,8 @@ export class Probe {
       if (now - round.since <= options.probeMs / 2) return this.#settle(round);
       this.#note('timeout', round);
       this.#round = undefined;
+      // The proposer is not ready now. With a round always under way, it is ready again as soon as a quorum answers.
+      if (this.failures >= FAILED_PROBES_MAX) this.#at = now;
       return;
     }
     if (now < this.#at || isDraining) return;

@@ -7,6 +7,7 @@ import {
   journalsOn,
   partOf,
   readConfigurations,
+  readStamp,
   writeConfigurations,
 } from '../../../shared/journal/index.ts';
 import { Calls } from '../../../shared/node/acceptor/calls.ts';
@@ -30,6 +31,22 @@ test('a member that was down through a whole configuration stands in for one who
   await cluster.start(3, asleep);
   await cluster.complete(third);
   expect(await cluster.find([3, 4, 5])).toBe('x');
+});
+
+test('a start that must finish marking the identity takes the space of a blank segment, and says so if there is none', async () => {
+  const cluster = await Cluster.formed();
+  const names = ['identity.json', 'identity.copy.json'];
+  const unmarked = names.map((name) => cluster.running.get(3)!.disk.bytesOf(name).slice());
+  await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+  const disk = cluster.stop(3);
+  for (const [i, name] of names.entries()) disk.put(name, unmarked[i]!);
+  for (const name of await disk.list()) if (name.endsWith('.tmp')) disk.drop(name);
+  disk.capacity = disk.used;
+  await expect(cluster.start(3, disk)).rejects.toThrow('the disk is full, and this start must write identity.json');
+  disk.put('configuration-2.0000000009.tmp', new Uint8Array(4096));
+  disk.capacity = disk.used;
+  await cluster.start(3, disk);
+  expect(await readStamp(disk)).toMatchObject({ format: 2 });
 });
 
 describe('a damaged journal of the second configuration', () => {

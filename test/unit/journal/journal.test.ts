@@ -566,6 +566,19 @@ describe('the preallocated next segment is removed by somebody else', () => {
     await journal.close();
   });
 
+  test.each(['afterwards', 'while it is filled'])('so is one that is emptied %s', async (when) => {
+    const disk = new MemoryDisk();
+    const { journal } = await open(disk);
+    await settled();
+    const file = await disk.open('0000000001.tmp', 'write');
+    await file.truncate(0);
+    if (when !== 'afterwards') await file.write(SEGMENT - 1, new Uint8Array(1));
+    await appendSynced(journal, 6, 3_500);
+    await journal.close();
+    expect(await verifyJournal(disk)).toMatchObject({ verdict: { kind: 'clean' } });
+    expect(await positions((await open(disk)).journal)).toEqual(range(0, 6));
+  });
+
   test('a start prepares another one, for a new journal and after a crash, but not for ever', async () => {
     const dropping = (disk: MemoryDisk, count: number): MemoryDisk => {
       const rename = disk.rename.bind(disk);

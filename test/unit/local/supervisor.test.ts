@@ -97,14 +97,14 @@ describe('the acceptors of a changed cluster', () => {
   afterEach(() => rmSync(data, { recursive: true }));
 
   /** The folder of an acceptor that knows a configuration with members at these ports. */
-  async function store(id: number, cluster: string, ports: Record<number, number>): Promise<void> {
+  async function store(id: number, cluster: string, ports: Record<number, number>, pinned = 0): Promise<void> {
     const disk = await openFolder(join(data, `acceptor-${id}`));
     await openStamp(disk, { cluster, configuration: 'c', role: 'acceptor', id }, () => diskOf(id));
     const members = Object.entries(ports).map(([each, port]) => ({
       acceptor: Number(each),
       disk: diskOf(Number(each)),
       address: `127.0.0.1:${port}`,
-      isPinned: false,
+      isPinned: Number(each) === pinned,
     }));
     const next = successorOf(firstOf(), { members, quorum: 'majority', by: 'a test', change: 'others', atMs: 5 });
     await writeConfigurations(disk, { ...(await readConfigurations(disk)), history: [firstOf(), next] });
@@ -126,6 +126,18 @@ describe('the acceptors of a changed cluster', () => {
     expect(found).toMatchObject({ ids: [1, 2], elsewhere: [4] });
     checkPortBase(found, 3, 7000, data);
     expect(addressLines(found, 3, 7000, data)).toEqual([expect.stringContaining(`:${port}, and is not run here`)]);
+  });
+
+  test('a first member that was given another address is left alone, unless its disk is here', async () => {
+    const ports = { 1: 7101, 2: 7102, 3: 17103 };
+    await store(1, OURS, ports, 3);
+    mkdirSync(join(data, 'acceptor-3'));
+    const found = await acceptorsIn(data, 3, 7000);
+    checkPortBase(found, 3, 7000, data);
+    expect(addressLines(found, 3, 7000, data)).toEqual([expect.stringContaining('127.0.0.1:7103 is a spare')]);
+    await store(3, OURS, ports, 3);
+    const moved = await acceptorsIn(data, 3, 7000);
+    expect(() => checkPortBase(moved, 3, 7000, data)).toThrow('--port-base 17000');
   });
 
   test('a member that somebody else runs counts for the quorum', () => {

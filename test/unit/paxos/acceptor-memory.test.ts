@@ -55,6 +55,14 @@ describe('the head of a segment', () => {
     expect([promised.highest, promised.watermark]).toEqual([0, 1]);
   });
 
+  test('and a later floor leave the log ending where it did, though the votes above its watermark are gone', () => {
+    const a = new AcceptorRig();
+    a.ask(accept(classic(2), 0, 'x y z'));
+    const again = fromHead(a);
+    again.machine.restore({ kind: 'floor', log: LOG, floor: 3 }, 1);
+    expect(again.promise(prepare(classic(3)))).toMatchObject({ highest: 2, watermark: 3, floor: 3 });
+  });
+
   test('of a log without votes names no ballot of a vote', () => {
     const a = new AcceptorRig();
     a.promise(prepare(classic(2)));

@@ -581,7 +581,8 @@ describe('the probe', () => {
     rig.take('prepare');
     rig.tick(5_100);
     expect(rig.machine.failedProbes).toBe(2);
-    rig.tick(5_100);
+    // The proposer is not ready, so the next round does not wait for its time.
+    rig.tick(25);
     const { ballot } = rig.take('prepare').at(-1) ?? prepare(classic(0));
     for (const a of [0, 1]) rig.from(a, promised(ballot, { log }));
     for (const a of [0, 1]) rig.from(a, { ...accepted(ballot, 0, 1), log });
