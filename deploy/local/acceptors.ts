@@ -22,7 +22,7 @@ export const NONE_ON_DISK: OnDisk = { later: undefined, ids: [], elsewhere: [] }
 export interface OnDisk {
   /** The newest configuration that an acceptor of this cluster has stored; undefined while that is the first. */
   readonly later: Configuration | undefined;
-  /** The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. */
+  /** The ids of all acceptors that have a folder, or are members at an address of this cluster, ascending. None is in `elsewhere`. */
   readonly ids: readonly number[];
   /** Members that somebody else runs: they have another address, and their data is not here. */
   readonly elsewhere: readonly number[];

@@ -316,9 +316,9 @@ class LocalCluster implements Cluster {
     const { member, spare } = each;
     const { data, replaceAfter } = this.#options;
     const advice = { data, replaceAfter, portBase: this.portBase, first: this.#shape.acceptors };
-    // People were told why one whose id is used elsewhere is no member.
-    const isPlain = spare === undefined || this.#deciders.elsewhere?.includes(member.id) === true;
-    const line = isPlain ? undefined : spareLine(member, spare.isLost, advice);
+    // If the member with this id runs elsewhere, `addressLines` has said so.
+    const isElsewhere = this.#deciders.elsewhere?.includes(member.id) === true;
+    const line = spare === undefined || isElsewhere ? undefined : spareLine(member, spare.isLost, advice);
     if (line !== undefined && line !== this.#told.get(member.id)) this.#say(line);
     if (line !== undefined) this.#told.set(member.id, line);
     if (isReady && this.#told.delete(member.id))

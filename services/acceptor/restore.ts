@@ -110,7 +110,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   };
 }
 
-/** A start may have to finish a write of the stamp that a crash or a full disk has interrupted. */
+/** A start may have to finish an interrupted write of the stamp. On a full disk, this deletes the blank segments and tries again. */
 async function withRoom(disk: Disk, write: () => Promise<Stamp>): Promise<Stamp> {
   for (let isLast = false; ; isLast = true) {
     try {

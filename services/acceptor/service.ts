@@ -163,7 +163,7 @@ async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: CallCon
   const answer = await core.calls.ask(call.timeoutMs, (from) => ({ kind: 'learner', from, disk: '', message }));
   assert(answer.kind === 'fetched', 'R13', () => `a question for the end of a log was answered by ${answer.kind}`);
   const { highest, watermark, floor } = answer;
-  return { tip: writeOrNone(Math.max(highest, floor - 1)), watermark, floor };
+  return { tip: writeOrNone(highest), watermark, floor };
 }
 
 /** R5: always answered. Otherwise acceptors that start at the same time would wait for one another. */

@@ -167,15 +167,15 @@ export async function beginSegment(
   beginning: Beginning,
 ): Promise<{ readonly segment: Segment; readonly previous: number; readonly headBytes: number }> {
   const { bytes, previous, entriesAt, size } = compose(blank, beginning);
-  // A large head does not take space from the entries: the file grows accordingly.
   const word = patternWord(beginning.seed, blank.number);
-  if (size > blank.size) await fill(blank.file, blank.size, size, word);
-  await blank.file.write(0, bytes);
-  await blank.file.sync();
-  if (!(await isPreallocated(blank.file, bytes.length, size, word))) {
+  if (await isTruncated(blank, word)) {
     await discard(disk, blank);
     throw new BlankGone(`somebody else has truncated ${blank.name}`);
   }
+  // A large head does not take space from the entries: the file grows accordingly.
+  if (size > blank.size) await fill(blank.file, blank.size, size, word);
+  await blank.file.write(0, bytes);
+  await blank.file.sync();
   const name = segmentName(blank.number);
   try {
     await disk.rename(blank.name, name);
@@ -202,10 +202,10 @@ export async function beginSegment(
   return { segment, previous, headBytes: entriesAt };
 }
 
-/** Whether the file still has the contents that `fill` gave it. If it was emptied during `fill`, it has its size, but begins with a hole. */
-async function isPreallocated(file: DiskFile, end: number, size: number, word: Uint8Array): Promise<boolean> {
-  const [found, next] = await Promise.all([file.size(), file.read(end, SECTOR)]);
-  return found >= size && isPattern(next, 0, next.length, word);
+/** A file that was emptied during `fill` has its size, but begins with a hole. */
+async function isTruncated({ file, size }: Blank, word: Uint8Array): Promise<boolean> {
+  const [found, start] = await Promise.all([file.size(), file.read(0, SECTOR)]);
+  return found < size || !isPattern(start, 0, start.length, word);
 }
 
 interface Composed {

@@ -268,8 +268,10 @@ export class Oracle {
   }
 
   #promised(acceptor: number, message: Promised, disk: DiskView): void {
-    const { ballot, from, until, votes, floor } = message;
+    const { ballot, from, until, votes, floor, highest } = message;
     this.#notEnded(acceptor, message.log);
+    if (highest < floor - 1)
+      throw new Violation(`R10: ${who(acceptor)} says that ${message.log} ends at ${highest}, below floor ${floor}`);
     const log = this.#log(message.log);
     const before = log.promised.get(acceptor);
     if (before !== undefined && compareBallots(ballot, before) < 0)

@@ -36,8 +36,4 @@ export const PINNED: readonly PinnedSeed[] = [
     seed: 21361,
     why: 'a proposer that was shutting down won a log for what a peer had forwarded, resigned it, and won it again',
   },
-  {
-    seed: 3826,
-    why: 'after a start, an acceptor said that a trimmed log ends below its floor',
-  },
 ];

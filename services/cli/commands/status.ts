@@ -41,7 +41,7 @@ interface MemberRow {
   readonly state: 'ready' | 'not ready' | 'down' | 'missing' | 'not asked' | 'spare' | 'no member';
   readonly uptimeMs: number | null;
   readonly version: string | null;
-  /** Its quorum system; null also for a spare, and for a member that has not heard of the last change. */
+  /** Its quorum system; null also for a spare, and for a member that has not moved to the last configuration. */
   readonly quorum: string | null;
   readonly logs: number | null;
   /** Logs that a proposer leads. */
@@ -228,7 +228,7 @@ function inConfiguration(
     };
   }
   if (numberOf(said) >= (later?.number ?? 1)) return row;
-  // An acceptor may have heard of it, and wait for space to store it.
+  // An acceptor may have heard of it, and be waiting for space to store it.
   return { ...row, quorum: null, notes: [`it has not moved to configuration ${number} yet`, ...row.notes] };
 }
 

@@ -566,7 +566,7 @@ describe('the preallocated next segment is removed by somebody else', () => {
     await journal.close();
   });
 
-  test.each(['afterwards', 'while it is filled'])('so is one that is emptied %s', async (when) => {
+  test.each(['afterwards', 'while it is filled'])('one that is emptied %s is replaced', async (when) => {
     const disk = new MemoryDisk();
     const { journal } = await open(disk);
     await settled();
