@@ -96,7 +96,7 @@ spec:
             severity: warning
           annotations:
             summary: Leaders change too often in cluster {{ $labels.cluster }}
-            description: In the last 10 minutes, each log with a leader in cluster {{ $labels.cluster }} got a new one {{ $value | printf "%.1f" }} times on average, without the old one resigning. Each change delays clients by some hundred milliseconds.
+            description: In the last 10 minutes, each log with a leader in cluster {{ $labels.cluster }} got a new one {{ $value | printf "%.1f" }} times on average, not counting moves by operators. Each change delays clients by some hundred milliseconds.
             runbook: docs/runbooks/leader-flapping.md
         - alert: SynodProposalsTimingOut
           expr: cluster:synod_proposer_timeouts:ratio5m > 0.01

@@ -1,4 +1,5 @@
 /** `synodctl log` and `synodctl subscribe`: what was chosen, slot by slot. */
+import { RESERVED_LOG_PREFIX } from '../../../shared/base/limits.ts';
 import { formatBallot } from '../../../shared/paxos/ballot.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import type { Entry, Page, ReadOptions, SynodClient } from '../../../shared/client/index.ts';
@@ -41,9 +42,7 @@ export async function showLog(options: LogOptions, context: Context): Promise<nu
         context.io.err(`another learner answers now, which has only the slots below ${String(page.applied)}`);
       end = isLocal ? page.applied : (end ?? page.applied);
       if (from < page.first)
-        context.io.err(
-          `the slots below ${String(page.first)} were dropped; synodctl log kept shows the limits that are set now`,
-        );
+        context.io.err(`the slots below ${String(page.first)} were dropped; ${whyDropped(options.log)}`);
       for (const entry of page.entries) print(entry, options, context);
       left -= page.entries.length;
       if (page.next <= from || (page.next >= end && !isLocal)) return OK;
@@ -134,4 +133,10 @@ function print(entry: Entry, options: LogOptions, { io, json }: Context): void {
       ? `${showValue(entry.value, base64)}${effect === 'applied' ? '' : `  (${effect})`}`
       : `(${kind}${kind === 'session' ? ` of ${client}` : ''})`;
   io.out(`slot ${String(slot)}  ballot ${ballot ?? '–'}  ${what}`);
+}
+
+function whyDropped(log: string): string {
+  return log.startsWith(RESERVED_LOG_PREFIX)
+    ? "learners keep only the latest entries of Synod's own logs"
+    : 'synodctl log kept shows the limits that are set now';
 }

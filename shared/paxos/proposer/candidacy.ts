@@ -11,6 +11,7 @@ export class Candidacy {
   readonly #ctx: Context;
   /** The other proposer that seems to lead the log. */
   #leader: number | undefined;
+  #handedOver: { readonly successor: number; readonly until: number } | undefined;
   /** Campaigns that failed since the last one that succeeded. */
   #failures = 0;
   /** A campaign failed or this proposer was deposed, and `Routing` has not looked at it yet. */
@@ -109,9 +110,21 @@ export class Candidacy {
     this.#leader = leader;
   }
 
+  /** An operator has moved the log to that proposer, which has until then to get elected. */
+  handOver(successor: number, until: number): void {
+    this.#leader = successor;
+    this.#handedOver = { successor, until };
+  }
+
+  /** The proposer that was just given the log, if any. What it forwards was sent before it knew. */
+  get successor(): number | undefined {
+    const { successor, until = 0 } = this.#handedOver ?? {};
+    return successor === this.#leader && this.#ctx.now < until ? successor : undefined;
+  }
+
   /** That proposer does not lead the log. */
   unfollow(proposer: number): void {
-    if (this.#leader === proposer) this.#leader = undefined;
+    if (this.#leader === proposer && this.successor !== proposer) this.#leader = undefined;
   }
 
   // ── when to campaign ─────────────────────────────────────────────────────────────────────────────────────────────────

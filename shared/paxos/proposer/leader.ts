@@ -91,6 +91,8 @@ export class Leader {
     if (this.#leadership !== undefined) return this.#leadership.needsTick || this.#poll !== undefined;
     const { isEager, ignoresGrace, mayBegin } = this.candidacy;
     if (this.#expectsRetries && !mayBegin) return true;
+    // If this proposer forgot its successor, it might campaign for the next proposal, and take the log back.
+    if (this.candidacy.successor !== undefined) return true;
     return this.#campaign !== undefined || this.#queue.length > 0 || isEager || ignoresGrace;
   }
 

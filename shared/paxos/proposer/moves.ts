@@ -94,8 +94,11 @@ export class Moves {
     }
     const to = move?.to ?? this.#election.first(log, 'self');
     if (!leader.tryResign(move === undefined ? 'shutting down' : 'an operator moved the log')) return;
-    if (move !== undefined) move.isHandedOver = true;
     leader.candidacy.follow(to);
+    if (move !== undefined) {
+      move.isHandedOver = true;
+      leader.candidacy.handOver(move.to, move.until);
+    }
     if (to !== undefined) this.#handOver(log, to);
     this.#leaders.touch(leader);
   }

@@ -100,6 +100,11 @@ export class Routing {
 
   /** A proposal that a peer forwarded goes on, once, to a leader that the peer may not reach. False: no such leader is known. */
   #handOn(proposal: Proposal, from: number, { log, candidacy }: Leader): boolean {
+    if (candidacy.successor === from && this.#election.isAlive(from)) {
+      // A campaign for its proposals would take the log back.
+      refuse(this.#ctx, proposal, 'UNAVAILABLE', `log "${log}" was moved to proposer ${String(from)}`, from);
+      return true;
+    }
     const named = candidacy.refusedFor;
     const leads =
       this.#election.ledBy(log) ?? (named !== undefined && this.#election.isAlive(named) ? named : undefined);

@@ -137,6 +137,14 @@ test('every reason for being a spare is known for what it is', () => {
   expect([...reasons, 'it is starting'].map(spareKind)).toEqual(['lost', 'lost', 'unlisted', 'unlisted', undefined]);
 });
 
+test('a new member that has lost its disk is named with the command that replaces it', () => {
+  const troubleOf = (history: Configuration[], disk: string): string | undefined =>
+    progressOf(view(history, { 1: 'complete', [disk]: 'behind' })).members.at(-1)?.trouble;
+  expect(troubleOf([first, after(first, '1 2 3 4')], '4b')).toContain('synodctl acceptor replace 4');
+  // The control: the disk that was replaced may still run.
+  expect(troubleOf([first, replaced], '3')).toBe('');
+});
+
 test('adding an acceptor is not taken for replacing it', () => {
   const added = view([first, after(first, '1 2 3 4')], {});
   expect((['add', 'replace'] as const).map((verb) => isLastChange(added, wishOf(verb, ['4'], {})))).toEqual([

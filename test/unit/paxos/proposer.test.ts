@@ -617,6 +617,26 @@ describe('moving a log', () => {
     expect(rig.answerTo(99)).toEqual(expect.objectContaining({ kind: 'chosen', leader: 2 }));
   });
 
+  test('a proposal that the successor forwarded before it knew goes back, and the old leader campaigns only once the move has failed', () => {
+    const rig = two();
+    lead(rig, new Acceptors(), MINE);
+    rig.step({ kind: 'move', token: 99, log: MINE, to: 2 });
+    letResign(rig, MINE);
+    const forward = (id: number): void => {
+      rig.out.length = 0;
+      const flags = { retry: false, relayed: false, progress: false, timeoutMs: 900 };
+      rig.peer(2, { kind: 'forward', id, incarnation: 'b', log: MINE, entry: bytes('x'), ...flags });
+    };
+    forward(1);
+    rig.propose('y', { log: MINE });
+    expect(toPeers(rig, 'forwarded')).toMatchObject([{ answer: { code: 'UNAVAILABLE', outcome: 'none', leader: 2 } }]);
+    expect([toPeers(rig, 'forward').length, rig.take('prepare')]).toEqual([1, []]);
+    rig.now += 2_000;
+    rig.hear(2);
+    forward(2);
+    expect(rig.take('prepare')).not.toEqual([]);
+  });
+
   test('is refused where nobody could be elected, and the leader goes on', () => {
     const acceptors = new Acceptors();
     const rig = two();

@@ -85,7 +85,7 @@ groups:
           summary: Leaders change too often in cluster {{ $labels.cluster }}
           description: >-
             In the last 10 minutes, each log with a leader in cluster {{ $labels.cluster }} got a new one {{ $value | printf "%.1f" }} times
-            on average, without the old one resigning. Each change delays clients by some hundred milliseconds.
+            on average, not counting moves by operators. Each change delays clients by some hundred milliseconds.
           runbook: docs/runbooks/leader-flapping.md
 
       - alert: SynodProposalsTimingOut

@@ -144,7 +144,7 @@ tests:
               severity: warning
               cluster: hurt
             exp_annotations:
-              description: 'In the last 10 minutes, each log with a leader in cluster hurt got a new one 20.0 times on average, without the old one resigning. Each change delays clients by some hundred milliseconds.'
+              description: 'In the last 10 minutes, each log with a leader in cluster hurt got a new one 20.0 times on average, not counting moves by operators. Each change delays clients by some hundred milliseconds.'
               runbook: 'docs/runbooks/leader-flapping.md'
               summary: 'Leaders change too often in cluster hurt'
   # SynodProposalsTimingOut: one proposal in eleven times out; one in 1,500 does elsewhere.
