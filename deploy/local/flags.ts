@@ -12,7 +12,7 @@ export const portBase = integer({
     'a multiple of 20; gRPC ports are N+101, N+201, N+301 and up, HTTP ports 1000 above, those for clients of etcd N+1601 and up; also SYNOD_PORT_BASE',
   default: '7000',
   min: 1_024,
-  max: 63_000,
+  max: 63_900,
 });
 
 /** Reads the flags that follow `script`, such as `npm start --`. Returns the text of `--help` if asked for. Throws a ConfigError with every fault. */

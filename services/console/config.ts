@@ -37,7 +37,7 @@ const each = z.object({
   ),
   'port.base': integer({
     describe: 'without endpoints: the local cluster on this port base',
-    ...{ default: String(DEFAULT_PORT_BASE), min: 1_024, max: 63_000 },
+    ...{ default: String(DEFAULT_PORT_BASE), min: 1_024, max: 63_900 },
   }),
   endpoint: optional(text({ describe: 'where the store is served, as for synodctl', form: 'HOST:PORT' })),
   recording: file('a saved trace or a run of the simulator, which is shown instead of a cluster'),

@@ -99,12 +99,12 @@ export function readStore(given: string): { readonly addresses: string[]; readon
   return addresses.every(isAddress) ? { addresses, isHttps: urls.some(([, scheme]) => scheme === 'https') } : undefined;
 }
 
-export const PORT_BASES = 'a whole number from 1024 to 63000';
+export const PORT_BASES = 'a whole number from 1024 to 63900';
 
 /** Undefined if it is none of `PORT_BASES`. */
 export function readPortBase(given: string): number | undefined {
   const base = /^\d{1,5}$/.test(given) ? Number(given) : NaN;
-  return base >= 1024 && base <= 63_000 ? base : undefined;
+  return base >= 1024 && base <= 63_900 ? base : undefined;
 }
 
 /** The files that are given, or else those of the variables that the roles have, too. `half`: a certificate or a key without the other. */

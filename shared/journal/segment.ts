@@ -168,14 +168,17 @@ export async function beginSegment(
 ): Promise<{ readonly segment: Segment; readonly previous: number; readonly headBytes: number }> {
   const { bytes, previous, entriesAt, size } = compose(blank, beginning);
   const word = patternWord(beginning.seed, blank.number);
-  if (await isTruncated(blank, word)) {
+  const giveUp = async (): Promise<never> => {
     await discard(disk, blank);
     throw new BlankGone(`somebody else has truncated ${blank.name}`);
-  }
+  };
+  // Checked before the write, which would need new space, and after it.
+  if (await isTruncated(blank, word)) await giveUp();
   // A large head does not take space from the entries: the file grows accordingly.
   if (size > blank.size) await fill(blank.file, blank.size, size, word);
   await blank.file.write(0, bytes);
   await blank.file.sync();
+  if ((await blank.file.size()) < size) await giveUp();
   const name = segmentName(blank.number);
   try {
     await disk.rename(blank.name, name);

@@ -190,7 +190,7 @@ describe('a start that cannot work says why in one sentence and changes nothing:
     const { code, err } = await runToEnd([SCRIPT, '--acceptors', '8', '--port-base', '80', '--lerners', '2']);
     expect(code).toBe(1);
     expect(err).toMatch(/--acceptors must be a whole number from 3 to 7, not "8"/);
-    expect(err).toMatch(/--port-base must be a whole number from 1024 to 63000, not "80"/);
+    expect(err).toMatch(/--port-base must be a whole number from 1024 to 63900, not "80"/);
     expect(err).toMatch(/--lerners is not a setting; did you mean --learners\?/);
   });
 });

@@ -325,7 +325,7 @@ describe('the flags of npm start', () => {
       '--learner is not a setting; did you mean --learners?',
       '--data must not be empty',
       '"extra" is not expected',
-      'SYNOD_PORT_BASE must be a whole number from 1024 to 63000, not "x"',
+      'SYNOD_PORT_BASE must be a whole number from 1024 to 63900, not "x"',
     ])
       expect(fault).toThrow(part);
   });

@@ -110,21 +110,26 @@ export class Candidacy {
     this.#leader = leader;
   }
 
-  /** An operator has moved the log to that proposer, which has until then to get elected. */
+  /** An operator has moved the log to that proposer, which should be elected before `until`. */
   handOver(successor: number, until: number): void {
     this.#leader = successor;
     this.#handedOver = { successor, until };
   }
 
-  /** The proposer that was just given the log, if any. What it forwards was sent before it knew. */
+  /** The proposer that was just given the log, if any. */
   get successor(): number | undefined {
     const { successor, until = 0 } = this.#handedOver ?? {};
     return successor === this.#leader && this.#ctx.now < until ? successor : undefined;
   }
 
+  /** A proposer that forwards a proposal does not lead the log. But a successor may have sent it before it got the log. */
+  onForward(proposer: number): void {
+    if (proposer !== this.successor) this.unfollow(proposer);
+  }
+
   /** That proposer does not lead the log. */
   unfollow(proposer: number): void {
-    if (this.#leader === proposer && this.successor !== proposer) this.#leader = undefined;
+    if (this.#leader === proposer) this.#leader = undefined;
   }
 
   // ── when to campaign ─────────────────────────────────────────────────────────────────────────────────────────────────

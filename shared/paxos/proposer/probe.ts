@@ -64,7 +64,7 @@ export class Probe {
       if (now - round.since <= options.probeMs / 2) return this.#settle(round);
       this.#note('timeout', round);
       this.#round = undefined;
-      // So many failures affect readiness. With a round always under way, they end as soon as a quorum answers.
+      // This many failures can make the proposer unready. Without a pause, it is ready as soon as a quorum answers.
       if (this.failures >= FAILED_PROBES_MAX) this.#at = now;
       return;
     }

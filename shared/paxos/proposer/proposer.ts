@@ -220,8 +220,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     if (this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
     const full = this.#fullWith(proposal);
     if (full !== undefined) return refuse(this.#ctx, proposal, 'RESOURCE_EXHAUSTED', `the leader holds ${full}`);
-    // A proposer that forwards a proposal does not lead the log.
-    this.#leaders.find(log)?.candidacy.unfollow(from);
+    this.#leaders.find(log)?.candidacy.onForward(from);
     if (message.fast === true) this.#fast.onForwarded(proposal);
     else this.#leaders.enqueue(proposal);
   }

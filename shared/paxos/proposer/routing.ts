@@ -105,7 +105,7 @@ export class Routing {
       refuse(this.#ctx, proposal, 'UNAVAILABLE', `log "${log}" was moved to proposer ${String(from)}`, from);
       return true;
     }
-    const named = candidacy.refusedFor;
+    const named = candidacy.refusedFor ?? candidacy.successor;
     const leads =
       this.#election.ledBy(log) ?? (named !== undefined && this.#election.isAlive(named) ? named : undefined);
     if (leads === undefined || leads === from || leads === this.#ctx.self.proposer) return false;

@@ -422,7 +422,7 @@ describe('propose', () => {
     [['log', '--tail', '1', '--from', '1'], 'cannot be used with'],
     [['completion', 'csh'], 'bash, zsh, fish'],
     [['nonsense'], "unknown command 'nonsense'"],
-    [['--port-base', 'x', 'status'], '--port-base must be a whole number from 1024 to 63000, not "x"'],
+    [['--port-base', 'x', 'status'], '--port-base must be a whole number from 1024 to 63900, not "x"'],
     [['--endpoints', 'x', 'status'], '"x" is neither ROLE=HOST:PORT nor ROLE=dns:HOST:PORT'],
   ])('%j: a wrong command line is told apart, and nothing is proposed', async (args, text) => {
     const { code, err } = await synodctl(args);

@@ -637,6 +637,20 @@ describe('moving a log', () => {
     expect(rig.take('prepare')).not.toEqual([]);
   });
 
+  test('a proposal that a third proposer forwards goes on to the successor', () => {
+    const rig = new ProposerRig(owner(1), [2, 3]);
+    rig.hear(2);
+    lead(rig, new Acceptors(), MINE);
+    rig.hear(3);
+    rig.step({ kind: 'move', token: 99, log: MINE, to: 2 });
+    letResign(rig, MINE);
+    rig.out.length = 0;
+    const flags = { retry: false, relayed: false, progress: false, timeoutMs: 900 };
+    rig.peer(3, { kind: 'forward', id: 1, incarnation: 'c', log: MINE, entry: bytes('x'), ...flags });
+    expect(rig.out[0]).toMatchObject({ kind: 'to-peer', to: 2, message: { kind: 'forward' } });
+    expect(rig.take('prepare')).toEqual([]);
+  });
+
   test('is refused where nobody could be elected, and the leader goes on', () => {
     const acceptors = new Acceptors();
     const rig = two();
