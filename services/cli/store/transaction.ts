@@ -88,9 +88,12 @@ export function readOperation(given: string, form: Form, flag: string): RequestO
   throw wrong(`${flag} ${OP}`, given);
 }
 
-/** Words as in a shell: what holds spaces stands in quotes. */
+/** A word with spaces stands in quotes as a whole. Quotes inside a word, as in JSON, are part of it. */
 function wordsOf(given: string): string[] {
   const words = [...given.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)];
+  const isCut = ({ 0: word, 3: plain, index }: RegExpExecArray): boolean =>
+    plain === undefined ? /\S/.test(given.charAt(index + word.length)) : plain.split('"').length % 2 === 0;
+  if (words.some(isCut)) throw wrong('quotes must enclose a whole word', given);
   return words.map(([, double, single, plain]) => double ?? single ?? plain ?? '');
 }
 

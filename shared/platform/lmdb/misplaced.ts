@@ -4,7 +4,7 @@ import { join } from 'node:path';
 
 const FILE = 'misplaced-key';
 /** LMDB's limit. */
-const KEY_BYTES_MAX = 1_978;
+export const KEY_BYTES_MAX = 1_978;
 /** A start checks keys for this long. The learner checks the rest while it runs. */
 const CHECK_MS_MAX = 1_000;
 

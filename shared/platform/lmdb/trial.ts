@@ -6,10 +6,12 @@ import { spawn } from 'node:child_process';
 import { appendFileSync, lstatSync, rmSync, truncateSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
+import { SynodError } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
+import { fullText } from '../disk-error.ts';
 import { hasEarlyHead, requireLmdbFiles } from './files.ts';
-import { requireSpaceToOpen } from './rows.ts';
+import { hasSpace, requireSpaceToOpen } from './rows.ts';
 
 /** Has a byte for every start since all of the store was last known to be readable. */
 const FILE = 'unread';
@@ -59,9 +61,12 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
     requireSpaceToOpen(folder);
     log.warn(
       { ends: before },
-      'the process ended without a word, more than once: its store is read first, for a minute at most',
+      'the process has not ended in order, more than once: its store is read first, for a minute at most. If it keeps ending by SIGSEGV, SIGABRT or SIGBUS although the disk has space, data.mdb is probably damaged: check that another learner is ready, then move the data folder away',
     );
     const why = await readAll(folder);
+    // On some file systems, reading a hole of a sparse file takes space.
+    if (why?.endsWith('SIGBUS') === true && !hasSpace(folder, 0))
+      throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be read: ${fullText(folder)}`);
     if (why !== undefined) throw new StoreDamage(folder, why);
     storeIsReadable(folder);
   }

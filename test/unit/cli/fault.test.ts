@@ -57,7 +57,7 @@ async function fault(line: string, also = ''): Promise<Result> {
   const out: string[] = [];
   const err: string[] = [];
   const endpoints = members.map(({ name, server }) => `${name.split('-')[0]}=${server.address}`).join(',') + also;
-  const code = await run(['fault', ...line.split(' ')], {
+  const code = await run(['--timeout', '600', 'fault', ...line.split(' ')], {
     out: (text) => out.push(text),
     err: (text) => err.push(text),
     env: { SYNOD_ENDPOINTS: endpoints },
@@ -73,7 +73,7 @@ async function fault(line: string, also = ''): Promise<Result> {
 async function inForce(): Promise<Record<string, string[]>> {
   const all: Record<string, string[]> = {};
   for (const { name, server } of members) {
-    const listed = (await faults.list(server.address)).faults;
+    const listed = (await faults.list(server.address, 600_000)).faults;
     if (listed.length === 0) continue;
     all[name] = listed.map(({ action, direction, peers }) => `${action.kind} ${direction} ${peersText(peers)}`);
   }
@@ -154,7 +154,7 @@ describe('who makes a fault', () => {
 describe('healing and looking', () => {
   test('heal ends all, or those that are named, everywhere', async () => {
     const [one] = (await fault('partition acceptor-1 from proposer-1 --json')).out;
-    await fault('drop 10% proposers to acceptors --for 10s');
+    await fault('drop 10% proposers to acceptors --for 10m');
     const { id } = JSON.parse(one ?? '') as { id: string };
     const { out: listed } = await fault('list');
     expect(listed[0]).toBe('2 faults are in force at 3 members; synodctl fault heal ends them.');

@@ -330,6 +330,12 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
     await Promise.all([store.close(), other.close()]);
   });
 
+  test('the removal of a key that is too long to have been written is damage', async () => {
+    const rows = new LmdbRows({ folder: copy('long key') });
+    await expect(rows.commit([{ key: Buffer.alloc(2_060, 1), value: undefined }])).rejects.toThrow('is damaged: a key');
+    await rows.close();
+  });
+
   test('negative control: keys of any bytes and lengths are in order, also if commits come between the steps', async () => {
     const rows = new LmdbRows({ folder: copy('sound keys') });
     const stored = Array.from({ length: 4_000 }, (_, at) => {
