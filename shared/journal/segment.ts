@@ -172,7 +172,7 @@ export async function beginSegment(
     await discard(disk, blank);
     throw new BlankGone(`somebody else has truncated ${blank.name}`);
   };
-  // Checked before the write, which would need new space, and after it.
+  // Checked before the write, which would need new space. The size is checked again after it.
   if (await isTruncated(blank, word)) await giveUp();
   // A large head does not take space from the entries: the file grows accordingly.
   if (size > blank.size) await fill(blank.file, blank.size, size, word);

@@ -95,9 +95,10 @@ test('an etcd at its usual port, or a store of a neighbour, is not taken for the
   expect(await found(2379, 7301)).toMatchObject({ place: { addresses: ['127.0.0.1:2379'] } });
 });
 
-test('a quote that cuts a word is refused, and quotes inside a word are kept', () => {
-  for (const given of ['put "dir/"name', 'put t"a b"'])
+test('a quote that splits a word is refused, and quotes inside a word are kept', () => {
+  for (const given of ['put "dir/"name', 'put t"a b"', "put t'a b'"])
     expect(() => readOperation(given, 'text', '--then')).toThrow('quotes must enclose a whole word');
+  expect(() => readOperation('put size 5"', 'text', '--then')).not.toThrow();
   const { request } = readOperation('put a {"b":1}', 'text', '--then');
   expect(request?.$case === 'requestPut' && Buffer.from(request.value.value).toString()).toBe('{"b":1}');
 });

@@ -88,12 +88,14 @@ export function readOperation(given: string, form: Form, flag: string): RequestO
   throw wrong(`${flag} ${OP}`, given);
 }
 
-/** A word with spaces stands in quotes as a whole. Quotes inside a word, as in JSON, are part of it. */
+/** A word with spaces must be quoted as a whole. Quotes inside a word, as in JSON, are part of it. */
 function wordsOf(given: string): string[] {
   const words = [...given.matchAll(/"([^"]*)"|'([^']*)'|(\S+)/g)];
-  const isCut = ({ 0: word, 3: plain, index }: RegExpExecArray): boolean =>
-    plain === undefined ? /\S/.test(given.charAt(index + word.length)) : plain.split('"').length % 2 === 0;
-  if (words.some(isCut)) throw wrong('quotes must enclose a whole word', given);
+  const touchesNext = ({ 0: word, index }: RegExpExecArray): boolean => /\S/.test(given.charAt(index + word.length));
+  const spansWords = (quote: string): boolean =>
+    words.filter(([, , , plain = '']) => plain.split(quote).length % 2 === 0).length > 1;
+  if (words.some(touchesNext) || ['"', "'"].some(spansWords))
+    throw wrong('quotes must enclose a whole word (put a word with quotes in it between the other kind)', given);
   return words.map(([, double, single, plain]) => double ?? single ?? plain ?? '');
 }
 

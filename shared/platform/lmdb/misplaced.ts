@@ -3,8 +3,7 @@ import { lstatSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 
 const FILE = 'misplaced-key';
-/** LMDB's limit. */
-export const KEY_BYTES_MAX = 1_978;
+export const LMDB_KEY_BYTES_MAX = 1_978;
 /** A start checks keys for this long. The learner checks the rest while it runs. */
 const CHECK_MS_MAX = 1_000;
 
@@ -38,7 +37,7 @@ export function checkKeysAtStart(
 function markIn(file: string): Uint8Array | undefined {
   try {
     const found = lstatSync(file);
-    return found.isFile() && found.size > 0 && found.size <= KEY_BYTES_MAX ? readFileSync(file) : undefined;
+    return found.isFile() && found.size > 0 && found.size <= LMDB_KEY_BYTES_MAX ? readFileSync(file) : undefined;
   } catch {
     return undefined;
   }

@@ -18,7 +18,7 @@ import type { Covered } from './checksums.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
-import { KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
+import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import { mostTouchedAt, touchedBy } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
@@ -368,8 +368,8 @@ export class LmdbRows implements Rows {
 
   async #write(changes: readonly Change[]): Promise<void> {
     // Such a key was never written, so it was read from a damaged page.
-    if (changes.some(({ key, value }) => value === undefined && key.length > KEY_BYTES_MAX))
-      throw new StoreDamage(this.#options.folder, 'a key is longer than any that LMDB takes');
+    if (changes.some(({ key, value }) => value === undefined && key.length > LMDB_KEY_BYTES_MAX))
+      throw new StoreDamage(this.#options.folder, 'a key is longer than LMDB allows');
     this.#hasWritten = true;
     const bytes = this.#snapshots.size === 0 ? 0 : bytesOf(changes);
     for (const snapshot of this.#snapshots) snapshot.spare -= bytes;

@@ -61,7 +61,7 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
     requireSpaceToOpen(folder);
     log.warn(
       { ends: before },
-      'the process has not ended in order, more than once: its store is read first, for a minute at most. If it keeps ending by SIGSEGV, SIGABRT or SIGBUS although the disk has space, data.mdb is probably damaged: check that another learner is ready, then move the data folder away',
+      'the process ended abnormally more than once: its store is read first, for a minute at most. If it keeps being killed by SIGSEGV, SIGABRT or SIGBUS although the disk has space, data.mdb is probably damaged: check that another learner is ready, then move the data folder away',
     );
     const why = await readAll(folder);
     // On some file systems, reading a hole of a sparse file takes space.
