@@ -284,7 +284,7 @@ test('limits for logs that do not exist are refused where there are as many as a
   expect(lines).toMatchObject([{ audit: true }]);
 });
 
-test('a module gets commands and questions in memory of their own, so that it cannot change those of other callers', async () => {
+test('a module gets commands and questions in memory of their own, which holds nothing of other callers', async () => {
   const machines = join(cluster.folder, 'sizes.mjs');
   const say = '(bytes) => { throw new Error(`${bytes.length} of ${bytes.buffer.byteLength} bytes`); }';
   writeFileSync(machines, `export const machines = { sizes: { check: ${say}, apply: (c) => c, read: ${say} } };`);

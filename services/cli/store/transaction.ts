@@ -95,7 +95,10 @@ function wordsOf(given: string): string[] {
   const spansWords = (quote: string): boolean =>
     words.filter(([, , , plain = '']) => plain.split(quote).length % 2 === 0).length > 1;
   if (words.some(touchesNext) || ['"', "'"].some(spansWords))
-    throw wrong('quotes must enclose a whole word (put a word with quotes in it between the other kind)', given);
+    throw wrong(
+      'quotes must enclose a whole word (use single quotes around a word that contains double quotes)',
+      given,
+    );
   return words.map(([, double, single, plain]) => double ?? single ?? plain ?? '');
 }
 

@@ -98,7 +98,10 @@ export class Routing {
     return true;
   }
 
-  /** A proposal that a peer forwarded goes on, once, to a leader that the peer may not reach. False: no such leader is known. */
+  /**
+   * A proposal that a peer forwarded goes on, once, to a leader that the peer may not reach. False: no such leader is known.
+   * A proposal from the successor of a move goes back to it.
+   */
   #handOn(proposal: Proposal, from: number, { log, candidacy }: Leader): boolean {
     if (candidacy.successor === from && this.#election.isAlive(from)) {
       // A campaign for its proposals would take the log back.
