@@ -10,13 +10,30 @@ import { StoreDamage } from '../../replica/damage.ts';
 import { isThere, requireFile } from '../whole-file.ts';
 
 const MAGIC = 0xbeefc0de;
+const VERSION = 2;
+/** The flag of a page that holds a head. */
+const HEAD_KIND = 0x08;
 /** Where the fields of a head stand in the first bytes of its page: numbers of this machine's order and 64 bits (`MDB_meta`). */
-const AT = { magic: 24, pageSize: 48, flags: 52, trees: [48, 96], transaction: 152, end: 160 } as const;
-/** Within a tree: how many pages it has of each kind, and which one is its root. No root: all bits are set. */
-const IN_TREE = { pages: [8, 16, 24], root: 40 } as const;
+const AT = {
+  kind: 18,
+  magic: 24,
+  version: 28,
+  pageSize: 48,
+  flags: 52,
+  trees: [48, 96],
+  lastPage: 144,
+  transaction: 152,
+  end: 160,
+} as const;
+/** Within a tree: its flags, its depth, how many pages it has of each kind, and which one is its root. No root: all bits are set. */
+const IN_TREE = { flags: 4, depth: 6, pages: [8, 16, 24], root: 40 } as const;
 const NO_PAGE = 2n ** 64n - 1n;
 /** The flag of a head that was written before its pages were synced (`MDB_OVERLAPPINGSYNC`). */
 const EARLY = 0x1000;
+const ENCRYPTED = 0x2000;
+/** The flags of a tree that say how its keys are ordered and whether they repeat, and those of the tree of free pages (`MDB_INTEGERKEY`). */
+const KEY_FLAGS = 0x7e;
+const FREE_KEY_FLAGS = 0x08;
 /** The first pages hold heads. */
 const HEAD_PAGES = 2n;
 const PAGE_BYTES_MAX = 65_536;
@@ -59,18 +76,71 @@ export function requireLmdbFiles(folder: string): void {
 
 /** Whether the newest head was written before its pages were synced, as earlier versions of Synod had LMDB do. */
 export function hasEarlyHead(folder: string): boolean {
+  const newest = newestHead(folder);
+  return newest !== undefined && isEarly(newest.head);
+}
+
+export interface Tree {
+  /** 1 if the root is a leaf. */
+  readonly depth: number;
+  /** Undefined for an empty tree. */
+  readonly root: number | undefined;
+}
+
+export interface Head {
+  /** The page that it stands in. */
+  readonly page: number;
+  readonly pageSize: number;
+  readonly lastPage: number;
+  readonly transaction: number;
+  /** Whether both trees have the flags that a learner gives them. */
+  readonly hasOwnFlags: boolean;
+  readonly free: Tree;
+  readonly rows: Tree;
+}
+
+/**
+ * The head that LMDB goes on from. Undefined if there is no store, if `checkLmdbFiles` refuses it, and for an early head, whose pages may
+ * never have been written.
+ */
+export function currentHead(folder: string): Head | undefined {
+  const newest = newestHead(folder);
+  if (newest === undefined || !newest.isWhole || isEarly(newest.head)) return undefined;
+  const { page, head } = newest;
+  const [free, rows] = AT.trees;
+  const keyFlags = (at: number): number => head.readUInt16LE(at + IN_TREE.flags) & KEY_FLAGS;
+  const tree = (at: number): Tree => {
+    const root = head.readBigUInt64LE(at + IN_TREE.root);
+    return { depth: head.readUInt16LE(at + IN_TREE.depth), root: root === NO_PAGE ? undefined : Number(root) };
+  };
+  return {
+    page,
+    pageSize: head.readUInt32LE(AT.pageSize),
+    lastPage: Number(head.readBigUInt64LE(AT.lastPage)),
+    transaction: Number(head.readBigUInt64LE(AT.transaction)),
+    hasOwnFlags: keyFlags(free) === FREE_KEY_FLAGS && keyFlags(rows) === 0,
+    free: tree(free),
+    rows: tree(rows),
+  };
+}
+
+function isEarly(head: Buffer): boolean {
+  return (head.readUInt16LE(AT.flags) & EARLY) !== 0;
+}
+
+function newestHead(folder: string): { page: number; head: Buffer; isWhole: boolean } | undefined {
   let fd: number | undefined;
   try {
     requireLmdbFiles(folder);
     fd = openSync(join(folder, 'data.mdb'), 'r');
     const first = headAt(fd, 0);
-    if (first === undefined) return false;
+    if (first === undefined) return undefined;
     const second = headAt(fd, first.readUInt32LE(AT.pageSize)) ?? first;
-    const newest = first.readBigUInt64LE(AT.transaction) > second.readBigUInt64LE(AT.transaction) ? first : second;
-    return (newest.readUInt16LE(AT.flags) & EARLY) !== 0;
+    const isFirst = first.readBigUInt64LE(AT.transaction) > second.readBigUInt64LE(AT.transaction);
+    return { page: isFirst ? 0 : 1, head: isFirst ? first : second, isWhole: damageOf(fd) === undefined };
   } catch {
     // There is no store yet, or `checkLmdbFiles` will say what is wrong.
-    return false;
+    return undefined;
   } finally {
     if (fd !== undefined) closeSync(fd);
   }
@@ -100,13 +170,26 @@ function damageOf(fd: number): string | undefined {
   if (size === 0 || endianness() !== 'LE') return undefined;
   const first = headAt(fd, 0);
   const pageSize = first?.readUInt32LE(AT.pageSize) ?? 0;
-  if (first === undefined || pageSize < AT.end || pageSize > PAGE_BYTES_MAX) return 'data.mdb is no file of LMDB';
+  if (first === undefined || !canOpen(first)) return 'data.mdb is no file of LMDB';
   // LMDB goes on from the newest head whose pages are known to be on disk: the file must be long enough for one of them.
   const heads = [first, headAt(fd, pageSize / 2), headAt(fd, pageSize)].filter((head) => head !== undefined);
   const pages = heads.map(pagesOf).reduce((least, each) => (each < least ? each : least));
   const bytes = pages * BigInt(pageSize);
   if (BigInt(size) >= bytes) return undefined;
   return `data.mdb was cut off: it has ${String(size)} bytes, and at least ${String(bytes)} belong to it`;
+}
+
+/** Whether LMDB accepts this as the first head. If it does not, lmdb-js ends the process. */
+function canOpen(head: Buffer): boolean {
+  const pageSize = head.readUInt32LE(AT.pageSize);
+  return (
+    (head.readUInt16LE(AT.kind) & HEAD_KIND) !== 0 &&
+    head.readUInt16LE(AT.version) === VERSION &&
+    (head.readUInt16LE(AT.flags) & ENCRYPTED) === 0 &&
+    pageSize >= AT.end &&
+    pageSize <= PAGE_BYTES_MAX &&
+    Number.isInteger(Math.log2(pageSize))
+  );
 }
 
 /** The head that begins there, undefined where none does. */

@@ -8,6 +8,7 @@ import { SynodError } from '../../base/errors.ts';
 import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { keepingOwner } from './lock-file.ts';
 import { checkKeysAtStart } from './misplaced.ts';
+import { checkPages } from './pages.ts';
 import { LmdbRows } from './rows.ts';
 import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
 import { LearnerStore } from '../../replica/store.ts';
@@ -15,6 +16,9 @@ import type { StoreOptions } from '../../replica/store.ts';
 import { readIdentity } from '../../replica/head.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { keys, logInKey } from '../../replica/rows.ts';
+
+/** A start checks pages for this long. After repeated silent ends, `tryStore` takes more time. */
+const PAGES_MS_MAX = 1_000;
 
 export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
   /** The folder; made when it is missing. One process at a time: the caller holds the folder's lock. */
@@ -27,6 +31,7 @@ export interface LmdbStoreOptions extends Omit<StoreOptions, 'newHash'> {
 export async function openLearnerStore(options: LmdbStoreOptions): Promise<LearnerStore> {
   const { folder } = options;
   if (hasEarlyHead(folder)) await new LmdbRows({ folder, rollsBack: true }).close();
+  await checkPages(folder, PAGES_MS_MAX);
   const rows = new LmdbRows(options);
   try {
     requireOwnNumbers(rows, folder);

@@ -1,6 +1,6 @@
 /**
- * LMDB trusts its file: a damaged page can end the process without a word, at every start again. So whoever ended so more than once reads
- * the whole store in a process of its own first.
+ * LMDB trusts its file: a damaged page can end the process without a word, at every start again. So whoever ended so more than once checks
+ * all pages first, and reads the whole store in a process of its own.
  */
 import { spawn } from 'node:child_process';
 import { appendFileSync, lstatSync, rmSync, truncateSync } from 'node:fs';
@@ -11,6 +11,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { fullText } from '../disk-error.ts';
 import { hasEarlyHead, requireLmdbFiles } from './files.ts';
+import { checkPages } from './pages.ts';
 import { hasSpace, requireSpaceToOpen } from './rows.ts';
 
 /** Has a byte for every start since all of the store was last known to be readable. */
@@ -18,8 +19,8 @@ const FILE = 'unread';
 /** Ends without a word, after which the store is tried. Whoever kills a process does not look like damage at once. */
 const ENDS = 2;
 
-/** A start must not take much longer: who watches it would end it, and the next one would begin again. */
-const READ_MS_MAX = 60_000;
+/** For each of the trial's two steps. If a start took much longer, who watches it would end it, and the next one would begin again. */
+const STEP_MS_MAX = 30_000;
 
 /**
  * Opens the store as `openLearnerStore` does.
@@ -63,6 +64,7 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
       { ends: before },
       'the process ended abnormally more than once: its store is read first, for a minute at most. If it keeps being killed by SIGSEGV, SIGABRT or SIGBUS although the disk has space, data.mdb is probably damaged: check that another learner is ready, then move the data folder away',
     );
+    await checkPages(folder, STEP_MS_MAX);
     const why = await readAll(folder);
     // On some file systems, reading a hole of a sparse file takes space.
     if (why?.endsWith('SIGBUS') === true && !hasSpace(folder, 0))
@@ -104,7 +106,7 @@ function readAll(folder: string): Promise<string | undefined> {
   const end = (): void => {
     child.kill('SIGKILL');
   };
-  const timer = setTimeout(end, READ_MS_MAX);
+  const timer = setTimeout(end, STEP_MS_MAX);
   process.once('exit', end);
   return new Promise((done) => {
     child.once('error', () => {

@@ -113,7 +113,7 @@ test.each<[string, (file: string) => void, RegExp]>([
   await expect(readLearnerStore(folder)).rejects.toMatchObject(refused);
 });
 
-test('a page of LMDB that is none is named as damage of the whole store', async () => {
+test('a page that LMDB itself refuses is named as damage of the whole store', () => {
   const folder = copy('page');
   const file = join(folder, 'data.mdb');
   const bytes = readFileSync(file);
@@ -121,10 +121,8 @@ test('a page of LMDB that is none is named as damage of the whole store', async 
   const roots = [0, 1].map((head) => Number(bytes.readBigUInt64LE(head * 4_096 + 96 + 40)));
   for (const root of new Set(roots)) if (root > 1 && root * 4_096 < bytes.length) bytes[root * 4_096 + 18]! ^= 2;
   writeFileSync(file, bytes);
-  await expect(openLearnerStore({ folder, identity: IDENTITY })).rejects.toMatchObject({
-    code: 'DATA_LOSS',
-    message: expect.stringMatching(/store in .* is damaged: .*MDB_.* move the folder away/) as unknown,
-  });
+  // A start has no time for all pages of a large store.
+  expect(() => new LmdbRows({ folder })).toThrow(/store in .* is damaged: .*MDB_.* move the folder away/);
 });
 
 test('damage to the list of free pages, which only a write meets, is named as damage of the whole store', () => {
@@ -135,9 +133,9 @@ test('damage to the list of free pages, which only a write meets, is named as da
   for (const head of [0, 4_096]) bytes.writeBigUInt64LE(bytes.readBigUInt64LE(head + 144) + 1n, head + 88);
   writeFileSync(file, Buffer.concat([bytes, Buffer.alloc(4_096)]));
   // In a process of its own, as built: lmdb-js prints the error too, and later than this test ends.
-  const built = new URL('../../../dist/shared/platform/lmdb/open.js', import.meta.url);
-  const script = `const { openLearnerStore } = await import(${JSON.stringify(built)});
-    await openLearnerStore(${JSON.stringify({ folder, identity: IDENTITY })}).catch(({ message }) => console.log(message));`;
+  const built = new URL('../../../dist/shared/platform/lmdb/rows.js', import.meta.url);
+  const script = `const { LmdbRows } = await import(${JSON.stringify(built)});
+    await new LmdbRows(${JSON.stringify({ folder })}).flush().catch(({ message }) => console.log(message));`;
   const { stdout } = spawnSync(process.execPath, ['--input-type=module', '-e', script], { encoding: 'utf8' });
   expect(stdout).toMatch(/is damaged: MDB_PAGE_NOTFOUND/);
 });
