@@ -61,7 +61,7 @@ export class SessionTables {
     await barrier.applied(log, atLeast, Math.min(timeoutMs, this.#deadlineMs));
     await this.#inTurn(log, async () => {
       stopped.require(log);
-      const table = stream.cancelled ? undefined : await this.#export(log, atLeast, request.sums);
+      const table = stream.cancelled ? undefined : await this.#export(log, atLeast, request.valueHashes);
       stopped.require(log);
       if (table !== undefined && !(await within(realClock, this.#sendMsMax, this.#sendTable(log, table, stream))))
         throw new SynodError(

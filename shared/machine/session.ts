@@ -6,7 +6,7 @@ import { briefBytes, putUint32 } from '../base/bytes.ts';
 import { partitionPoint } from '../base/search.ts';
 import { ByteWriter } from './bytes.ts';
 import type { ByteReader } from './bytes.ts';
-import { NO_SUM } from './sum.ts';
+import { NO_SUM, SUM_BYTES } from './sum.ts';
 
 const FREE = -1;
 /** So many forgotten numbers are removed from a window at once. */
@@ -146,19 +146,19 @@ export class Session {
     to.varint(count).raw(window.done());
   }
 
-  /** The checksums of the window's values. They follow the output of `write`, where older versions stop reading. */
+  /** The checksums of the window's values, which `write` leaves out. */
   writeSums(to: ByteWriter): void {
     const sums = this.#sums.slice(this.#from);
-    const bytes = briefBytes(4 * sums.length);
-    for (const [at, sum] of sums.entries()) putUint32(bytes, 4 * at, sum);
+    const bytes = briefBytes(SUM_BYTES * sums.length);
+    for (const [at, sum] of sums.entries()) putUint32(bytes, SUM_BYTES * at, sum);
     to.raw(bytes);
   }
 
   readSums(from: ByteReader): void {
     const count = this.#numbers.length - this.#from;
-    const bytes = from.raw(4 * count);
+    const bytes = from.raw(SUM_BYTES * count);
     const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
-    for (let at = 0; at < count; at++) this.#sums[this.#from + at] = view.getUint32(4 * at);
+    for (let at = 0; at < count; at++) this.#sums[this.#from + at] = view.getUint32(SUM_BYTES * at);
   }
 
   /** Throws if it has more than `window` numbers. */

@@ -17,7 +17,7 @@ import { LIMITS } from '../base/limits.ts';
 import { ByteReader, ByteWriter } from './bytes.ts';
 import type { Command, Entry, UnknownEntry } from './entry.ts';
 import { Session } from './session.ts';
-import { NO_SUM, sumOf } from './sum.ts';
+import { NO_SUM, SUM_BYTES, sumOf } from './sum.ts';
 
 /**
  * Why an entry of a session has no effect. `session-unknown`: the session was never opened in this log, so the number never took effect.
@@ -51,9 +51,9 @@ export interface SessionLimits {
   readonly sessionsMax: number;
 }
 
-/** Formats of the table without and with checksums. Proposers of older versions can read only the first, and ask only for that. */
+/** Formats of the table without and with checksums. Proposers of older versions get the first. Format 2 had weaker checksums. */
 const VERSION = 1;
-const VERSION_WITH_SUMS = 2;
+const VERSION_WITH_SUMS = 3;
 /** Sessions that an export writes between two pauses. */
 const PAUSE_SESSIONS = 16;
 /** Bytes that are read between two pauses. */
@@ -246,7 +246,7 @@ export class Sessions {
     }
     const version = from.varint();
     if (version !== VERSION && version !== VERSION_WITH_SUMS)
-      throw from.fault(`has format ${String(version)}; this version of Synod reads 1 and 2`);
+      throw from.fault(`has format ${String(version)}; this version of Synod reads 1 and 3`);
     const next = from.varint();
     const expired = from.varint() - 1;
     const rows: Session[] = [];
@@ -277,6 +277,8 @@ export class Sessions {
     if (session === undefined) return undefined;
     const to = new ByteWriter();
     session.write(to);
+    // Older versions read their weaker checksums here. They take zeros for none, so they refuse no true retry after a downgrade.
+    to.raw(new Uint8Array(SUM_BYTES * session.size));
     session.writeSums(to);
     return to.done().slice();
   }
@@ -293,7 +295,8 @@ export class Sessions {
     for (const row of rows) {
       const from = new ByteReader(row, 'a session');
       const session = Session.read(from, limits.window);
-      // Rows of older versions end here.
+      // Rows of older versions end here, or after their own checksums.
+      if (!from.ended) from.raw(SUM_BYTES * session.size);
       if (!from.ended) session.readSums(from);
       if (sessions.push(session) > limits.sessionsMax)
         throw from.fault(`is one more than the ${String(limits.sessionsMax)} that a log can have`);

@@ -1,33 +1,53 @@
 /**
- * A short checksum that tells apart two values sent under the same number. Checksums are stored on disk and sent to proposers: the
- * function is part of both formats and must not change.
+ * A short checksum that tells apart two values sent under the same number. Checksums are stored on disk and sent to proposers: another
+ * function needs new formats for both, or true retries would be refused.
  */
 
-/** Stands for the checksum of a value that an older version saved without one. */
+/** Stands for the checksum of a value that an older version saved. */
 export const NO_SUM = 0;
 
+export const SUM_BYTES = 4;
+const FINAL_ROUNDS = 3;
+
 /**
- * 32 bits, never `NO_SUM`. Nothing that is chosen or applied depends on it. Two unrelated values have the same checksum about once in 2^32,
- * but some related ones always do, such as the bytes 01 and 04 00 00 00. So it finds most mistakes, and proves nothing.
+ * HalfSipHash-1-3 (Aumasson and Bernstein) with a key of zeros: 32 bits, but never `NO_SUM`. Two values have the same checksum about once
+ * in 2^32, however similar they are, unless somebody searched for them. Nothing that is chosen or applied depends on it.
  */
 export function sumOf(value: Uint8Array): number {
-  const { length } = value;
-  const words = length & ~3;
-  let hash = length;
-  let at = 0;
-  // Four bytes per step, because learners and leaders do this for every value.
-  for (; at < words; at += 4) hash = mix(hash, wordAt(value, at));
-  for (; at < length; at++) hash = mix(hash, value[at] as number);
-  hash = Math.imul(hash, 0x85ebca6b);
-  return (hash ^ (hash >>> 13)) >>> 0 || 1;
-}
-
-function mix(hash: number, word: number): number {
-  const mixed = Math.imul(hash ^ word, 0xcc9e2d51);
-  return mixed ^ (mixed >>> 15);
+  const words = value.length >>> 2;
+  let v0 = 0;
+  let v1 = 0;
+  let v2 = 0x6c796765;
+  let v3 = 0x74656462;
+  // One round for each word, one for the rest and the length, and the final ones. In one loop, so that the state stays in registers.
+  for (let round = 0; round <= words + FINAL_ROUNDS; round++) {
+    let word = 0;
+    if (round < words) word = wordAt(value, 4 * round);
+    else if (round === words) word = lastWord(value);
+    else if (round === words + 1) v2 ^= 0xff;
+    v3 ^= word;
+    v0 = (v0 + v1) | 0;
+    v1 = ((v1 << 5) | (v1 >>> 27)) ^ v0;
+    v2 = (v2 + v3) | 0;
+    v3 = ((v3 << 8) | (v3 >>> 24)) ^ v2;
+    v0 = (((v0 << 16) | (v0 >>> 16)) + v3) | 0;
+    v3 = ((v3 << 7) | (v3 >>> 25)) ^ v0;
+    v2 = (v2 + v1) | 0;
+    v1 = ((v1 << 13) | (v1 >>> 19)) ^ v2;
+    v2 = (v2 << 16) | (v2 >>> 16);
+    v0 ^= word;
+  }
+  return (v1 ^ v3) >>> 0 || 1;
 }
 
 function wordAt(value: Uint8Array, at: number): number {
   const [a, b, c, d] = [value[at], value[at + 1], value[at + 2], value[at + 3]] as [number, number, number, number];
   return a | (b << 8) | (c << 16) | (d << 24);
+}
+
+/** The bytes behind the last whole word, and the lowest byte of the length. */
+function lastWord(value: Uint8Array): number {
+  let word = value.length << 24;
+  for (let at = value.length & ~3; at < value.length; at++) word |= (value[at] as number) << (8 * (at & 3));
+  return word;
 }

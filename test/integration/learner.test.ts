@@ -266,7 +266,7 @@ describe('session tables for proposers', () => {
     const chunks: Uint8Array[] = [];
     const stream = client.serverStream(
       service.sessions,
-      { header: proposer(), log: 'x', atLeast: 2, sums: true },
+      { header: proposer(), log: 'x', atLeast: 2, valueHashes: true },
       call,
     );
     stream.on('data', ({ chunk }: { chunk: Uint8Array }) => chunks.push(chunk));
@@ -283,7 +283,11 @@ describe('session tables for proposers', () => {
     const errors: string[] = [];
     const table = (log: string): Promise<void> =>
       new Promise((resolve) => {
-        const stream = client.serverStream(service.sessions, { header: proposer(), log, atLeast: 1, sums: true }, call);
+        const stream = client.serverStream(
+          service.sessions,
+          { header: proposer(), log, atLeast: 1, valueHashes: true },
+          call,
+        );
         stream.on('error', (error) => errors.push(error.message));
         stream.on('close', resolve).resume();
       });
@@ -317,7 +321,7 @@ describe('a log that holds what cannot be applied', () => {
       expect([seen.at(-1), ended.message]).toEqual([2, why]);
       const table = client.serverStream(
         service.sessions,
-        { header: proposer(), log: 'x', atLeast: 1, sums: true },
+        { header: proposer(), log: 'x', atLeast: 1, valueHashes: true },
         call,
       );
       expect((await new Promise<Error>((resolve) => table.on('error', resolve).resume())).message).toEqual(why);

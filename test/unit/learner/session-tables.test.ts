@@ -13,7 +13,7 @@ import { BALLOT_ZERO } from '../../../shared/paxos/ballot.ts';
 import type { SessionsResponse, SubscribeResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { until } from '../../support/until.ts';
 
-const REQUEST = { header: undefined, log: 'x', atLeast: 0, sums: false };
+const REQUEST = { header: undefined, log: 'x', atLeast: 0, valueHashes: false };
 
 /** The stream of a caller that reads what is written to it, or nothing. */
 function caller(reads: boolean) {

@@ -6,6 +6,7 @@ import { LIMITS } from '../../../shared/base/limits.ts';
 import type { Entry } from '../../../shared/machine/entry.ts';
 import { Sessions } from '../../../shared/machine/sessions.ts';
 import type { Applied } from '../../../shared/machine/sessions.ts';
+import { NO_SUM, sumOf } from '../../../shared/machine/sum.ts';
 import { atOnce } from '../../../shared/store/steps.ts';
 
 const fromRows = (...given: Parameters<typeof Sessions.fromRowsInSteps>): Sessions =>
@@ -94,11 +95,34 @@ describe('a session table', () => {
       expect(sessions.lookup(A, 0, 1)).toEqual({ kind: 'known', slot: 1 });
     });
 
+    test.each([
+      ['a short value and its length', '01', '04000000'],
+      ['the last bit of a word and two of the next', '0000000000000000', '0000008000000180'],
+    ])('also if they differ only by %s', (_, ...values) => {
+      const [first, second] = values.map((hex) => Buffer.from(hex, 'hex'));
+      const sessions = withA();
+      applyAll(sessions, command(A, 0, 1, 0, first));
+      expect(sessions.lookup(A, 0, 1, 0, second).kind).toBe('taken');
+    });
+
+    test('by a function that must not change, because its results are saved', () => {
+      const values = Array.from({ length: 6 }, (_, length) => Uint8Array.from({ length }, (_, at) => 0xf0 + at));
+      expect(values.map(sumOf)).toEqual([3058745107, 3749293850, 2116360121, 1154062923, 1925459777, 1573146683]);
+    });
+
+    test('and no true retry is refused by the checksum of another version', () => {
+      const row = Buffer.from(withOne().exportSession(A) ?? NONE);
+      // An older version reads these four bytes, and writes its own there.
+      expect(row.readUInt32BE(row.length - 8)).toBe(NO_SUM);
+      const older = row.fill(7, row.length - 8).subarray(0, -4);
+      expect(asked(fromRows(2, -1, [older]))).toEqual(['known', 'known']);
+    });
+
     test('but takes any value for the first where an older version saved it', () => {
       const sessions = withOne();
       // What an older version writes, and reads of what this one wrote: the same bytes without their end.
       const row = sessions.exportSession(A) ?? NONE;
-      const old = fromRows(2, -1, [row.subarray(0, row.length - 4)]);
+      const old = fromRows(2, -1, [row.subarray(0, row.length - 8)]);
       expect(asked(old)).toEqual(['known', 'known']);
       expect(asked(Sessions.import(atOnce(sessions.export())))).toEqual(['known', 'known']);
       expect(() => fromRows(2, -1, [row.subarray(0, row.length - 1)])).toThrow(/a session/);

@@ -248,7 +248,7 @@ export interface SessionsRequest {
    * Include a short hash of each value, which distinguishes a retry from another value under the same number. Learners of older
    * versions send none.
    */
-  sums: boolean;
+  valueHashes: boolean;
 }
 
 export interface SessionsResponse {
@@ -1820,7 +1820,7 @@ export const ForgetLearnerResponse: MessageFns<ForgetLearnerResponse> = {
 };
 
 function createBaseSessionsRequest(): SessionsRequest {
-  return { header: undefined, log: "", atLeast: 0, sums: false };
+  return { header: undefined, log: "", atLeast: 0, valueHashes: false };
 }
 
 export const SessionsRequest: MessageFns<SessionsRequest> = {
@@ -1834,8 +1834,8 @@ export const SessionsRequest: MessageFns<SessionsRequest> = {
     if (message.atLeast !== 0) {
       writer.uint32(24).uint64(message.atLeast);
     }
-    if (message.sums !== false) {
-      writer.uint32(32).bool(message.sums);
+    if (message.valueHashes !== false) {
+      writer.uint32(40).bool(message.valueHashes);
     }
     return writer;
   },
@@ -1877,12 +1877,12 @@ export const SessionsRequest: MessageFns<SessionsRequest> = {
             message.atLeast = longToNumber(reader.uint64());
             continue;
           }
-          case 4: {
-            if (tag !== 32) {
+          case 5: {
+            if (tag !== 40) {
               break;
             }
 
-            message.sums = reader.bool();
+            message.valueHashes = reader.bool();
             continue;
           }
         }
