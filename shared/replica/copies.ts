@@ -23,7 +23,7 @@ import type { Change, Rows, RowSnapshot } from './rows.ts';
  */
 export const COPY_LAYOUT = 1;
 
-/** Rows of these kinds are read many at a time. A session with a full window has about 14 KiB, and entries come in one message. */
+/** Rows of these kinds are read many at a time. A session with a full window has about 18 KiB, and entries come in one message. */
 const ROW_BYTES_MAX: Readonly<Record<number, number>> = {
   [KINDS.state]: 4 * 1024,
   [KINDS.checkpoint]: 4 * 1024,

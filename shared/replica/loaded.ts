@@ -38,7 +38,7 @@ type Loading = Generator<void, LogState>;
 /** A small table does not wait for a large one. It is that of a log with no more slots, or one that takes no more bytes of memory. */
 const SMALL = { slots: 10_000, bytes: 1024 * 1024 };
 /** About what a session takes of memory: for itself, and for each byte of its row. */
-const MEMORY = { session: 400, rowByte: 4 };
+const MEMORY = { session: 400, rowByte: 2.4 };
 /** Bytes of stored entries that are read again between two pauses. */
 const STEP_BYTES = 2 * 1024 * 1024;
 

@@ -93,8 +93,8 @@ export interface Head {
   readonly pageSize: number;
   readonly lastPage: number;
   readonly transaction: number;
-  /** Whether both trees have the flags that a learner gives them. */
-  readonly hasOwnFlags: boolean;
+  /** Whether both trees have the flags that a learner gives them, and both heads name one size of pages. */
+  readonly hasOwnFormat: boolean;
   readonly free: Tree;
   readonly rows: Tree;
 }
@@ -106,7 +106,7 @@ export interface Head {
 export function currentHead(folder: string): Head | undefined {
   const newest = newestHead(folder);
   if (newest === undefined || !newest.isWhole || isEarly(newest.head)) return undefined;
-  const { page, head } = newest;
+  const { page, head, pageSize } = newest;
   const [free, rows] = AT.trees;
   const keyFlags = (at: number): number => head.readUInt16LE(at + IN_TREE.flags) & KEY_FLAGS;
   const tree = (at: number): Tree => {
@@ -115,10 +115,11 @@ export function currentHead(folder: string): Head | undefined {
   };
   return {
     page,
-    pageSize: head.readUInt32LE(AT.pageSize),
+    pageSize,
     lastPage: Number(head.readBigUInt64LE(AT.lastPage)),
     transaction: Number(head.readBigUInt64LE(AT.transaction)),
-    hasOwnFlags: keyFlags(free) === FREE_KEY_FLAGS && keyFlags(rows) === 0,
+    hasOwnFormat:
+      keyFlags(free) === FREE_KEY_FLAGS && keyFlags(rows) === 0 && head.readUInt32LE(AT.pageSize) === pageSize,
     free: tree(free),
     rows: tree(rows),
   };
@@ -128,16 +129,19 @@ function isEarly(head: Buffer): boolean {
   return (head.readUInt16LE(AT.flags) & EARLY) !== 0;
 }
 
-function newestHead(folder: string): { page: number; head: Buffer; isWhole: boolean } | undefined {
+function newestHead(folder: string): { page: number; head: Buffer; pageSize: number; isWhole: boolean } | undefined {
   let fd: number | undefined;
   try {
     requireLmdbFiles(folder);
     fd = openSync(join(folder, 'data.mdb'), 'r');
     const first = headAt(fd, 0);
     if (first === undefined) return undefined;
-    const second = headAt(fd, first.readUInt32LE(AT.pageSize)) ?? first;
-    const isFirst = first.readBigUInt64LE(AT.transaction) > second.readBigUInt64LE(AT.transaction);
-    return { page: isFirst ? 0 : 1, head: isFirst ? first : second, isWhole: damageOf(fd) === undefined };
+    const pageSize = first.readUInt32LE(AT.pageSize);
+    // LMDB does not look at the magic number of the second head.
+    const second = Buffer.alloc(AT.end);
+    readSync(fd, second, 0, AT.end, pageSize);
+    const isFirst = first.readBigUInt64LE(AT.transaction) >= second.readBigUInt64LE(AT.transaction);
+    return { page: isFirst ? 0 : 1, head: isFirst ? first : second, pageSize, isWhole: damageOf(fd) === undefined };
   } catch {
     // There is no store yet, or `checkLmdbFiles` will say what is wrong.
     return undefined;

@@ -33,7 +33,7 @@ const PAGES_AT_ONCE = 256;
 
 /**
  * Checks as many pages as it has time for. Rejects with `StoreDamage`, or with FAILED_PRECONDITION if the disk fails; changes nothing. The caller holds
- * the folder's lock, and has not opened the store yet. A file without a current head is left to `checkLmdbFiles`.
+ * the folder's lock, and has not opened the store yet. A file without a `currentHead` is not checked.
  */
 export async function checkPages(folder: string, msMax: number): Promise<void> {
   const head = currentHead(folder);
@@ -78,8 +78,6 @@ class Walk {
   readonly #filePages: number;
   /** 1 for every page that a tree uses, or that is listed as free. */
   readonly #used: Uint8Array;
-  /** The values of the tree of free pages, each with the page that has its key. */
-  readonly #lists: { readonly page: number; readonly list: Buffer }[] = [];
 
   constructor(folder: string, fd: number, head: Head) {
     [this.#folder, this.#fd, this.#head] = [folder, fd, head];
@@ -90,16 +88,13 @@ class Walk {
   }
 
   *all(): Generator<void, void> {
-    const { page, free, rows, hasOwnFlags } = this.#head;
-    this.#require(hasOwnFlags, page, 'has wrong flags');
+    const { page, free, rows, hasOwnFormat } = this.#head;
+    this.#require(hasOwnFormat, page, 'has wrong flags, or a wrong size of pages');
+    // The free pages come first: there may be no time for all rows, and every write needs them.
     for (const tree of [free, rows]) {
       const isSound = tree.root === undefined ? tree.depth === 0 : tree.depth >= 1 && tree.depth <= DEPTH_MAX;
       this.#require(isSound, page, 'names a wrong depth');
       if (tree.root !== undefined) yield* this.#below(tree, tree.root, tree.depth, page);
-    }
-    for (const { page: at, list } of this.#lists) {
-      this.#checkFree(at, list);
-      yield;
     }
   }
 
@@ -118,11 +113,9 @@ class Walk {
       if (isLeaf || index > 0)
         this.#require(isFree ? node.keySize === ID_BYTES : node.keySize > 0, number, 'has a key of a wrong length');
       if (!isLeaf) yield* this.#below(tree, page.readUIntLE(node.at, NODE.keySize), levels - 1, number);
-      else if (isFree) this.#lists.push({ page: number, list: this.#valueOf(number, page, node, node.valueSize) });
-      else if (node.isLarge) {
-        this.#valueOf(number, page, node, 0);
-        yield;
-      }
+      else if (isFree) this.#checkFree(number, this.#valueOf(number, page, node, node.valueSize));
+      else if (node.isLarge) this.#valueOf(number, page, node, 0);
+      if (node.isLarge) yield;
     }
   }
 

@@ -58,6 +58,12 @@ const BAD_TXN = -30_782;
 const DAMAGE_HINT =
   '. If this happens at every start although the disk has space and no limit on the size of files, data.mdb is damaged: check that another learner is ready, then move the data folder away';
 
+/**
+ * By default, lmdb-js keeps its list of free pages between transactions and writes only the parts that changed. It can miss a part, and
+ * then fails the commit (lmdb-js issue 321). With this option, every transaction loads the parts that it needs, and writes all of those.
+ */
+export const FREE_PAGE_OPTIONS = { maxFreeSpaceToRetain: 0 };
+
 /** The disk did not take a transaction. This says nothing against the rows that were to be written. */
 export class WriteFailure extends Error {}
 
@@ -88,6 +94,7 @@ export class LmdbRows implements Rows {
         path: folder,
         readOnly: isReadOnly,
         ...syncOptions(rollsBack),
+        ...FREE_PAGE_OPTIONS,
         // A dot in the folder's name must not make it a file's.
         noSubdir: false,
         encoding: 'binary',

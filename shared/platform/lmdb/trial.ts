@@ -19,8 +19,8 @@ const FILE = 'unread';
 /** Ends without a word, after which the store is tried. Whoever kills a process does not look like damage at once. */
 const ENDS = 2;
 
-/** For each of the trial's two steps. If a start took much longer, who watches it would end it, and the next one would begin again. */
-const STEP_MS_MAX = 30_000;
+/** A start must not take much longer: who watches it would end it, and the next one would begin again. */
+const TRIAL_MS_MAX = 60_000;
 
 /**
  * Opens the store as `openLearnerStore` does.
@@ -44,7 +44,7 @@ Promise.resolve(process.argv[3] === 'true' && opened(true).close()).then(() => {
 const ENDED_BY_LMDB: ReadonlySet<string | null> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGILL', 'SIGTRAP']);
 
 /**
- * Counts this start. Rejects with `StoreDamage` if LMDB cannot read the store, or as much as it reads in a minute. The caller holds the
+ * Counts this start. Rejects with `StoreDamage` if the trial finds damage within a minute. The caller holds the
  * folder's lock. Returns what takes the count back, for a start that is refused with a reason.
  */
 export async function tryStore(folder: string, log: Log): Promise<() => void> {
@@ -64,8 +64,9 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
       { ends: before },
       'the process ended abnormally more than once: its store is read first, for a minute at most. If it keeps being killed by SIGSEGV, SIGABRT or SIGBUS although the disk has space, data.mdb is probably damaged: check that another learner is ready, then move the data folder away',
     );
-    await checkPages(folder, STEP_MS_MAX);
-    const why = await readAll(folder);
+    const until = performance.now() + TRIAL_MS_MAX;
+    await checkPages(folder, TRIAL_MS_MAX / 2);
+    const why = await readAll(folder, until - performance.now());
     // On some file systems, reading a hole of a sparse file takes space.
     if (why?.endsWith('SIGBUS') === true && !hasSpace(folder, 0))
       throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be read: ${fullText(folder)}`);
@@ -94,7 +95,7 @@ export function storeIsReadable(folder: string): void {
 }
 
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */
-function readAll(folder: string): Promise<string | undefined> {
+function readAll(folder: string, msMax: number): Promise<string | undefined> {
   const lmdb = createRequire(import.meta.url).resolve('lmdb');
   const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder, String(hasEarlyHead(folder))], {
     stdio: ['ignore', 'pipe', 'pipe'],
@@ -106,7 +107,7 @@ function readAll(folder: string): Promise<string | undefined> {
   const end = (): void => {
     child.kill('SIGKILL');
   };
-  const timer = setTimeout(end, STEP_MS_MAX);
+  const timer = setTimeout(end, msMax);
   process.once('exit', end);
   return new Promise((done) => {
     child.once('error', () => {

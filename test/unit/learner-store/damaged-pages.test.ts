@@ -1,6 +1,6 @@
 /**
  * Goal: damage to the structure of a store's file is refused before LMDB meets it, and no sound store is. Method: single flipped bits in
- * a small store; and a store that LMDB changes at random, as a control.
+ * a small store; and a store that LMDB changes in many ways, as a control.
  */
 import { spawnSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
@@ -19,8 +19,11 @@ import { IDENTITY } from './support.ts';
 const root = mkdtempSync(join(tmpdir(), 'synod-pages-'));
 const keyOf = (at: number): Buffer => Buffer.from(`\x05${String(at).padStart(7, '0')}`);
 let whole: Buffer;
-/** Offsets in the file. `large` is the first row, and its value is on the page `overflow`. `list` is a row of the tree of free pages. */
-let at: Record<'first' | 'head' | 'branch' | 'child' | 'leaf' | 'large' | 'row' | 'overflow' | 'list', number>;
+/** Offsets in the file. `large` is the first row, and its value is on the page `overflow`. `later` is the second leaf. `list` is a row of the tree of free pages. */
+let at: Record<
+  'first' | 'head' | 'branch' | 'child' | 'leaf' | 'large' | 'row' | 'overflow' | 'list' | 'later',
+  number
+>;
 
 beforeAll(async () => {
   const folder = join(root, 'whole');
@@ -39,7 +42,8 @@ beforeAll(async () => {
   const large = nodeOf(leaf, 0);
   const overflow = whole.readUInt32LE(large + 16) * pageSize;
   const [child, row, list] = [nodeOf(branch, 1), nodeOf(leaf, 2), nodeOf(free.root! * pageSize, 0)];
-  at = { first: 0, head: page * pageSize, branch, child, leaf, large, row, overflow, list };
+  const later = whole.readUInt32LE(child) * pageSize;
+  at = { later, first: 0, head: page * pageSize, branch, child, leaf, large, row, overflow, list };
 });
 afterAll(() => {
   rmSync(root, { recursive: true });
@@ -83,13 +87,22 @@ test.each<[string, keyof typeof at, number, number, string]>([
   expect(readFileSync(join(folder, 'data.mdb')).equals(before)).toBe(true);
 });
 
+test('a head that names pages of no size is refused', async () => {
+  const folder = changed((bytes) => {
+    bytes.copy(bytes, whole.readUInt32LE(48), at.head, at.head + 168);
+    bytes.writeUInt32LE(0, whole.readUInt32LE(48) + 48);
+    bytes.writeBigUInt64LE(0n, 152);
+  });
+  await expect(checkPages(folder, Infinity)).rejects.toThrow('a wrong size of pages');
+});
+
 test('a page with rows that is listed as free is refused: the next write would overwrite them', async () => {
   const folder = changed((bytes) => bytes.copy(bytes, at.list + 24, at.leaf, at.leaf + 8));
   await expect(checkPages(folder, Infinity)).rejects.toThrow('names a page that is used twice');
 });
 
 test('the trial after two silent ends finds damage that no read and no write of the first row meets', async () => {
-  const folder = flipped(at.overflow + 10, 0);
+  const folder = flipped(at.later + 10, 0);
   writeFileSync(join(folder, 'unread'), '..');
   await expect(tryStore(folder, silentLog)).rejects.toThrow('has a wrong header');
 });

@@ -96,9 +96,9 @@ describe('a session table', () => {
     });
 
     test.each([
-      ['a short value and its length', '01', '04000000'],
-      ['the last bit of a word and two of the next', '0000000000000000', '0000008000000180'],
-    ])('also if they differ only by %s', (_, ...values) => {
+      ['a first word that makes up for the length', '01', '04000000'],
+      ['three bits of two neighbouring words', '0000000000000000', '0000008000000180'],
+    ])('also in a pair that a weaker hash confused: %s', (_, ...values) => {
       const [first, second] = values.map((hex) => Buffer.from(hex, 'hex'));
       const sessions = withA();
       applyAll(sessions, command(A, 0, 1, 0, first));
