@@ -5,6 +5,7 @@
  * nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be trusted, and the protocol is
  * made to live with processes that die.
  */
+import { AsyncLocalStorage } from 'node:async_hooks';
 import { isatty } from 'node:tty';
 import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../ports/disk.ts';
@@ -47,6 +48,8 @@ interface Step {
 
 /** Addresses of modules that users bring along. Promises and timers that they forget harm nobody else. */
 export const MODULES = new Set<string>();
+/** The module whose call has led to what runs now. The errors of Node's own functions have no frame of the module that called them. */
+export const CALLING_MODULE = new AsyncLocalStorage<string>();
 
 export class Lifecycle {
   readonly #log: Log;
@@ -132,8 +135,8 @@ export class Lifecycle {
   /** Whether a module caused an error that nobody caught. If so, logs it. */
   #isOfModule(error: unknown, message: string): boolean {
     const stack = error instanceof Error ? String(error.stack) : '';
-    const module = [...MODULES].find((file) => stack.includes(file));
-    if (module !== undefined) this.#log.error({ module, stack }, message);
+    const module = CALLING_MODULE.getStore() ?? [...MODULES].find((file) => stack.includes(file));
+    if (module !== undefined) this.#log.error({ module, error: messageOf(error), stack }, message);
     return module !== undefined;
   }
 

@@ -307,15 +307,10 @@ function judge(
   const isLed = said.some((each) => each.role === 'proposer' && each.status.led > 0);
   if (!quorum.isPhase2(maskOf(ids, up))) return answer(false, 'NO QUORUM', `${silent}; nothing can be chosen`);
   const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
-  if (
-    !quorum.isPhase2(
-      maskOf(
-        ids,
-        up.filter((id) => !full.includes(id)),
-      ),
-    )
-  )
-    return answer(false, 'NO ROOM', `${countText(full.length, ids.length, 'acceptor', 'full')}; nothing can be chosen`);
+  const willing = up.filter((id) => !full.includes(id));
+  const out = [countText(full.length, ids.length, 'acceptor', 'full'), silent].filter((text) => text !== '');
+  if (!quorum.isPhase2(maskOf(ids, willing)))
+    return answer(false, 'NO ROOM', `${out.join(' and ')}; nothing can be chosen`);
   if (proposers.all) return answer(false, 'NO PROPOSER', `${proposers.text}; nothing can be proposed`);
   const answering = reachedByProposers(members);
   const connected = answering.filter(({ reached }) => quorum.isPhase2(maskOf(ids, reached)));
@@ -345,7 +340,7 @@ function judge(
   // Each of the checks above may have been passed by another proposer.
   if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
+  const away = [...out, proposers.text, learners.text].filter((text) => text !== '');
   return answer(true, 'OK', `${ALL_WELL}${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
 }
 

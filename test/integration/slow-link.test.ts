@@ -32,9 +32,9 @@ afterEach(async () => {
 });
 
 /** Passes on what comes, a piece at a time. */
-function relay(port: number): Server {
+function relay(port: number, makesUp: boolean): Server {
   const pass = (from: Socket, to: Socket): void => {
-    /** Milliseconds by which timers were late. They are made up for, or a stalled machine would make the link slower. */
+    /** Milliseconds by which timers were late. Unless they are made up for, a stalled machine makes the link slower. */
     let lateMs = 0;
     from.on('data', (bytes: Buffer) => {
       to.write(bytes);
@@ -44,7 +44,7 @@ function relay(port: number): Server {
       const due = performance.now() + waitMs;
       from.pause();
       setTimeout(() => {
-        lateMs = Math.max(0, performance.now() - due);
+        if (makesUp) lateMs = Math.max(0, performance.now() - due);
         from.resume();
       }, waitMs);
     });
@@ -57,7 +57,7 @@ function relay(port: number): Server {
   });
 }
 
-async function give(tuning: ChannelTuning): Promise<number> {
+async function give(tuning: ChannelTuning, makesUp: boolean): Promise<number> {
   const server = await serve({
     address: '127.0.0.1:0',
     facing: 'clients',
@@ -66,7 +66,7 @@ async function give(tuning: ChannelTuning): Promise<number> {
     services: [{ definition: { give: GIVE }, handlers: { give: () => Buffer.alloc(VALUE_BYTES) } }],
   });
   cleanups.push(() => server.close(0));
-  const link = relay(server.port);
+  const link = relay(server.port, makesUp);
   await new Promise<void>((resolve) => link.listen(0, '127.0.0.1', resolve));
   cleanups.push(() => {
     link.close();
@@ -81,9 +81,10 @@ async function give(tuning: ChannelTuning): Promise<number> {
 }
 
 test('a value of 1.5 MB arrives over a link that needs three seconds for it', async () => {
-  expect(await give(FOR_VALUES)).toBe(VALUE_BYTES);
+  expect(await give(FOR_VALUES, true)).toBe(VALUE_BYTES);
 });
 
 test('and does not on a connection that is to notice silence within two (control)', async () => {
-  await expect(give({})).rejects.toMatchObject({ code: 'UNAVAILABLE' });
+  // To make up for a stall would let the value overtake the timers of the connection.
+  await expect(give({}, false)).rejects.toMatchObject({ code: 'UNAVAILABLE' });
 });

@@ -109,3 +109,10 @@ function report(ctx: Context, proposal: Proposal, progress: Progress): void {
   const message: ForwardedProgress = { kind: 'progress', id, incarnation, progress };
   ctx.out.push({ kind: 'to-peer', to: peer, message });
 }
+
+/** The end of the message for a late proposal. A full acceptor and one that is down can block a quorum that neither blocks alone. */
+export function spaceHint({ refusedForSpaceAt = -Infinity }: Context, { since }: Proposal): string {
+  return refusedForSpaceAt < since
+    ? ''
+    : '. Meanwhile an acceptor refused for lack of space (synodctl status says which)';
+}

@@ -19,7 +19,7 @@ import type { Leader } from './leader.ts';
 import { Leaders } from './leaders.ts';
 import { Moves } from './moves.ts';
 import { Probe } from './probe.ts';
-import { admit, refuse } from './proposals.ts';
+import { admit, refuse, spaceHint } from './proposals.ts';
 import { Routing, SHUTTING_DOWN } from './routing.ts';
 import {
   bringUp,
@@ -343,7 +343,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     for (const proposal of ctx.pending.values()) {
       if (ctx.now < proposal.deadline) continue;
       const ms = Math.round(ctx.now - proposal.since);
-      const message = `not chosen within ${String(ms)} ms: ${this.#whyLate(proposal)}`;
+      const message = `not chosen within ${String(ms)} ms: ${this.#whyLate(proposal)}${spaceHint(ctx, proposal)}`;
       refuse(ctx, proposal, 'DEADLINE_EXCEEDED', message);
     }
     this.#decrees.expire();

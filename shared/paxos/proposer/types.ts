@@ -263,6 +263,8 @@ export interface Context {
   readonly promiseRoom: PromiseRoom;
   /** By acceptor, the memory of its votes in the undecided slots of all openers. Counted anew at each tick. */
   readonly openSlotBytes: Map<number, number>;
+  /** When an acceptor last refused something for lack of space. For people: it decides nothing. */
+  refusedForSpaceAt?: number;
   /** The effects of the present step. */
   readonly out: ProposerEffect[];
 }

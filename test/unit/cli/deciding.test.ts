@@ -200,7 +200,13 @@ describe('the first line of status', () => {
       false,
       'NO LEARNER',
     ],
-    ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen'],
+    ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is full'],
+    [
+      'one journal is full and another acceptor is down',
+      { waiting: ['a3'], down: ['a1'] },
+      false,
+      'NO ROOM: 1 of 3 acceptors is full and 1 of 3 acceptors is silent; nothing can be chosen',
+    ],
     [
       'too many journals are full',
       { waiting: ['a1', 'a3'], led: 1 },

@@ -56,6 +56,15 @@ const failure = (promise: Promise<unknown>): Promise<ClientError> =>
   );
 const requests = () => [...one.requests, ...two.requests];
 
+/** Proposes a value that fails until both proposers were asked. How often each is asked depends on how fast the connections stand. */
+async function afterFaultsAtBoth(fault: FakeProposer['faults'][number]): Promise<Proposed> {
+  for (const each of [one, two]) each.faults.push(...Array.from({ length: 1_000 }, () => fault));
+  const chosen = client({ attemptMs: 60_000 }).propose('a', Buffer.from('once'));
+  await until(() => one.requests.length > 0 && two.requests.length > 0);
+  for (const each of [one, two]) each.faults.length = 0;
+  return chosen;
+}
+
 describe('a burst of calls', () => {
   test("sends 1 MiB of one log's values of up to 64 KiB at once, and a small value does not wait for them", async () => {
     const synod = client({ proposers: [one.address], attemptMs: 60_000 });
@@ -111,27 +120,23 @@ describe('one proposal', () => {
   });
 
   test('is sent again with the same number, as a retry, through another proposer when its outcome is unknown', async () => {
-    for (const each of [one, two]) each.faults.push({ code: UNAVAILABLE, outcome: 'unknown', afterwards: true });
-    expect(await client().propose('a', Buffer.from('once'))).toMatchObject({ slot: 0 });
-    expect(requests().map((r) => r.sequence)).toEqual([1, 1, 1]);
-    expect(requests().filter((r) => r.retry)).toHaveLength(2);
-    expect(one.requests.length).toBeGreaterThan(0);
-    expect(two.requests.length).toBeGreaterThan(0);
+    expect(await afterFaultsAtBoth({ code: UNAVAILABLE, outcome: 'unknown', afterwards: true })).toMatchObject({
+      slot: 0,
+    });
+    expect(requests().filter((r) => r.sequence !== 1)).toEqual([]);
+    expect(requests().filter((r) => !r.retry)).toHaveLength(1);
     expect(log.texts()).toEqual(['once']);
   });
 
-  test('control: members that do not look at ids let it take effect three times', async () => {
+  test('control: members that do not look at ids let it take effect each time', async () => {
     log.deduplicates = false;
-    for (const each of [one, two]) each.faults.push({ code: UNAVAILABLE, outcome: 'unknown', afterwards: true });
-    await client().propose('a', Buffer.from('once'));
-    expect(log.texts()).toEqual(['once', 'once', 'once']);
+    await afterFaultsAtBoth({ code: UNAVAILABLE, outcome: 'unknown', afterwards: true });
+    expect(log.texts().slice(0, 3)).toEqual(['once', 'once', 'once']);
   });
 
   test('that was refused with outcome none is not called a retry', async () => {
-    one.faults.push({ code: UNAVAILABLE, outcome: 'none' });
-    two.faults.push({ code: UNAVAILABLE, outcome: 'none' });
-    await client().propose('a', Buffer.from('x'));
-    expect(requests().map((r) => r.retry)).toEqual([false, false, false]);
+    await afterFaultsAtBoth({ code: UNAVAILABLE, outcome: 'none' });
+    expect(requests().filter((r) => r.retry)).toEqual([]);
   });
 
   test('goes on to the next proposer when one hangs', async () => {
@@ -658,12 +663,12 @@ describe('a stream of proposals', () => {
       synod.setProposers([]);
     };
     Object.defineProperty(after, 'questions', { get: () => 0, set: onQuestion });
-    const chosen = stream.propose('y');
+    const failed = failure(stream.propose('y'));
     await until(() => isAsked);
     // The welcome is on its way, and a later call to the same proposer is answered after it.
     await client({ proposers: [after.address] }).propose('b', 'z');
     stream.close();
-    await expect(chosen).rejects.toMatchObject({ outcome: 'unknown' });
+    expect(await failed).toMatchObject({ outcome: 'unknown' });
   });
 
   test('is not opened once more at the only proposer that is left, when that one has taken over', async () => {

@@ -291,6 +291,24 @@ describe('forwarding', () => {
     expect(whyLate(true)).toMatch(/no quorum of acceptors voted/);
   });
 
+  test('a proposal that is late says so if an acceptor had no space meanwhile, although that alone blocks no quorum', () => {
+    const whyLate = (reason: 'space' | 'ballot'): string => {
+      const rig = two();
+      const token = rig.propose('x', { log: HERS, timeoutMs: 300 });
+      rig.step({ kind: 'peer-down', peer: 2, refused: true });
+      const [asked] = rig.out.flatMap((each) =>
+        each.kind === 'to-acceptor' && each.message.kind === 'prepare' ? each.message : [],
+      );
+      const { log, ballot } = asked!;
+      const where = { state: 'led', leader: undefined, first: undefined, highest: -1, watermark: 0, floor: 0 } as const;
+      rig.from(2, { kind: 'rejected', log, ballot, promised: ballot, reason, ...where });
+      rig.tick(300);
+      return (rig.answerTo(token) as Refused).message;
+    };
+    expect(whyLate('space')).toMatch(/an acceptor refused for lack of space/);
+    expect(whyLate('ballot')).not.toMatch(/space/);
+  });
+
   test('R15: a leader’s refusal with outcome none is passed on as it is', () => {
     const rig = two();
     const token = rig.propose('x', { log: HERS });

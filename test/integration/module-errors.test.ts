@@ -1,0 +1,59 @@
+/**
+ * Goal: no error that a module leaves behind ends a learner, and every other uncaught error does. Method: the built loader and lifecycle
+ * in a process of their own, because Node itself must report the errors.
+ */
+import { spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { afterAll, expect, test } from '@jest/globals';
+
+const folder = mkdtempSync(join(tmpdir(), 'synod-module-'));
+afterAll(() => {
+  rmSync(folder, { recursive: true });
+});
+
+/** None of its errors has a frame of the module. */
+const MODULE = `
+import { createReadStream } from 'node:fs';
+import { readFile } from 'node:fs/promises';
+const missing = new URL('missing', import.meta.url);
+readFile(missing);
+class Careless {
+  #bytes = new Uint8Array(1);
+  check() { Promise.reject('a text'); return this.#bytes; }
+  read() { createReadStream(missing); return this.#bytes; }
+  *apply() { yield; readFile(missing); return this.#bytes; }
+}
+export const machines = { careless: new Careless() };
+`;
+
+/** Calls every method of the module, then runs `afterwards`. It prints a line for each error. */
+function run(afterwards: string): { status: number | null; stdout: string } {
+  const built = (path: string): string => JSON.stringify(new URL(`../../dist/${path}`, import.meta.url));
+  const file = join(folder, 'module.mjs');
+  writeFileSync(file, MODULE);
+  const script = `
+    import { writeSync } from 'node:fs';
+    import { Lifecycle } from ${built('shared/platform/lifecycle.js')};
+    import { loadMachines } from ${built('services/learner/own-machines.js')};
+    const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
+    new Lifecycle({ log, graceMs: 1, leave: () => undefined }).install();
+    const machine = (await loadMachines(process.argv[1])).get('careless');
+    machine.check();
+    machine.read();
+    for (const _pause of machine.apply()) await null;
+    ${afterwards}`;
+  return spawnSync(process.execPath, ['--input-type=module', '-e', script, file], { encoding: 'utf8' });
+}
+
+test('a learner survives what a module forgets when it is loaded, in each method, and in a later step of a command', () => {
+  expect(run('')).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(4) });
+});
+
+test.each([`Promise.reject(new Error('own'))`, `setImmediate(() => { throw new Error('own'); })`])(
+  'negative control: it ends at an error of its own right after those calls: %s',
+  (afterwards) => {
+    expect(run(afterwards)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
+  },
+);
