@@ -134,8 +134,10 @@ export class Lifecycle {
 
   /** Whether a module caused an error that nobody caught. If so, logs it. */
   #isOfModule(error: unknown, message: string): boolean {
-    const stack = error instanceof Error ? String(error.stack) : '';
-    const module = CALLING_MODULE.getStore() ?? [...MODULES].find((file) => stack.includes(file));
+    const stack = error instanceof Error && typeof error.stack === 'string' ? error.stack : '';
+    // Nothing ties a connection to the module whose server accepted it. Synod listens to the errors of its own.
+    const isOf = (file: string): boolean => stack.includes(file) || isBrokenConnection(error);
+    const module = CALLING_MODULE.getStore() ?? [...MODULES].find(isOf);
     if (module !== undefined) this.#log.error({ module, error: messageOf(error), stack }, message);
     return module !== undefined;
   }
@@ -177,6 +179,10 @@ function exitProcess(code: number): void {
       process.kill(process.pid, 'SIGKILL');
     });
   process.exit(code);
+}
+
+function isBrokenConnection(error: unknown): boolean {
+  return error instanceof Error && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
 }
 
 /** A server that has no descriptor left for a connection says so as an error of its own, to which nobody listens, and goes on. */

@@ -53,7 +53,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
   const verdict = withUnserved(withStoppedList(withRefusals(verdictOf(members), members), members), members);
   const found =
     (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ??
-    withFewHolders(withUnasked(verdict, members), members);
+    withFull(withFewHolders(withUnasked(verdict, members), members), members);
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
@@ -140,6 +140,13 @@ function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding
   );
   const { size } = new Set(following.map(({ id }) => id));
   return size >= holders ? verdict : although(verdict, CAVEATS.holders);
+}
+
+/** Such an acceptor answers, but votes for nothing new. It comes last: the other flaws are often its cause. */
+function withFull(verdict: Deciding, members: readonly Member[]): Deciding {
+  const { members: listed, acceptors } = inForce(members);
+  const full = countText(listed.filter(({ said }) => isFull(said)).length, acceptors.size, 'acceptor', 'full');
+  return verdict.code !== 'OK' || full === '' ? verdict : although(verdict, full);
 }
 
 function although({ reason }: Deciding, flaw: string): Deciding {
@@ -340,7 +347,7 @@ function judge(
   // Each of the checks above may have been passed by another proposer.
   if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const away = [...out, proposers.text, learners.text].filter((text) => text !== '');
+  const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
   return answer(true, 'OK', `${ALL_WELL}${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
 }
 

@@ -1,5 +1,5 @@
 /**
- * Goal: no error that a module leaves behind ends a learner, and every other uncaught error does. Method: the built loader and lifecycle
+ * Goal: promises and streams that a module forgets do not end a learner, and its own uncaught errors do. Method: the built loader and lifecycle
  * in a process of their own, because Node itself must report the errors.
  */
 import { spawnSync } from 'node:child_process';

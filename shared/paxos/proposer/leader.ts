@@ -211,7 +211,6 @@ export class Leader {
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     // Whichever attempt was refused: the next campaign begins above what the acceptor promised.
     if (message.kind === 'rejected') this.#heardRounds.hear(acceptor, message.promised);
-    if (message.kind === 'rejected' && message.reason === 'space') this.#ctx.refusedForSpaceAt = this.#ctx.now;
     if (this.#poll !== undefined && sameBallot(this.#poll.ballot, message.ballot)) {
       if (message.kind === 'would-promise') this.#onWilling(this.#poll, acceptor);
       return true;

@@ -1,4 +1,5 @@
 /** The proposals that wait for an answer here: how they are admitted, told of their progress, answered and forgotten. */
+import type { FromAcceptor } from '../messages.ts';
 import type { Answer, Forward, Forwarded, ForwardedProgress, Progress, Refused } from '../peers.ts';
 import { note, type Context, type Proposal } from './types.ts';
 
@@ -110,9 +111,14 @@ function report(ctx: Context, proposal: Proposal, progress: Progress): void {
   ctx.out.push({ kind: 'to-peer', to: peer, message });
 }
 
+/** For `spaceHint`. */
+export function noteSpace(ctx: Context, message: FromAcceptor): void {
+  if (message.kind === 'rejected' && message.reason === 'space') ctx.refusedForSpaceAt = ctx.now;
+}
+
 /** The end of the message for a late proposal. A full acceptor and one that is down can block a quorum that neither blocks alone. */
 export function spaceHint({ refusedForSpaceAt = -Infinity }: Context, { since }: Proposal): string {
   return refusedForSpaceAt < since
     ? ''
-    : '. Meanwhile an acceptor refused for lack of space (synodctl status says which)';
+    : '. Meanwhile an acceptor refused this log or another for lack of space (synodctl status says which)';
 }

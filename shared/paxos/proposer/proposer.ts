@@ -19,7 +19,7 @@ import type { Leader } from './leader.ts';
 import { Leaders } from './leaders.ts';
 import { Moves } from './moves.ts';
 import { Probe } from './probe.ts';
-import { admit, refuse, spaceHint } from './proposals.ts';
+import { admit, noteSpace, refuse, spaceHint } from './proposals.ts';
 import { Routing, SHUTTING_DOWN } from './routing.ts';
 import {
   bringUp,
@@ -240,6 +240,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   #onAcceptor(from: number, message: FromAcceptor): void {
     if (message.kind === 'rejected' && message.reason === 'ended') return this.#onSaidEnded(from, message.log);
+    noteSpace(this.#ctx, message);
     this.#fast.onAcceptor(from, message);
     if (message.kind === 'rejected' && message.reason === 'round') bringUp(this.#ctx, from, message);
     // The attempt that asked at this ballot gets the answer.
@@ -342,9 +343,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const ctx = this.#ctx;
     for (const proposal of ctx.pending.values()) {
       if (ctx.now < proposal.deadline) continue;
-      const ms = Math.round(ctx.now - proposal.since);
-      const message = `not chosen within ${String(ms)} ms: ${this.#whyLate(proposal)}${spaceHint(ctx, proposal)}`;
-      refuse(ctx, proposal, 'DEADLINE_EXCEEDED', message);
+      const late = `not chosen within ${String(Math.round(ctx.now - proposal.since))} ms`;
+      refuse(ctx, proposal, 'DEADLINE_EXCEEDED', `${late}: ${this.#whyLate(proposal)}${spaceHint(ctx, proposal)}`);
     }
     this.#decrees.expire();
   }

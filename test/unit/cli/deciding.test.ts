@@ -200,6 +200,12 @@ describe('the first line of status', () => {
       false,
       'NO LEARNER',
     ],
+    [
+      'one journal is full, and no learner serves a log',
+      { waiting: ['a1'], stopped: { l1: ['x'], l2: ['x'] } },
+      true,
+      'OK: values can be chosen, although no learner serves log x and 1 of 3 acceptors is full',
+    ],
     ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is full'],
     [
       'one journal is full and another acceptor is down',

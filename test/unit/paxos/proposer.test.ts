@@ -305,7 +305,7 @@ describe('forwarding', () => {
       rig.tick(300);
       return (rig.answerTo(token) as Refused).message;
     };
-    expect(whyLate('space')).toMatch(/an acceptor refused for lack of space/);
+    expect(whyLate('space')).toMatch(/an acceptor refused .* for lack of space/);
     expect(whyLate('ballot')).not.toMatch(/space/);
   });
 

@@ -103,6 +103,20 @@ describe('a process', () => {
     expect(codes).toEqual([1]);
   });
 
+  test('goes on when a peer resets a connection that nobody listens to, but only if it has a module', () => {
+    const { signals, codes } = lifecycle();
+    const error = Object.assign(new Error('read ECONNRESET'), {
+      code: 'ECONNRESET',
+      stack: Object.create(null) as unknown,
+    });
+    MODULES.add('file:///machines.mjs');
+    signals.emit('uncaughtException', error);
+    MODULES.clear();
+    expect(codes).toEqual([]);
+    signals.emit('uncaughtException', error);
+    expect(codes).toEqual([1]);
+  });
+
   test('goes on when it has no file left for a connection, and ends at any other error of that kind', () => {
     const { signals, codes, lines } = lifecycle();
     const error = (syscall: string): Error =>
