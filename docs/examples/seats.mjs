@@ -19,7 +19,10 @@ const objectOf = (bytes) => {
   }
 };
 
-/** An error with this code reaches the client as its own mistake. Every other error stops the log. */
+/**
+ * In `check` and `read`, an error with this code reaches the client as its own mistake. Never throw in `apply`: any error there stops the
+ * log at every learner. Return the refusal as the result instead.
+ */
 const refuse = (message) => Object.assign(new Error(message), { code: 'INVALID_ARGUMENT' });
 
 const seats = {

@@ -429,7 +429,9 @@ class AcceptorProcess implements RunningAcceptor {
     const { isMember, isComplete, number, copied, logs, speaks, trouble } = this.configurations.standing;
     if (!isMember || isComplete) return undefined;
     const stuck = speaks && trouble !== '' ? `; ${trouble}` : '';
-    return `it has copied ${String(copied)} of ${String(logs)} logs for configuration ${String(number)}${stuck}`;
+    const done =
+      logs === 0 ? 'it has not listed the logs to copy' : `it has copied ${String(copied)} of ${String(logs)} logs`;
+    return `not yet; ${done} for configuration ${String(number)}${stuck}`;
   }
 
   /** Why nothing becomes durable at the moment; undefined if nothing is wrong. */

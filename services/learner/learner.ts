@@ -89,6 +89,8 @@ export async function startLearner(config: LearnerConfig, ports: LearnerPorts): 
       `--id is ${String(id)}, and --learners names ${[...learners.keys()].join(', ')} only`,
     );
   const first = quorumSystem(config.quorum, [...config.acceptors.keys()]);
+  // The module's own code runs now, and may wait for ever.
+  if (config.machines !== undefined) ports.log.info({ module: config.machines }, 'loading state machines');
   const machines = await loadMachines(config.machines);
   const data = await Data.open(config, withStores(machinesByLog(machines)), ports);
   let learner: LearnerProcess | undefined;

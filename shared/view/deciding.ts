@@ -145,7 +145,7 @@ function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding
 /** Such an acceptor answers, but votes for nothing new. It comes last: the other flaws are often its cause. */
 function withFull(verdict: Deciding, members: readonly Member[]): Deciding {
   const { members: listed, acceptors } = inForce(members);
-  const full = countText(listed.filter(({ said }) => isFull(said)).length, acceptors.size, 'acceptor', 'full');
+  const full = countText(listed.filter(isFull).length, acceptors.size, 'acceptor', 'full');
   return verdict.code !== 'OK' || full === '' ? verdict : although(verdict, full);
 }
 
@@ -271,7 +271,7 @@ export interface Voters {
 export function votersOf(all: readonly Member[]): Voters {
   const { members, acceptors, quorum } = inForce(all);
   const ids = [...acceptors.keys()];
-  const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
+  const full = members.filter(isFull).map(({ id }) => id);
   const unable = [...full, ...unknownAcceptors(members)];
   const able = ids.filter((id) => acceptors.get(id) === true && !unable.includes(id));
   const isEnough = (some: readonly number[]): boolean => quorum?.isPhase2(maskOf(ids, some)) ?? false;
@@ -313,7 +313,7 @@ function judge(
   // A log that is led goes on where nobody can be elected.
   const isLed = said.some((each) => each.role === 'proposer' && each.status.led > 0);
   if (!quorum.isPhase2(maskOf(ids, up))) return answer(false, 'NO QUORUM', `${silent}; nothing can be chosen`);
-  const full = members.filter(({ said }) => isFull(said)).map(({ id }) => id);
+  const full = members.filter(isFull).map(({ id }) => id);
   const willing = up.filter((id) => !full.includes(id));
   const out = [countText(full.length, ids.length, 'acceptor', 'full'), silent].filter((text) => text !== '');
   if (!quorum.isPhase2(maskOf(ids, willing)))
@@ -403,9 +403,12 @@ function takesPart({ said, absent, spare }: Member): boolean {
   return said.role === 'acceptor' && said.status.speaks;
 }
 
-/** Its journal or its disk takes no new votes. */
-function isFull(said: Said | string): boolean {
-  return typeof said !== 'string' && said.role === 'acceptor' && said.status.journal?.hasRoom === false;
+/** It takes part, but its journal or its disk takes no new votes. One that does not take part counts as silent. */
+function isFull(member: Member): boolean {
+  const { said } = member;
+  return (
+    takesPart(member) && typeof said !== 'string' && said.role === 'acceptor' && said.status.journal?.hasRoom === false
+  );
 }
 
 function linksOf({ status }: Said) {
