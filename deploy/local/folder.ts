@@ -151,7 +151,7 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
       refuse(
         `has data of members (${members.slice(0, 3).join(', ')}), but no cluster.json. Put that file back, or write it anew: ` +
           '{"format": 1, "cluster": "ID", "acceptors": N}. ID is "cluster" in an acceptor\'s identity.json, and N is --acceptors of the first start. ' +
-          'If that start had --quorum Q, add "quorum": "Q".',
+          'If that start had --quorum Q, add "quorum": "Q". This works only for a generated id, not for a name that somebody chose.',
       );
     if (others.length > 0)
       refuse(
@@ -169,6 +169,11 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   }
   if (!isKept(kept))
     return refuse('has a cluster.json that is not of this version of Synod; choose another with --data.');
+  if (!/^[0-9a-f]{32}$/.test(kept.cluster))
+    refuse(
+      `is that of the cluster ${JSON.stringify(kept.cluster)}, but a local cluster has a generated id of 32 hexadecimal digits. ` +
+        'Start its members one by one (docs/operations.md), or restore it again with --cluster new.',
+    );
   if (kept.acceptors !== shape.acceptors)
     refuse(
       `is that of a cluster with ${String(kept.acceptors)} acceptors, not ${String(shape.acceptors)}; ` +
@@ -208,7 +213,7 @@ function isKept(value: unknown): value is Kept {
   if (typeof value !== 'object' || value === null) return false;
   const { format, cluster, acceptors, quorum } = value as Readonly<Record<string, unknown>>;
   if (quorum !== undefined && typeof quorum !== 'string') return false;
-  return format === 1 && typeof cluster === 'string' && /^[0-9a-f]{32}$/.test(cluster) && typeof acceptors === 'number';
+  return format === 1 && typeof cluster === 'string' && typeof acceptors === 'number';
 }
 
 /**

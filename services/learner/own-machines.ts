@@ -2,9 +2,8 @@
 import { realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { CALLING_MODULE, MODULES } from '../../shared/platform/lifecycle.ts';
+import { MODULES } from '../../shared/platform/lifecycle.ts';
 import { MACHINES } from '../../shared/machine/machines.ts';
-import { isGenerator } from '../../shared/machine/state-machine.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 
 const NAME = /^[a-z][a-z0-9-]{0,62}$/;
@@ -25,7 +24,7 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
     const path = realpathSync(file);
     const { href } = pathToFileURL(path);
     MODULES.add(href).add(path);
-    ({ machines: exported } = (await CALLING_MODULE.run(file, () => import(href))) as { machines?: unknown });
+    ({ machines: exported } = (await import(href)) as { machines?: unknown });
   } catch (error) {
     throw refuse(`cannot be loaded: ${messageOf(error)}`);
   }
@@ -40,28 +39,7 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
     const { version = 1 } = machine as StateMachine;
     if (!Number.isSafeInteger(version) || version < 1 || version > VERSION_MAX)
       throw refuse(`has a machine "${name}" whose version is ${JSON.stringify(version)}, not a whole number from 1 on`);
-    machines.set(name, ofModule(file, machine as StateMachine));
+    machines.set(name, machine as StateMachine);
   }
   return machines;
-}
-
-/** The same machine, but whatever its methods leave behind is known to be the module's, so that its errors do not end the learner. */
-function ofModule(file: string, machine: StateMachine): StateMachine {
-  const call = <T>(method: () => T): T => CALLING_MODULE.run(file, method);
-  function* inSteps(run: Generator<void, Uint8Array>): Generator<void, Uint8Array> {
-    for (;;) {
-      const step = call(() => run.next());
-      if (step.done === true) return step.value;
-      yield;
-    }
-  }
-  return {
-    version: machine.version ?? 1,
-    check: (command, version) => call(() => machine.check(command, version)),
-    read: (question, rows) => call(() => machine.read(question, rows)),
-    apply(command, rows) {
-      const applied = call(() => machine.apply(command, rows));
-      return isGenerator(applied) ? inSteps(applied) : applied;
-    },
-  };
 }

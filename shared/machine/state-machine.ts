@@ -78,10 +78,5 @@ export function bytesOfMachine(given: unknown, what: string): Uint8Array {
   throw new TypeError(`${what} is ${isPromise ? 'a promise' : typeof given}, not a Uint8Array`);
 }
 
-/** Whether `apply` has returned the steps of a command, and not its result. */
-export function isGenerator(given: unknown): given is Generator<void, unknown> {
-  return typeof given === 'object' && given !== null && Symbol.iterator in given && 'next' in given;
-}
-
 /** The state machine of a log, undefined for a log without one. It must be the same at all learners. */
 export type MachineOf = (log: string) => StateMachine | undefined;

@@ -5,8 +5,9 @@
  * nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be trusted, and the protocol is
  * made to live with processes that die.
  */
-import { AsyncLocalStorage } from 'node:async_hooks';
+import { sep } from 'node:path';
 import { isatty } from 'node:tty';
+import { fileURLToPath } from 'node:url';
 import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../ports/disk.ts';
 import type { Log } from '../ports/telemetry.ts';
@@ -48,8 +49,13 @@ interface Step {
 
 /** Addresses of modules that users bring along. Promises and timers that they forget harm nobody else. */
 export const MODULES = new Set<string>();
-/** The module whose call has led to what runs now. The errors of Node's own functions have no frame of the module that called them. */
-export const CALLING_MODULE = new AsyncLocalStorage<string>();
+/** What stacks call Synod's built code, its sources (with `--enable-source-maps`), and the packages that hold its state. */
+const OWN_CODE = [
+  new URL('../../', import.meta.url).href,
+  ...['shared', 'services'].map((folder) => fileURLToPath(new URL(`../../../${folder}/`, import.meta.url))),
+  `${sep}lmdb${sep}`,
+  `${sep}@grpc${sep}`,
+];
 
 export class Lifecycle {
   readonly #log: Log;
@@ -89,13 +95,15 @@ export class Lifecycle {
         this.#log.info({}, `${signal} does nothing here`);
       });
     closeStrayDebugger();
-    this.#signals.on('uncaughtException', (error: unknown) => {
+    this.#signals.on('uncaughtException', (thrown: unknown) => {
+      const error = readable(thrown);
       if (isRefusedConnection(error)) this.#refusedConnection(error);
-      else if (!this.#isOfModule(error, 'a module threw an error outside of its methods'))
+      else if (!this.#isOfModule(error, 'a module seems to have thrown an error outside of its methods'))
         this.die('an error that nobody caught', error);
     });
-    this.#signals.on('unhandledRejection', (error: unknown) => {
-      if (!this.#isOfModule(error, 'a module has a promise that was rejected, and does not wait for it'))
+    this.#signals.on('unhandledRejection', (thrown: unknown) => {
+      const error = readable(thrown);
+      if (!this.#isOfModule(error, 'a module seems to have a promise that was rejected, and not to wait for it'))
         this.die('a rejection that nobody caught', error);
     });
     if (process.env['SYNOD_SUPERVISED'] === '1') this.#followSupervisor();
@@ -132,12 +140,14 @@ export class Lifecycle {
     this.#exit(EXIT.refused);
   }
 
-  /** Whether a module caused an error that nobody caught. If so, logs it. */
+  /**
+   * Whether an error that nobody caught counts as a module's. If so, logs it. Many errors of a module have no frame of it: those of Node's
+   * functions, of its sockets, of its packages. So it gets every error that has no frame of Synod either.
+   */
   #isOfModule(error: unknown, message: string): boolean {
-    const stack = error instanceof Error && typeof error.stack === 'string' ? error.stack : '';
-    // Nothing ties a connection to the module whose server accepted it. Synod listens to the errors of its own.
-    const isOf = (file: string): boolean => stack.includes(file) || isBrokenConnection(error);
-    const module = CALLING_MODULE.getStore() ?? [...MODULES].find(isOf);
+    const stack = error instanceof Error ? String(error.stack) : '';
+    const isOwn = OWN_CODE.some((place) => stack.includes(place));
+    const module = [...MODULES].find((file) => !isOwn || stack.includes(file));
     if (module !== undefined) this.#log.error({ module, error: messageOf(error), stack }, message);
     return module !== undefined;
   }
@@ -181,8 +191,13 @@ function exitProcess(code: number): void {
   process.exit(code);
 }
 
-function isBrokenConnection(error: unknown): boolean {
-  return error instanceof Error && 'code' in error && (error.code === 'ECONNRESET' || error.code === 'EPIPE');
+/** Anything can be thrown, also an object that throws when it is looked at. A handler that throws ends the process without a line. */
+function readable(thrown: unknown): unknown {
+  try {
+    return thrown instanceof Error && typeof thrown.stack === 'string' ? thrown : messageOf(thrown);
+  } catch {
+    return messageOf(thrown);
+  }
 }
 
 /** A server that has no descriptor left for a connection says so as an error of its own, to which nobody listens, and goes on. */

@@ -4,7 +4,7 @@ import { SynodError, messageOf } from '../base/errors.ts';
 import { textOfKey } from '../base/key-text.ts';
 import { decodeText } from '../base/text.ts';
 import { RowSum } from '../machine/row-sum.ts';
-import { bytesOfMachine, isGenerator, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
+import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/state-machine.ts';
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Changes } from './changes.ts';
@@ -132,6 +132,10 @@ export function requireWhole(buffer: RowBuffer, { name, number, sum }: LogEntry)
   const found = new RowSum();
   for (const row of new LogRows(buffer, name, number).range(new Uint8Array(0))) found.add(row);
   if (!found.equals(sum)) throw new Damage(name, 'lacks rows of the state machine, or has too many');
+}
+
+function isGenerator(given: unknown): given is Generator<void, unknown> {
+  return typeof given === 'object' && given !== null && Symbol.iterator in given && 'next' in given;
 }
 
 type Readable = Pick<RowBuffer, 'get' | 'range' | 'pass'>;

@@ -1,5 +1,5 @@
 /**
- * Goal: promises and streams that a module forgets do not end a learner, and its own uncaught errors do. Method: the built loader and lifecycle
+ * Goal: errors that a module leaves behind do not end a learner, and uncaught errors of Synod's code do. Method: the built loader and lifecycle
  * in a process of their own, because Node itself must report the errors.
  */
 import { spawnSync } from 'node:child_process';
@@ -19,6 +19,9 @@ import { createReadStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
 const missing = new URL('missing', import.meta.url);
 readFile(missing);
+WebAssembly.compile(new Uint8Array(1));
+queueMicrotask(() => { throw 'a text'; });
+setImmediate(() => { const { proxy, revoke } = Proxy.revocable({}, {}); revoke(); throw proxy; });
 class Careless {
   #bytes = new Uint8Array(1);
   check() { Promise.reject('a text'); return this.#bytes; }
@@ -29,13 +32,14 @@ export const machines = { careless: new Careless() };
 `;
 
 /** Calls every method of the module, then runs `afterwards`. It prints a line for each error. */
-function run(afterwards: string): { status: number | null; stdout: string } {
+function run(afterwards: string, ...flags: string[]): { status: number | null; stdout: string } {
   const built = (path: string): string => JSON.stringify(new URL(`../../dist/${path}`, import.meta.url));
   const file = join(folder, 'module.mjs');
   writeFileSync(file, MODULE);
   const script = `
     import { writeSync } from 'node:fs';
     import { Lifecycle } from ${built('shared/platform/lifecycle.js')};
+    import { assert } from ${built('shared/base/assert.js')};
     import { loadMachines } from ${built('services/learner/own-machines.js')};
     const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
     new Lifecycle({ log, graceMs: 1, leave: () => undefined }).install();
@@ -44,16 +48,20 @@ function run(afterwards: string): { status: number | null; stdout: string } {
     machine.read();
     for (const _pause of machine.apply()) await null;
     ${afterwards}`;
-  return spawnSync(process.execPath, ['--input-type=module', '-e', script, file], { encoding: 'utf8' });
+  return spawnSync(process.execPath, [...flags, '--input-type=module', '-e', script, file], { encoding: 'utf8' });
 }
 
 test('a learner survives what a module forgets when it is loaded, in each method, and in a later step of a command', () => {
-  expect(run('')).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(4) });
+  expect(run('')).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(7) });
 });
 
-test.each([`Promise.reject(new Error('own'))`, `setImmediate(() => { throw new Error('own'); })`])(
-  'negative control: it ends at an error of its own right after those calls: %s',
-  (afterwards) => {
-    expect(run(afterwards)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
-  },
-);
+test('negative control: Synod’s code is also known by the names of its sources', () => {
+  expect(run(`setImmediate(() => assert(false, 'R4', () => 'own'))`, '--enable-source-maps').status).toBe(1);
+});
+
+test.each([
+  `Promise.resolve().then(() => assert(false, 'R4', () => 'own'))`,
+  `setImmediate(() => assert(false, 'R4', () => 'own'))`,
+])('negative control: it ends at an error of Synod’s code: %s', (afterwards) => {
+  expect(run(afterwards)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
+});

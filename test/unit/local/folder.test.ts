@@ -73,6 +73,14 @@ test('a folder whose logs cannot be written is taken all the same', () => {
   expect(() => claimFolder(folder, SHAPE, 7000).release()).not.toThrow();
 });
 
+test('a cluster whose id somebody has chosen is refused for that, not for its version', () => {
+  writeFileSync(
+    join(folder, 'cluster.json'),
+    JSON.stringify({ format: 1, cluster: 'second', acceptors: SHAPE.acceptors }),
+  );
+  expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/the cluster "second", but .* --cluster new/);
+});
+
 test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place of %s is named', (name) => {
   claimFolder(folder, SHAPE, 7000).release();
   rmSync(join(folder, name), { force: true });

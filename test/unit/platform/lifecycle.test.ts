@@ -86,7 +86,7 @@ describe('a process', () => {
     error.stack = 'Error: forgotten\n    at audit (file:///machines.mjs:3:9)';
     signals.emit('unhandledRejection', error);
     MODULES.clear();
-    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^a module has a promise/)]]);
+    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^a module seems to have a promise/)]]);
     signals.emit('unhandledRejection', error);
     expect(codes).toEqual([1]);
   });
@@ -98,7 +98,7 @@ describe('a process', () => {
     error.stack = 'Error: late\n    at Timeout._onTimeout (file:///machines.mjs:3:9)';
     signals.emit('uncaughtException', error);
     MODULES.clear();
-    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^a module threw/)]]);
+    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^a module seems to have thrown/)]]);
     signals.emit('uncaughtException', error);
     expect(codes).toEqual([1]);
   });
