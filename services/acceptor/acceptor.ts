@@ -430,7 +430,7 @@ class AcceptorProcess implements RunningAcceptor {
     if (!isMember || isComplete) return undefined;
     const stuck = speaks && trouble !== '' ? `; ${trouble}` : '';
     const done =
-      logs === 0 ? 'it has not listed the logs to copy' : `it has copied ${String(copied)} of ${String(logs)} logs`;
+      logs === 0 ? 'it has listed no logs to copy so far' : `it has copied ${String(copied)} of ${String(logs)} logs`;
     return `not yet; ${done} for configuration ${String(number)}${stuck}`;
   }
 

@@ -3,12 +3,13 @@
  *
  * SIGTERM and SIGINT run the stop steps one after the other, all within one grace; a second signal does not wait. An error that
  * nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be trusted, and the protocol is
- * made to live with processes that die.
+ * made to live with processes that die. The exception is an error that counts as that of a user's module.
  */
 import { sep } from 'node:path';
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
-import { messageOf } from '../base/errors.ts';
+import { InvariantError } from '../base/assert.ts';
+import { SynodError, messageOf } from '../base/errors.ts';
 import { isShortage } from '../ports/disk.ts';
 import type { Log } from '../ports/telemetry.ts';
 import { realClock, within } from './clock.ts';
@@ -47,14 +48,14 @@ interface Step {
   readonly run: () => void | Promise<void>;
 }
 
-/** Addresses of modules that users bring along. Promises and timers that they forget harm nobody else. */
+/** Addresses of modules that users bring along. Promises and timers that they forget harm nobody else. With any entry, the process survives uncaught errors that show no sign of Synod. */
 export const MODULES = new Set<string>();
 /** What stacks call Synod's built code, its sources (with `--enable-source-maps`), and the packages that hold its state. */
 const OWN_CODE = [
   new URL('../../', import.meta.url).href,
   ...['shared', 'services'].map((folder) => fileURLToPath(new URL(`../../../${folder}/`, import.meta.url))),
-  `${sep}lmdb${sep}`,
-  `${sep}@grpc${sep}`,
+  `${sep}node_modules${sep}lmdb${sep}`,
+  `${sep}node_modules${sep}@grpc${sep}`,
 ];
 
 export class Lifecycle {
@@ -146,7 +147,7 @@ export class Lifecycle {
    */
   #isOfModule(error: unknown, message: string): boolean {
     const stack = error instanceof Error ? String(error.stack) : '';
-    const isOwn = OWN_CODE.some((place) => stack.includes(place));
+    const isOwn = isOwnKind(error) || OWN_CODE.some((place) => stack.includes(place));
     const module = [...MODULES].find((file) => !isOwn || stack.includes(file));
     if (module !== undefined) this.#log.error({ module, error: messageOf(error), stack }, message);
     return module !== undefined;
@@ -191,10 +192,17 @@ function exitProcess(code: number): void {
   process.exit(code);
 }
 
+/** These need no stack to be known, and a module's package may have turned stacks off for the whole process. */
+function isOwnKind(error: unknown): boolean {
+  return error instanceof InvariantError || error instanceof SynodError;
+}
+
 /** Anything can be thrown, also an object that throws when it is looked at. A handler that throws ends the process without a line. */
 function readable(thrown: unknown): unknown {
   try {
-    return thrown instanceof Error && typeof thrown.stack === 'string' ? thrown : messageOf(thrown);
+    return isOwnKind(thrown) || (thrown instanceof Error && typeof thrown.stack === 'string')
+      ? thrown
+      : messageOf(thrown);
   } catch {
     return messageOf(thrown);
   }

@@ -55,13 +55,12 @@ test('a learner survives what a module forgets when it is loaded, in each method
   expect(run('')).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(7) });
 });
 
-test('negative control: Synod’s code is also known by the names of its sources', () => {
-  expect(run(`setImmediate(() => assert(false, 'R4', () => 'own'))`, '--enable-source-maps').status).toBe(1);
-});
-
-test.each([
-  `Promise.resolve().then(() => assert(false, 'R4', () => 'own'))`,
-  `setImmediate(() => assert(false, 'R4', () => 'own'))`,
-])('negative control: it ends at an error of Synod’s code: %s', (afterwards) => {
-  expect(run(afterwards)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
+/** A number in the place of the function makes a plain TypeError, which only its stack ties to Synod. */
+test.each<[string, string, ...string[]]>([
+  ['in a promise', 'Promise.resolve().then(() => assert(false, "R4", 7))'],
+  ['in a callback', 'setImmediate(() => assert(false, "R4", 7))'],
+  ['with source maps', 'setImmediate(() => assert(false, "R4", 7))', '--enable-source-maps'],
+  ['without a stack', 'Error.stackTraceLimit = 0; setImmediate(() => assert(false, "R4", () => "broken"))'],
+])('negative control: it ends at an error of Synod’s code %s', (_, afterwards, ...flags) => {
+  expect(run(afterwards, ...flags)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
 });

@@ -1,6 +1,7 @@
 /** Goal: a process ends in order when asked, and at once when something is wrong. */
 import { describe, expect, test } from '@jest/globals';
 import { EventEmitter } from 'node:events';
+import { join } from 'node:path';
 import inspector from 'node:inspector';
 import { Lifecycle, MODULES } from '../../../shared/platform/lifecycle.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -107,13 +108,22 @@ describe('a process', () => {
     const { signals, codes } = lifecycle();
     const error = Object.assign(new Error('read ECONNRESET'), {
       code: 'ECONNRESET',
-      stack: Object.create(null) as unknown,
+      stack: 'Error: read ECONNRESET\n    at TCP.onStreamRead (node:internal/stream_base_commons:217:20)',
     });
     MODULES.add('file:///machines.mjs');
     signals.emit('uncaughtException', error);
     MODULES.clear();
     expect(codes).toEqual([]);
     signals.emit('uncaughtException', error);
+    expect(codes).toEqual([1]);
+  });
+
+  test.each(['lmdb', '@grpc'])('ends at an uncaught error of the package %s, although it has a module', (name) => {
+    const { signals, codes } = lifecycle();
+    const stack = `Error: failed\n    at ${join('/', 'node_modules', name, 'write.js')}:1:1`;
+    MODULES.add('file:///machines.mjs');
+    signals.emit('unhandledRejection', Object.assign(new Error('failed'), { stack }));
+    MODULES.clear();
     expect(codes).toEqual([1]);
   });
 
