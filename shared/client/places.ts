@@ -131,13 +131,16 @@ export async function localStores(
   // A port may be that of an etcd, or of a further store of another cluster. Only its learner knows.
   const listening = async (ports: readonly number[]): Promise<string[]> => {
     const addresses = ports.map((port) => `${HOST}:${String(port)}`);
-    const isServed = async (address: string, at: number): Promise<boolean> => {
+    const stateOf = async (address: string, at: number): Promise<'served' | 'silent' | 'none'> => {
       const learner = `${HOST}:${String(base + FIRST_PORT.learner + at)}`;
-      if (!(await isListening(address)) || !(await isListening(learner))) return false;
-      return (await urlAt(learner))?.endsWith(`:${String(ports[at])}`) ?? true;
+      if (!(await isListening(address)) || !(await isListening(learner))) return 'none';
+      const url = await urlAt(learner);
+      if (url === undefined) return 'silent';
+      return url.endsWith(`:${String(ports[at])}`) ? 'served' : 'none';
     };
-    const isThere = await Promise.all(addresses.map(isServed));
-    return addresses.filter((_, at) => isThere[at]);
+    const states = await Promise.all(addresses.map(stateOf));
+    // A learner that hangs has used up much of the caller's time already.
+    return ['served', 'silent'].flatMap((state) => addresses.filter((_, at) => states[at] === state));
   };
   // A learner is there only where another program, perhaps an etcd, had its usual port.
   const own = await listening(Array.from({ length: STORE_PORTS }, (_, at) => base + ETCD_PORT + at));

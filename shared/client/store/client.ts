@@ -85,6 +85,8 @@ export class StoreClient {
   readonly #place: StorePlace;
   readonly #connections = new Map<string, Connection>();
   #addresses: readonly string[];
+  /** The search for addresses that is under way. It may take longer than the attempt that began it. */
+  #finding: Promise<readonly string[]> | undefined;
   /** Which address is asked. */
   #at = 0;
   readonly #closed = new AbortController();
@@ -300,7 +302,10 @@ export class StoreClient {
   /** A connection that stands, logged in. */
   async connection(): Promise<Connection> {
     const { tls, find, timeoutMs } = this.#place;
-    if (this.#addresses.length === 0 && find !== undefined) [this.#addresses, this.#at] = [await find(), 0];
+    if (this.#addresses.length === 0 && find !== undefined) {
+      this.#finding ??= find().finally(() => (this.#finding = undefined));
+      [this.#addresses, this.#at] = [await this.#finding, 0];
+    }
     const addresses = this.#addresses;
     const address = addresses[this.#at];
     if (this.#ended.signal.aborted) throw closedError('none');

@@ -64,3 +64,10 @@ test.each([
   const found = localStores(7_000, isListening, () => Promise.resolve(url), '--endpoint');
   expect(await found.catch((error: unknown) => (error as { code: string }).code)).toEqual(expected);
 });
+
+test('the store of a learner that does not answer comes after those of the others', async () => {
+  const isListening = (address: string): Promise<boolean> => Promise.resolve(/:(860|730)[12]$/.test(address));
+  const urlAt = (learner: string): Promise<string | undefined> =>
+    Promise.resolve(learner.endsWith('7301') ? undefined : 'http://127.0.0.1:8602');
+  expect(await localStores(7_000, isListening, urlAt, '--endpoint')).toEqual(['127.0.0.1:8602', '127.0.0.1:8601']);
+});
