@@ -43,7 +43,7 @@ export interface StorePlace {
   readonly timeoutMs: number;
   /** The name of that setting, for errors. Default `--timeout`. */
   readonly timeoutName?: string;
-  /** For `persist`: the time limit of one attempt. Milliseconds, default 2,000. */
+  /** The time limit of one attempt of `persist`, and of the read before a first write. Milliseconds, default 2,000. */
   readonly attemptMs?: number;
   /** For `persist`: a call with a time limit ends as soon as every address refuses the connection. Default false. */
   readonly failFast?: boolean;
@@ -96,6 +96,8 @@ export class StoreClient {
   readonly #lastWords = new Set<Promise<boolean>>();
   /** The addresses at which an attempt of `persist` has succeeded. */
   readonly #answered = new Set<string>();
+  /** The addresses at which `call` has seen a quorum. */
+  readonly #withQuorum = new Set<string>();
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
   /** The addresses at which the first store has answered on the present connection. */
@@ -137,11 +139,32 @@ export class StoreClient {
   call<Req, Res>(method: Method<Req, Res>, request: Req, options: StoreCall = {}): Promise<Res> {
     const { timeoutMs = this.#place.timeoutMs, signal } = options;
     const tuning = signal === undefined ? { timeoutMs } : { timeoutMs, signal };
-    return this.using((connection) => connection.unary(method, request, tuning), options.repeatable).catch(
-      (error: unknown) => {
-        throw error instanceof ClientError && READS.test(method.path) ? error.withOutcome('none') : error;
-      },
-    );
+    const isOnce = options.repeatable !== true && !READS.test(method.path);
+    let asked = 0;
+    const run = async (connection: Connection): Promise<Res> => {
+      // The last address gets the request in any case.
+      if (isOnce && ++asked < this.#addresses.length) await this.#requireQuorum(connection, tuning);
+      return connection.unary(method, request, tuning);
+    };
+    return this.using(run, options.repeatable).catch((error: unknown) => {
+      throw error instanceof ClientError && READS.test(method.path) ? error.withOutcome('none') : error;
+    });
+  }
+
+  /** A learner that is cut off would keep a write until its time is up, with outcome unknown. A read finds that out first. */
+  async #requireQuorum(connection: Connection, tuning: CallTuning & { readonly timeoutMs: number }): Promise<void> {
+    const { address } = connection;
+    if (this.#withQuorum.has(address)) return;
+    try {
+      const timeoutMs = Math.min(tuning.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS);
+      await connection.unary(ClusterService.memberList, { linearizable: true }, { ...tuning, timeoutMs });
+    } catch (error) {
+      if (!(error instanceof ClientError)) throw error;
+      // Any other refusal is an answer, and the write gets its own.
+      if (error.silent || error.code === 'UNAVAILABLE')
+        throw new ClientError('UNAVAILABLE', error.message, 'none', { address, cause: error });
+    }
+    this.#withQuorum.add(address);
   }
 
   /**
@@ -213,7 +236,7 @@ export class StoreClient {
         const connection = await this.#reach(limit(), signal);
         address = connection.address;
         // A learner that is cut off would keep the only attempt until its time is up. A read finds that out first.
-        if (effect === 'once' && size > 1 && !this.#answered.has(address))
+        if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(address))
           await connection.unary(ClusterService.memberList, { linearizable: true }, { timeoutMs: limit(), signal });
         isSent = true;
         const answer = await attempt(

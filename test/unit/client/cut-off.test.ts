@@ -1,0 +1,68 @@
+/** Goal: the first write to a store does not get lost at a learner that has no quorum. Method: fake learners over real gRPC on loopback. */
+import { Server, ServerCredentials, status } from '@grpc/grpc-js';
+import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
+import { afterEach, expect, test } from '@jest/globals';
+import { StoreClient } from '../../../shared/client/store/client.ts';
+import {
+  ClusterService,
+  KVService,
+  MemberListResponse,
+  PutRequest,
+  PutResponse,
+} from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import type { MemberListRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+
+const PUT = PutRequest.fromPartial({ key: Buffer.from('a') });
+const NO_QUORUM = { code: status.UNAVAILABLE, details: 'etcdserver: request timed out' };
+
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+async function learner(hasQuorum: boolean): Promise<string> {
+  const server = new Server();
+  const header = { clusterId: 1n, revision: 2n };
+  server.addService(
+    { put: KVService.put, memberList: ClusterService.memberList },
+    {
+      put: (_call: unknown, answer: sendUnaryData<PutResponse>) =>
+        answer(hasQuorum ? null : NO_QUORUM, PutResponse.fromPartial({ header })),
+      memberList: (
+        { request }: ServerUnaryCall<MemberListRequest, unknown>,
+        answer: sendUnaryData<MemberListResponse>,
+      ) => answer(hasQuorum || !request.linearizable ? null : NO_QUORUM, MemberListResponse.fromPartial({ header })),
+    },
+  );
+  cleanups.push(() => server.forceShutdown());
+  const port = await new Promise<number>((resolve) => {
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, bound) => resolve(bound));
+  });
+  return `127.0.0.1:${port}`;
+}
+
+/** A client that has to find its addresses, as that of a local cluster does. */
+function clientOf(addresses: readonly string[]): StoreClient {
+  const find = (): Promise<readonly string[]> => Promise.resolve(addresses);
+  const place = { addresses: [], find, tls: undefined, user: undefined, timeoutMs: 60_000, attemptMs: 60_000 };
+  const client = new StoreClient(place);
+  cleanups.push(() => client.end());
+  return client;
+}
+
+const WAYS: [string, (client: StoreClient) => Promise<PutResponse>][] = [
+  ['call', (client) => client.call(KVService.put, PUT)],
+  ['ask', (client) => client.ask(KVService.put, PUT, { effect: 'once' })],
+];
+
+test.each(WAYS)('a write by %s goes to the second learner if the first has no quorum', async (_, put) => {
+  const client = clientOf([await learner(false), await learner(true)]);
+  expect(await put(client)).toMatchObject({ header: { revision: 2n } });
+});
+
+test.each(WAYS)(
+  'negative control: a write by %s that reaches such a learner has an unknown outcome',
+  async (_, put) => {
+    await expect(put(clientOf([await learner(false)]))).rejects.toMatchObject({ outcome: 'unknown' });
+  },
+);
