@@ -10,6 +10,7 @@ import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.
 const TIMEOUT_MS = 1_000;
 /** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
 const RUNNING_MAX = 64;
+const LOOK_EVERY_MS = 30_000;
 
 export class Finishing {
   readonly #directory: Directory;
@@ -18,6 +19,7 @@ export class Finishing {
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
   #at = 0;
+  #lookedAt = -Infinity;
 
   /** `onProposers`: called with the addresses of all proposers when they have changed. */
   constructor(directory: Directory, ports: MemberPorts, onProposers: (addresses: readonly string[]) => void) {
@@ -45,6 +47,19 @@ export class Finishing {
   /** The known proposers, which should find this start; undefined while DNS has not been asked. */
   others(): Asked[] | undefined {
     return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.asked()) : undefined;
+  }
+
+  /** After a command has failed: warns if no proposer can be called. Clients of etcd hear only of a timeout. Never rejects. */
+  async warnIfCutOff(): Promise<void> {
+    if (performance.now() - this.#lookedAt < LOOK_EVERY_MS) return;
+    this.#lookedAt = performance.now();
+    const connections = this.#proposers.map(({ connection }) => connection);
+    await Promise.allSettled(connections.map((connection) => connection.connectsOnceFound(TIMEOUT_MS, TIMEOUT_MS)));
+    if (connections.some(({ isUp, isClosed }) => isUp || isClosed)) return;
+    this.#ports.log.warn(
+      { proposers: connections.map(({ address }) => address) },
+      'no proposer can be reached from this learner, so it can write to no store: check that one runs, --proposers, and firewalls or network policies from learners to proposers',
+    );
   }
 
   #place(id: number, address: string | undefined): void {

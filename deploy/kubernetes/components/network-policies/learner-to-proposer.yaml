@@ -1,4 +1,4 @@
-# A slot that holds votes without a quorum is finished.
+# Every write to a store or a state machine goes this way. So does the request to finish a slot that has votes without a quorum.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:
