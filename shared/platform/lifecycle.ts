@@ -143,7 +143,7 @@ export class Lifecycle {
 
   /**
    * Whether an error that nobody caught counts as a module's. If so, logs it. Many errors of a module have no frame of it: those of Node's
-   * functions, of its sockets, of its packages. So it gets every error that has no frame of Synod either.
+   * functions, of its sockets, of its packages. So it gets every error that shows no sign of Synod either.
    */
   #isOfModule(error: unknown, message: string): boolean {
     const stack = error instanceof Error ? String(error.stack) : '';

@@ -96,8 +96,7 @@ export class StoreClient {
   readonly #lastWords = new Set<Promise<boolean>>();
   /** The addresses at which an attempt of `persist` has succeeded. */
   readonly #answered = new Set<string>();
-  /** The addresses at which `call` has seen a quorum. */
-  readonly #withQuorum = new Set<string>();
+  #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
   /** The addresses at which the first store has answered on the present connection. */
@@ -135,36 +134,31 @@ export class StoreClient {
     return (this.#addresses[this.#at] ?? address) !== address;
   }
 
-  /** One request, one answer. Rejects with a ClientError. */
-  call<Req, Res>(method: Method<Req, Res>, request: Req, options: StoreCall = {}): Promise<Res> {
-    const { timeoutMs = this.#place.timeoutMs, signal } = options;
+  /** One request, one answer. Rejects with a ClientError. Before the first write, it may spend 2 s on each address to find a quorum. */
+  async call<Req, Res>(method: Method<Req, Res>, request: Req, options: StoreCall = {}): Promise<Res> {
+    const { timeoutMs = this.#place.timeoutMs, signal, repeatable = false } = options;
     const tuning = signal === undefined ? { timeoutMs } : { timeoutMs, signal };
-    const isOnce = options.repeatable !== true && !READS.test(method.path);
-    let asked = 0;
-    const run = async (connection: Connection): Promise<Res> => {
-      // The last address gets the request in any case.
-      if (isOnce && ++asked < this.#addresses.length) await this.#requireQuorum(connection, tuning);
-      return connection.unary(method, request, tuning);
-    };
-    return this.using(run, options.repeatable).catch((error: unknown) => {
-      throw error instanceof ClientError && READS.test(method.path) ? error.withOutcome('none') : error;
+    const isRead = READS.test(method.path);
+    if (!repeatable && !isRead && !this.#hasSoughtQuorum) await this.#seekQuorum(tuning);
+    return this.using((connection) => connection.unary(method, request, tuning), repeatable).catch((error: unknown) => {
+      throw error instanceof ClientError && isRead ? error.withOutcome('none') : error;
     });
   }
 
-  /** A learner that is cut off would keep a write until its time is up, with outcome unknown. A read finds that out first. */
-  async #requireQuorum(connection: Connection, tuning: CallTuning & { readonly timeoutMs: number }): Promise<void> {
-    const { address } = connection;
-    if (this.#withQuorum.has(address)) return;
-    try {
-      const timeoutMs = Math.min(tuning.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS);
-      await connection.unary(ClusterService.memberList, { linearizable: true }, { ...tuning, timeoutMs });
-    } catch (error) {
-      if (!(error instanceof ClientError)) throw error;
-      // Any other refusal is an answer, and the write gets its own.
-      if (error.silent || error.code === 'UNAVAILABLE')
-        throw new ClientError('UNAVAILABLE', error.message, 'none', { address, cause: error });
-    }
-    this.#withQuorum.add(address);
+  /**
+   * Moves on to an address that has a quorum, by a read: a learner that is cut off would keep a write until its time is up, with outcome
+   * unknown. If none has one, the write may still wait for it. So this rejects only if no connection stands.
+   */
+  async #seekQuorum(tuning: CallTuning & { readonly timeoutMs: number }): Promise<void> {
+    const timeoutMs = Math.min(tuning.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS);
+    const look = async (connection: Connection): Promise<void> => {
+      this.#hasSoughtQuorum = true;
+      if (this.#addresses.length > 1)
+        await connection.unary(ClusterService.memberList, { linearizable: true }, { ...tuning, timeoutMs });
+    };
+    await this.using(look, true).catch((error: unknown) => {
+      if (!(error instanceof ClientError) || !this.#hasSoughtQuorum) throw error;
+    });
   }
 
   /**

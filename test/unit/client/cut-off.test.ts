@@ -11,6 +11,7 @@ import {
   PutResponse,
 } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { MemberListRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { deadAddress } from './fakes.ts';
 
 const PUT = PutRequest.fromPartial({ key: Buffer.from('a') });
 const NO_QUORUM = { code: status.UNAVAILABLE, details: 'etcdserver: request timed out' };
@@ -20,14 +21,15 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-async function learner(hasQuorum: boolean): Promise<string> {
+/** `writes`: whether it has a quorum by the time that a write comes. */
+async function learner(hasQuorum: boolean, writes = hasQuorum): Promise<string> {
   const server = new Server();
   const header = { clusterId: 1n, revision: 2n };
   server.addService(
     { put: KVService.put, memberList: ClusterService.memberList },
     {
       put: (_call: unknown, answer: sendUnaryData<PutResponse>) =>
-        answer(hasQuorum ? null : NO_QUORUM, PutResponse.fromPartial({ header })),
+        answer(writes ? null : NO_QUORUM, PutResponse.fromPartial({ header })),
       memberList: (
         { request }: ServerUnaryCall<MemberListRequest, unknown>,
         answer: sendUnaryData<MemberListResponse>,
@@ -64,5 +66,14 @@ test.each(WAYS)(
   'negative control: a write by %s that reaches such a learner has an unknown outcome',
   async (_, put) => {
     await expect(put(clientOf([await learner(false)]))).rejects.toMatchObject({ outcome: 'unknown' });
+  },
+);
+
+test.each(['before', 'after'])(
+  'a write still goes to the only learner that runs, %s a dead one, if that has no quorum yet',
+  async (where) => {
+    const addresses = [await learner(false, true), deadAddress()];
+    const client = clientOf(where === 'before' ? addresses : addresses.reverse());
+    expect(await client.call(KVService.put, PUT)).toMatchObject({ header: { revision: 2n } });
   },
 );

@@ -1,4 +1,4 @@
-/** Goal: a learner that can call no proposer says so when a write fails. Method: real connections on loopback. */
+/** Goal: a learner that can call no proposer says so when a write fails. Method: the report and the look, each by itself, with real connections on loopback. */
 import { expect, test } from '@jest/globals';
 import { Commands } from '../../../services/learner/commands.ts';
 import { Finishing } from '../../../services/learner/finishing.ts';
@@ -8,7 +8,7 @@ import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { FakeLog, deadAddress, fakeProposer } from '../client/fakes.ts';
 
-/** The warnings of a learner with these proposers, after two writes have failed. */
+/** The warnings of a learner with these proposers, when it looks twice. */
 async function warningsWith(addresses: readonly string[]): Promise<string[]> {
   const warnings: string[] = [];
   const log = { ...silentLog, warn: (_fields: unknown, message: string) => warnings.push(message) };
