@@ -10,6 +10,7 @@ import { isAnotherHeard, unknownAcceptors } from './configured.ts';
 import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
 import { isHeard, linkOf } from './hearing.ts';
+import { clustersOf, sameIds } from './identities.ts';
 import { laterOf, waitingSpares } from './later.ts';
 import type { Member, Said } from './member.ts';
 import { showName } from './text.ts';
@@ -53,7 +54,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
   const verdict = withUnserved(withStoppedList(withRefusals(verdictOf(members), members), members), members);
   const found =
     (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ??
-    withFull(withFewHolders(withUnasked(verdict, members), members), members);
+    withFull(withApart(withFewHolders(withUnasked(verdict, members), members), members), members);
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
@@ -142,6 +143,21 @@ function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding
   return size >= holders ? verdict : although(verdict, CAVEATS.holders);
 }
 
+/** Learners hold a slot for the acceptors only once they have compared it. If they cannot, nothing else shows why journals fill. */
+function withApart(verdict: Deciding, members: readonly Member[]): Deciding {
+  const links = members.flatMap(({ said }) =>
+    typeof said !== 'string' && said.role === 'learner'
+      ? [said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER)]
+      : [],
+  );
+  const areApart = links.length > 1 && links.every((own) => own.length > 0 && own.every(({ connected }) => !connected));
+  if (!areApart) return verdict;
+  const text =
+    'the learners cannot call one another, so they compare nothing and journals can fill (check --learners and firewalls)';
+  if (verdict.code === 'LOGS REFUSED') return answer(true, verdict.code, `${verdict.reason}. Also, ${text}`);
+  return verdict.reason === ALL_WELL ? although(verdict, text) : verdict;
+}
+
 /** Such an acceptor answers, but votes for nothing new. It comes last: the other flaws are often its cause. */
 function withFull(verdict: Deciding, members: readonly Member[]): Deciding {
   const { members: listed, acceptors } = inForce(members);
@@ -175,16 +191,6 @@ function logsText([first = '', ...more]: readonly string[]): string {
   return `log ${showName(first)}${more.length === 0 ? '' : ` and ${String(more.length)} more`}`;
 }
 
-/** The cluster ids in the answers, each with the addresses that gave it. */
-function clustersOf(members: readonly Member[]): string[] {
-  const places = new Map<string, string[]>();
-  for (const { place, said } of members) {
-    const cluster = typeof said === 'string' ? '' : (said.status.header?.cluster ?? '');
-    if (cluster !== '') places.set(cluster, [...(places.get(cluster) ?? []), place.address]);
-  }
-  return [...places].map(([cluster, at]) => `cluster ${cluster} answers at ${at.join(', ')}`);
-}
-
 /** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
 function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Deciding | undefined {
   const why = (role: RoleName): string | undefined =>
@@ -192,28 +198,6 @@ function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName,
   const [proposers, learners] = [why('proposer'), why('learner')];
   if (proposers !== undefined) return answer(false, 'NO PROPOSER', proposers);
   return learners === undefined ? undefined : answer(null, 'NO LEARNER', learners);
-}
-
-/** Ids under which several processes answer. One process that answers at two addresses counts once. */
-function sameIds(members: readonly Member[]): string[] {
-  const places = new Map<string, Map<string, string>>();
-  for (const { place, id, said, spare } of members) {
-    const identity = typeof said === 'string' || spare !== undefined ? undefined : identityOf(said);
-    if (identity === undefined) continue;
-    const name = `${place.role} ${String(id)}`;
-    const known = places.get(name) ?? new Map<string, string>();
-    places.set(name, known.set(identity.join(), place.address));
-  }
-  return [...places].flatMap(([name, at]) =>
-    at.size > 1 ? [`${name} runs at ${[...at.values()].join(' and at ')}`] : [],
-  );
-}
-
-function identityOf(said: Said): Uint8Array | undefined {
-  if (said.role === 'acceptor') return said.status.introduction?.disk;
-  const incarnation = said.status.header?.incarnation;
-  // Learners of earlier versions have none.
-  return said.role === 'learner' && (incarnation?.length ?? 0) === 0 ? said.status.disk : incarnation;
 }
 
 function verdictOf(all: readonly Member[]): Deciding {

@@ -21,6 +21,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Contacts, Own } from './contacts.ts';
 import { earlierAmong, refuseEarlier } from './earlier.ts';
 import type { EarlierPorts } from './earlier.ts';
+import { withoutReplaceAdvice } from '../../paxos/membership/refusals.ts';
 import { gather, pause, setOf } from './peer.ts';
 import { plan } from './plan.ts';
 import type { Wish } from './plan.ts';
@@ -281,7 +282,7 @@ export class Changes {
     this.#round = Math.max(this.#round, needed?.promised.round ?? 0);
     throw new SynodError(
       'UNAVAILABLE',
-      `too few acceptors of configuration ${String(present.number)} agree to a change (${quorum.name}): ${failures.join('; ')}`,
+      `too few acceptors of configuration ${String(present.number)} agree to a change (${quorum.name}): ${withoutReplaceAdvice(failures.join('; '))}`,
     );
   }
 

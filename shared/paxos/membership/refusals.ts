@@ -90,6 +90,14 @@ export function whySpare(own: Own, newest: Configuration | undefined, refusal?: 
     : `${name(own)}: ${which} knows acceptor ${id} by disk ${known}. Start it with the data folder that carries that disk. ${replace}`;
 }
 
+/** A text with `whySpare` in it, for the error of a change: its advice would be to run the command that has just failed. */
+export function withoutReplaceAdvice(text: string): string {
+  return text.replaceAll(
+    /\.? If that disk is lost, make this one a member in its place: synodctl acceptor replace \d+/g,
+    '',
+  );
+}
+
 /** What a text with `whySpare` in it says: the acceptor stands in for a lost disk, or it has no place. Undefined for other texts. */
 export function spareKind(text: string): 'lost' | 'unlisted' | undefined {
   if (text.includes('make this one a member in its place')) return 'lost';

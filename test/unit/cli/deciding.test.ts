@@ -41,6 +41,8 @@ interface World {
   readonly cut?: boolean;
   /** Learners hear no acceptor. */
   readonly deaf?: boolean;
+  /** Learners hear no other learner. */
+  readonly apart?: boolean;
   /** Logs of which a learner says that nobody can give what it lacks, by the names of the learners. */
   readonly lost?: Readonly<Record<string, readonly string[]>>;
   /** Logs of which a learner lacks what acceptors have dropped, likewise. */
@@ -62,6 +64,7 @@ function cluster({
   notReady = {},
   cut = false,
   deaf = false,
+  apart = false,
   lost = {},
   lacking = {},
   stopped = {},
@@ -92,6 +95,7 @@ function cluster({
           queuedBytes: 0,
           connected:
             !down.includes(other.name) &&
+            !(apart && each.role === 'learner' && other.role === 'learner') &&
             !(other.role === 'acceptor' && (each.role === 'learner' ? deaf : each.role === 'proposer' && cut)),
         }));
       const isWaiting = waiting.includes(each.name);
@@ -205,6 +209,12 @@ describe('the first line of status', () => {
       { waiting: ['a1'], stopped: { l1: ['x'], l2: ['x'] } },
       true,
       'OK: values can be chosen, although no learner serves log x and 1 of 3 acceptors is full',
+    ],
+    [
+      'learners are cut off from one another',
+      { apart: true },
+      true,
+      'OK: values can be chosen, although the learners cannot call one another',
     ],
     ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is full'],
     [

@@ -1,0 +1,34 @@
+/** Whether the members that answer are of one cluster, and each has an id of its own. */
+import type { Member, Said } from './member.ts';
+
+/** The cluster ids in the answers, each with the addresses that gave it. */
+export function clustersOf(members: readonly Member[]): string[] {
+  const places = new Map<string, string[]>();
+  for (const { place, said } of members) {
+    const cluster = typeof said === 'string' ? '' : (said.status.header?.cluster ?? '');
+    if (cluster !== '') places.set(cluster, [...(places.get(cluster) ?? []), place.address]);
+  }
+  return [...places].map(([cluster, at]) => `cluster ${cluster} answers at ${at.join(', ')}`);
+}
+
+/** Ids under which several processes answer. One process that answers at two addresses counts once. */
+export function sameIds(members: readonly Member[]): string[] {
+  const places = new Map<string, Map<string, string>>();
+  for (const { place, id, said, spare } of members) {
+    const identity = typeof said === 'string' || spare !== undefined ? undefined : identityOf(said);
+    if (identity === undefined) continue;
+    const name = `${place.role} ${String(id)}`;
+    const known = places.get(name) ?? new Map<string, string>();
+    places.set(name, known.set(identity.join(), place.address));
+  }
+  return [...places].flatMap(([name, at]) =>
+    at.size > 1 ? [`${name} runs at ${[...at.values()].join(' and at ')}`] : [],
+  );
+}
+
+function identityOf(said: Said): Uint8Array | undefined {
+  if (said.role === 'acceptor') return said.status.introduction?.disk;
+  const incarnation = said.status.header?.incarnation;
+  // Learners of earlier versions have none.
+  return said.role === 'learner' && (incarnation?.length ?? 0) === 0 ? said.status.disk : incarnation;
+}
