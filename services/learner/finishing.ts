@@ -58,7 +58,7 @@ export class Finishing {
     if (connections.some(({ isUp, isClosed }) => isUp || isClosed)) return;
     this.#ports.log.warn(
       { proposers: connections.map(({ address }) => address) },
-      'no proposer can be reached from this learner, so it can write to no store: check that one runs, --proposers, and firewalls or network policies from learners to proposers',
+      'no proposer can be reached from this learner, so writes to stores fail here. Check that a proposer runs, that --proposers is right, and that no firewall or network policy blocks calls from learners to proposers',
     );
   }
 

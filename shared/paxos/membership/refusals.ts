@@ -73,13 +73,15 @@ export function onlyForeignLearners(own: Own, learner: string, theirs: Disks): s
   );
 }
 
+const REPLACE_SPARE = 'If that disk is lost, make this one a member in its place: synodctl acceptor replace';
+
 /**
  * Why an acceptor waits outside of the configuration (R17). `newest`: undefined while none is known. `refusal`: why its empty disk was
  * refused a place in the first one.
  */
 export function whySpare(own: Own, newest: Configuration | undefined, refusal?: string): string {
   const id = String(own.acceptor);
-  const replace = `If that disk is lost, make this one a member in its place: synodctl acceptor replace ${id}`;
+  const replace = `${REPLACE_SPARE} ${id}`;
   if (newest === undefined && refusal !== undefined) return `${refusal.replace(` ${REPLACE_DISK}`, '')} ${replace}`;
   if (newest === undefined)
     return `${name(own)}: it is not among --acceptors, and none of those has named a configuration yet. It waits to be added`;
@@ -90,12 +92,9 @@ export function whySpare(own: Own, newest: Configuration | undefined, refusal?: 
     : `${name(own)}: ${which} knows acceptor ${id} by disk ${known}. Start it with the data folder that carries that disk. ${replace}`;
 }
 
-/** A text with `whySpare` in it, for the error of a change: its advice would be to run the command that has just failed. */
+/** Removes the advice of `whySpare` from the error of a change, where it would name the command that has just failed. */
 export function withoutReplaceAdvice(text: string): string {
-  return text.replaceAll(
-    /\.? If that disk is lost, make this one a member in its place: synodctl acceptor replace \d+/g,
-    '',
-  );
+  return text.replaceAll(new RegExp(String.raw`\.? ${REPLACE_SPARE} \d+`, 'g'), '');
 }
 
 /** What a text with `whySpare` in it says: the acceptor stands in for a lost disk, or it has no place. Undefined for other texts. */

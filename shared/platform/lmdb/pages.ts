@@ -2,7 +2,7 @@
  * Checks the structure of a store's file without LMDB. LMDB trusts every length, offset and page number in it. A wrong one can pass all
  * reads, and then a write overwrites other rows or ends the process without a word.
  *
- * It refuses only what LMDB never writes. Keys and values are not its business: see `checkKeys` and the checksums of the rows.
+ * It is meant to refuse only what LMDB never writes. It does not check keys and values: see `checkKeys` and the checksums of the rows.
  */
 import { closeSync, fstatSync, openSync, readSync } from 'node:fs';
 import { join } from 'node:path';
@@ -27,7 +27,7 @@ const OVERFLOW = { first: 0, transaction: 8, pages: 16, end: 24 } as const;
 const ID_BYTES = 8;
 const HEAD_PAGES = 2;
 const DEPTH_MAX = 32;
-/** LMDB does not write pages that become free in the transaction that made them. No transaction of a learner is this large. */
+/** LMDB does not write pages that become free in the transaction that made them. This assumes that no transaction of a learner is so large. */
 const UNWRITTEN_BYTES_MAX = 4 * 1024 ** 3;
 const PAGES_AT_ONCE = 256;
 

@@ -1,6 +1,6 @@
 /**
- * LMDB trusts its file: a damaged page can end the process without a word, at every start again. So whoever ended so more than once checks
- * all pages first, and reads the whole store in a process of its own.
+ * LMDB trusts its file: a damaged page can end the process without a word, at every start again. So after two such ends, a learner first checks
+ * the pages, and then reads the store in another process, for a minute at most in all.
  */
 import { spawn } from 'node:child_process';
 import { appendFileSync, lstatSync, rmSync, truncateSync } from 'node:fs';
