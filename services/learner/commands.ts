@@ -22,19 +22,15 @@ export function asStopping(error: unknown): unknown {
 
 export class Commands {
   readonly #client: SynodClient;
-  readonly #onFailed: () => void;
   readonly #open = new Map<string, Open>();
 
-  /** `onFailed`: called whenever a command fails. */
-  constructor(client: SynodClient, onFailed: () => void = () => undefined) {
+  constructor(client: SynodClient) {
     this.#client = client;
-    this.#onFailed = onFailed;
   }
 
   /** Resolves with the slot once the command is chosen. Rejects with a ClientError that says whether the outcome is known. */
   propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
     return this.#send(log, command, timeoutMs).catch((error: unknown) => {
-      this.#onFailed();
       throw asStopping(error);
     });
   }

@@ -1,4 +1,7 @@
-/** Asks proposers to complete slots that have votes but no quorum. Any proposer will do; if one does not answer, the next is asked. */
+/**
+ * Asks proposers to complete slots that have votes but no quorum. Any proposer will do; if one does not answer, the next is asked. It also
+ * notices if none can be called.
+ */
 import { messageOf } from '../../shared/base/errors.ts';
 import type { Asked } from '../../shared/platform/discovery/arrival.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
@@ -10,7 +13,8 @@ import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.
 const TIMEOUT_MS = 1_000;
 /** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
 const RUNNING_MAX = 64;
-const LOOK_EVERY_MS = 30_000;
+/** So many looks in a row without a connection mean that the learner is cut off. Looks are counted, so a pause of this process is not. */
+const MISSES_MAX = 10;
 
 export class Finishing {
   readonly #directory: Directory;
@@ -19,7 +23,7 @@ export class Finishing {
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
   #at = 0;
-  #lookedAt = -Infinity;
+  #misses = 0;
 
   /** `onProposers`: called with the addresses of all proposers when they have changed. */
   constructor(directory: Directory, ports: MemberPorts, onProposers: (addresses: readonly string[]) => void) {
@@ -49,17 +53,34 @@ export class Finishing {
     return this.#directory.isAsked ? this.#proposers.map((proposer) => proposer.asked()) : undefined;
   }
 
-  /** After a command has failed: warns if no proposer can be called. Clients of etcd hear only of a timeout. Never rejects. */
-  async warnIfCutOff(): Promise<void> {
-    if (performance.now() - this.#lookedAt < LOOK_EVERY_MS) return;
-    this.#lookedAt = performance.now();
-    const connections = this.#proposers.map(({ connection }) => connection);
-    await Promise.allSettled(connections.map((connection) => connection.connectsOnceFound(TIMEOUT_MS, TIMEOUT_MS)));
-    if (connections.some(({ isUp, isClosed }) => isUp || isClosed)) return;
-    this.#ports.log.warn(
-      { proposers: connections.map(({ address }) => address) },
-      'no proposer can be reached from this learner, so writes to stores fail here. Check that a proposer runs, that --proposers is right, and that no firewall or network policy blocks calls from learners to proposers',
-    );
+  /** No proposer can be called, so commands fail. Readiness does not depend on it: reads go on, and proposers need learners to begin. */
+  get isCutOff(): boolean {
+    return this.#misses >= MISSES_MAX && !this.#isConnected;
+  }
+
+  /** To be called once a second. Keeps a connection to some proposer, and warns if there is none: clients of etcd hear only of a timeout. */
+  look(): void {
+    const { log } = this.#ports;
+    if (this.#isConnected) {
+      if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
+      this.#misses = 0;
+      return;
+    }
+    this.#misses++;
+    for (const { connection } of this.#proposers) {
+      if (this.#misses % MISSES_MAX === 0) connection.renewIfStuck();
+      // Never rejects. The next look sees what came of it.
+      void connection.connects(0);
+    }
+    if (this.#misses === MISSES_MAX)
+      log.warn(
+        { proposers: this.#proposers.map(({ address }) => address) },
+        'no proposer can be reached from this learner, so writes to stores fail here. Check that a proposer runs, that --proposers is right, and that no firewall or network policy blocks calls from learners to proposers',
+      );
+  }
+
+  get #isConnected(): boolean {
+    return this.#proposers.some(({ connection }) => connection.isUp);
   }
 
   #place(id: number, address: string | undefined): void {

@@ -164,7 +164,7 @@ class LearnerProcess implements RunningLearner {
         onProposal: (client) => this.#node.results.expect(client),
       },
     );
-    this.#commands = new Commands(this.#client, () => void this.#finishing.warnIfCutOff());
+    this.#commands = new Commands(this.#client);
     this.#finishing = new Finishing(directory, host, (addresses) => {
       this.#client.setProposers(addresses);
     });
@@ -194,6 +194,7 @@ class LearnerProcess implements RunningLearner {
       compareMs: config['compare.interval'],
       storeBytes: () => data.bytes,
       stalled: () => this.#stalled,
+      lacksProposer: () => this.#finishing.isCutOff,
       stores: () => this.#stores,
     });
     this.#stores = new Stores(config, {
@@ -246,6 +247,7 @@ class LearnerProcess implements RunningLearner {
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
       this.#askOthers();
+      this.#finishing.look();
       this.#data.lookAtSpace();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);

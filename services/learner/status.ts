@@ -31,6 +31,7 @@ export interface StatusOptions {
   readonly compareMs: number;
   /** Logs that do not go on. */
   readonly stalled: () => readonly string[];
+  readonly lacksProposer: () => boolean;
   readonly storeBytes: () => number;
   /** The stores, and the addresses at which clients of etcd reach them here. */
   readonly stores: () => Pick<Stores, 'url' | 'places'>;
@@ -81,6 +82,7 @@ export class StatusPages {
         .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && stopped.of(log) === undefined)
         .sort()
         .slice(0, STOPPED_MAX),
+      lacksProposer: this.#options.lacksProposer(),
       etcdUrl: stores().url ?? '',
       stores: stores().places,
       keyHashes: this.#options.acceptors.links.map(({ keyHash }) => keyHash),
@@ -104,7 +106,7 @@ export class StatusPages {
     const { host, node, acceptors, peers } = this.#options;
     const { header } = host;
     const { store, machine, stopped } = node;
-    const { process, logs, subscribers, storeBytes, queues, etcdUrl } = this.status();
+    const { process, logs, subscribers, storeBytes, queues, etcdUrl, lacksProposer } = this.status();
     return {
       role: 'learner',
       id: header.id,
@@ -119,6 +121,7 @@ export class StatusPages {
       subscribers,
       storeBytes,
       etcdUrl,
+      lacksProposer,
       queues,
       acceptors: node.acceptors.all.map(({ id, position, state, reason }) => ({
         id,

@@ -54,7 +54,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
   const verdict = withUnserved(withStoppedList(withRefusals(verdictOf(members), members), members), members);
   const found =
     (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ??
-    withFull(withApart(withFewHolders(withUnasked(verdict, members), members), members), members);
+    [withUnasked, withFewHolders, withApart, withCutOff, withFull].reduce((sum, add) => add(sum, members), verdict);
   const twice = sameIds(members).join(', ');
   if (twice === '') return found;
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
@@ -114,6 +114,8 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
 /** The flaws of an OK that are no single member's. */
 export const CAVEATS = {
   holders: 'acceptors count fewer learners than trim.holders, so they drop no new votes and no log can be ended',
+  apart:
+    'the learners cannot call one another, so they compare nothing and journals can fill (check --learners and firewalls)',
   learner: 'not all learners were asked',
   proposer: 'no proposer was asked, so this holds only if one runs',
   acceptor: 'no acceptor was asked, so this holds only if they have room',
@@ -152,10 +154,17 @@ function withApart(verdict: Deciding, members: readonly Member[]): Deciding {
   );
   const areApart = links.length > 1 && links.every((own) => own.length > 0 && own.every(({ connected }) => !connected));
   if (!areApart) return verdict;
-  const text =
-    'the learners cannot call one another, so they compare nothing and journals can fill (check --learners and firewalls)';
-  if (verdict.code === 'LOGS REFUSED') return answer(true, verdict.code, `${verdict.reason}. Also, ${text}`);
-  return verdict.reason === ALL_WELL ? although(verdict, text) : verdict;
+  if (verdict.code === 'LOGS REFUSED') return answer(true, verdict.code, `${verdict.reason}. Also, ${CAVEATS.apart}`);
+  return verdict.reason === ALL_WELL ? although(verdict, CAVEATS.apart) : verdict;
+}
+
+/** Such a learner is ready, and proposers may still reach it. */
+function withCutOff(verdict: Deciding, members: readonly Member[]): Deciding {
+  const ids = members.flatMap(({ id, said }) =>
+    typeof said !== 'string' && said.role === 'learner' && said.status.lacksProposer ? id : [],
+  );
+  if (verdict.code !== 'OK' || ids.length === 0) return verdict;
+  return although(verdict, `learner ${ids.join(' and ')} can call no proposer, so writes to stores fail there`);
 }
 
 /** Such an acceptor answers, but votes for nothing new. It comes last: the other flaws are often its cause. */

@@ -334,7 +334,7 @@ function notesOf(said: Said, all: boolean): string[] {
       return [`leads ${String(led)}, ${String(inFlight)} in flight`, ...unheard];
     }
     case 'learner': {
-      const { stopped, stoppedLogs, stalled, stores, subscribers } = said.status;
+      const { stopped, stoppedLogs, stalled, stores, subscribers, lacksProposer } = said.status;
       return [
         logsNote(
           'STOPPED',
@@ -344,6 +344,7 @@ function notesOf(said: Said, all: boolean): string[] {
         logsNote('STALLED', stalled, stalled.length),
         alarmNote(stores.filter(({ isFull }) => isFull).map(({ url }) => url)),
         unservedNote(stores.filter(({ failure }) => failure !== '').length),
+        lacksProposer ? 'can call NO PROPOSER (check its --proposers, and firewalls)' : '',
         subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
         ...unheard,
       ];

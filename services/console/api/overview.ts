@@ -34,6 +34,7 @@ export type TroubleKind =
   | 'cut'
   | 'slow-disk'
   | 'slow-link'
+  | 'no-proposer'
   | 'unserved'
   | 'leaderless'
   | 'lag'

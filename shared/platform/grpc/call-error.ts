@@ -64,6 +64,9 @@ const REFUSED = 'Stream refused by server';
 /** What it says where the connection ended, and also where it gave the connection up because a ping had no answer in time. */
 const DROPPED = 'Connection dropped';
 
+/** What it says of a call that still waited for a connection when this process gave the attempt up. */
+const GIVEN_UP = 'Channel closed before call started';
+
 /** What it passes on from the socket, or from HTTP/2, where a call broke off. */
 const BROKEN = /^((read|write) E[A-Z]+$|Write (error|failed)|Received RST_STREAM)/;
 
@@ -109,6 +112,11 @@ export function errorReader(
         error.outcome,
         { address, cause: error },
       );
+    if (error.code === 'UNAVAILABLE' && status.details === GIVEN_UP)
+      return new ClientError(error.code, `the attempt to connect to ${address} was given up`, error.outcome, {
+        address,
+        cause: error,
+      });
     if (status.get(OUTCOME_TRAILER) === undefined && BROKEN.test(status.details))
       return new ClientError(
         error.code,

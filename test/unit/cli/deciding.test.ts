@@ -43,6 +43,8 @@ interface World {
   readonly deaf?: boolean;
   /** Learners hear no other learner. */
   readonly apart?: boolean;
+  /** Learners that can call no proposer. */
+  readonly cutOff?: readonly string[];
   /** Logs of which a learner says that nobody can give what it lacks, by the names of the learners. */
   readonly lost?: Readonly<Record<string, readonly string[]>>;
   /** Logs of which a learner lacks what acceptors have dropped, likewise. */
@@ -65,6 +67,7 @@ function cluster({
   cut = false,
   deaf = false,
   apart = false,
+  cutOff = [],
   lost = {},
   lacking = {},
   stopped = {},
@@ -113,6 +116,7 @@ function cluster({
             led,
             ledWithTable,
             speaks: true,
+            lacksProposer: cutOff.includes(each.name),
             journal,
             lost: lost[each.name] ?? [],
             lacking: lacking[each.name] ?? [],
@@ -215,6 +219,12 @@ describe('the first line of status', () => {
       { apart: true },
       true,
       'OK: values can be chosen, although the learners cannot call one another',
+    ],
+    [
+      'a learner can call no proposer',
+      { cutOff: ['l2'] },
+      true,
+      'OK: values can be chosen, although learner 2 can call no proposer',
     ],
     ['one journal is full', { waiting: ['a1'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is full'],
     [

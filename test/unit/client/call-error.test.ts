@@ -1,5 +1,7 @@
 /** Goal: whether a call may have had an effect is read off the words of grpc-js. Method: statuses as it gives them. */
 import { expect, test } from '@jest/globals';
+import { connect } from '../../../shared/platform/grpc/connection.ts';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { errorReader } from '../../../shared/client/errors.ts';
 
 const INTERNAL = 13;
@@ -19,6 +21,13 @@ test('a connection that ended without an error is said to have ended', () => {
   const details = 'No connection established. Last error: null. Resolution note: ';
   const error = errorReader('a:1')({ code: UNAVAILABLE, details, get: () => undefined });
   expect(error.message).toBe('nobody answers at a:1: the connection ended');
+});
+
+test('a call that waited for a connection which was given up names the address', async () => {
+  const connection = connect('127.0.0.1:1');
+  const call = connection.unary(LearnerServiceService.status, { header: undefined }, { timeoutMs: 60_000 });
+  connection.close();
+  await expect(call).rejects.toThrow('the attempt to connect to 127.0.0.1:1 was given up');
 });
 
 test('a connection that was dropped is named, with what may be the cause', () => {

@@ -99,6 +99,10 @@ test('a plan counts an acceptor as cut off that answers, and that no proposer he
   expect([/a2>p./, /a2>p1/].map((silent) => cutOffAmong(cluster({ silent })))).toEqual([[2], []]);
 });
 
+test('a learner that can call no proposer is a trouble', () => {
+  expect(titles(after({ says: { l2: { lacksProposer: true } } }))).toEqual(['learner 2 can call no proposer']);
+});
+
 test('a healthy cluster has no trouble', () => {
   expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });
 });

@@ -1,50 +1,55 @@
-/** Goal: a learner that can call no proposer says so when a write fails. Method: the report and the look, each by itself, with real connections on loopback. */
-import { expect, test } from '@jest/globals';
-import { Commands } from '../../../services/learner/commands.ts';
+/** Goal: a learner that can call no proposer says so. Method: the test makes the looks that a timer would, with real connections on loopback. */
+import { afterEach, expect, test } from '@jest/globals';
 import { Finishing } from '../../../services/learner/finishing.ts';
-import { connect } from '../../../shared/client/index.ts';
-import type { Directory } from '../../../shared/platform/discovery/directory.ts';
+import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { silentLog } from '../../support/silent-log.ts';
+import { until } from '../../support/until.ts';
 import { FakeLog, deadAddress, fakeProposer } from '../client/fakes.ts';
 
-/** The warnings of a learner with these proposers, when it looks twice. */
-async function warningsWith(addresses: readonly string[]): Promise<string[]> {
-  const warnings: string[] = [];
-  const log = { ...silentLog, warn: (_fields: unknown, message: string) => warnings.push(message) };
+const toClose: (() => void)[] = [];
+afterEach(() => {
+  for (const close of toClose.splice(0)) close();
+});
+
+/** A learner that knows one proposer, which is down. */
+function learner() {
+  const lines: string[] = [];
+  const write = (_fields: unknown, message: string): number => lines.push(message);
   const plain = { towards: () => ({}) };
+  const log = { ...silentLog, warn: write, info: write };
   const ports = { log, membership: plain, faults: plain } as unknown as MemberPorts;
-  const directory = { members: new Map(addresses.entries()), stop: () => undefined } as unknown as Directory;
+  let watcher: Watcher | undefined;
+  const directory = {
+    members: new Map([[1, deadAddress()]]),
+    watch: (given: Watcher) => (watcher = given),
+    stop: () => undefined,
+  } as unknown as Directory;
   const finishing = new Finishing(directory, ports, () => undefined);
-  try {
-    for (const _write of [1, 2]) await finishing.warnIfCutOff();
-    return warnings;
-  } finally {
-    finishing.close();
-  }
+  finishing.start();
+  toClose.push(() => finishing.close());
+  const look = (times: number): void => {
+    for (let done = 0; done < times; done++) finishing.look();
+  };
+  return { finishing, lines, look, find: (address: string) => watcher!.onMember(2, address) };
 }
 
-test('a learner that reaches no proposer warns, and not again for the next write', async () => {
-  expect(await warningsWith([deadAddress()])).toEqual([expect.stringMatching(/^no proposer can be reached/)]);
+test('a learner is cut off after ten looks without a proposer, and warns once', () => {
+  const { finishing, lines, look } = learner();
+  look(9);
+  expect([finishing.isCutOff, lines]).toEqual([false, []]);
+  look(21);
+  expect([finishing.isCutOff, lines]).toEqual([true, [expect.stringMatching(/^no proposer can be reached/)]]);
 });
 
-test('negative control: it does not warn while one of them answers', async () => {
+test('one proposer that answers ends that, without any write', async () => {
   const proposer = await fakeProposer(new FakeLog());
-  const addresses = [deadAddress(), proposer.address];
-  try {
-    // A stalled machine may need longer for the connection than the learner waits.
-    let warnings = await warningsWith(addresses);
-    for (let again = 0; again < 20 && warnings.length > 0; again++) warnings = await warningsWith(addresses);
-    expect(warnings).toEqual([]);
-  } finally {
-    proposer.stop();
-  }
-});
-
-test('a command that fails is reported', async () => {
-  const client = connect({ proposers: [deadAddress()] });
-  let failures = 0;
-  await expect(new Commands(client, () => failures++).propose('a', Buffer.from('x'), 1)).rejects.toThrow();
-  client.close();
-  expect(failures).toBe(1);
+  toClose.push(() => proposer.stop());
+  const { finishing, lines, look, find } = learner();
+  look(10);
+  find(proposer.address);
+  look(1);
+  await until(() => !finishing.isCutOff);
+  look(30);
+  expect([finishing.isCutOff, lines.slice(1)]).toEqual([false, ['a proposer can be reached again']]);
 });

@@ -38,6 +38,7 @@ const KINDS: Readonly<Record<TroubleKind, Kind>> = {
   stopped: { health: 'bad', word: text('log stopped', '日志已停止'), afterMs: 0 },
   // A member that hangs looks cut off until the console's request to it has run out of time.
   cut: { health: 'bad', word: text('link cut', '链路中断'), afterMs: 4_000 },
+  'no-proposer': { health: 'bad', word: text('cannot write', '无法写入'), afterMs: 0 },
   refuses: { health: 'bad', word: text('refuses values', '拒绝新值'), afterMs: 1_000 },
   leaderless: { health: 'bad', word: text('no leader', '没有领导者'), afterMs: 1_500 },
   unserved: { health: 'warn', word: text('store not served', '存储未提供服务'), afterMs: 2_000 },
@@ -156,6 +157,14 @@ function stoppedFindings(member: Who, said: Said): Finding[] {
 function storeFindings(member: Who, said: Said): Finding[] {
   const stores = said.role === 'learner' ? said.status.stores : [];
   const found: Finding[] = [];
+  if (said.role === 'learner' && said.status.lacksProposer) {
+    const title = about(member, 'can call no proposer', '无法连接任何提议者');
+    const detail = text(
+      'Writes to stores fail there. Check that a proposer runs, the setting --proposers of the learner, and firewalls.',
+      '在该学习者上对存储的写入都会失败。请检查是否有提议者在运行、该学习者的 --proposers 设置以及防火墙。',
+    );
+    found.push({ kind: 'no-proposer', member, title, detail });
+  }
   const full = stores.find(({ isFull }) => isFull);
   if (full !== undefined) {
     const log = storeLog(full.number);

@@ -41,6 +41,13 @@ const CONDITIONS: readonly (readonly [string, Text])[] = [
       '前提是接受者还有空间：控制台没有询问任何接受者。',
     ),
   ],
+  [
+    CAVEATS.apart,
+    text(
+      ' The learners cannot call one another, so they compare nothing and journals can fill.',
+      '学习者之间无法互相连接，因此不会比对状态，journal 可能被写满。',
+    ),
+  ],
   [CAVEATS.learner, text(' The console does not ask all learners.', '控制台没有询问所有学习者。')],
   [
     CAVEATS.holders,

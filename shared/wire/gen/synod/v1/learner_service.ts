@@ -192,6 +192,8 @@ export interface LearnerServiceStatusResponse {
    * 1,000 by name.
    */
   stalled: string[];
+  /** It has had no connection to any proposer for ten seconds or more, so writes to stores and state machines fail here. Reads do not. */
+  lacksProposer: boolean;
 }
 
 /** A store at one learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
@@ -1243,6 +1245,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     keyHashes: [],
     lacking: [],
     stalled: [],
+    lacksProposer: false,
   };
 }
 
@@ -1304,6 +1307,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     for (const v of message.stalled) {
       writer.uint32(154).string(v!);
+    }
+    if (message.lacksProposer !== false) {
+      writer.uint32(160).bool(message.lacksProposer);
     }
     return writer;
   },
@@ -1471,6 +1477,14 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.stalled.push(reader.string());
+            continue;
+          }
+          case 20: {
+            if (tag !== 160) {
+              break;
+            }
+
+            message.lacksProposer = reader.bool();
             continue;
           }
         }
