@@ -2,7 +2,7 @@
 import { realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { MODULES } from '../../shared/platform/lifecycle.ts';
+import { MODULES } from '../../shared/platform/modules.ts';
 import { MACHINES } from '../../shared/machine/machines.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 

@@ -5,16 +5,14 @@
  * nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be trusted, and the protocol is
  * made to live with processes that die. The exception is an error that counts as that of a user's module.
  */
-import { sep } from 'node:path';
 import { isatty } from 'node:tty';
-import { fileURLToPath } from 'node:url';
-import { InvariantError } from '../base/assert.ts';
-import { SynodError, messageOf } from '../base/errors.ts';
+import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../ports/disk.ts';
 import type { Log } from '../ports/telemetry.ts';
 import { realClock, within } from './clock.ts';
 import { closeStrayDebugger } from './debugger.ts';
 import { leaveReason } from './last-words.ts';
+import { isOwnKind, moduleToBlame } from './modules.ts';
 import { hangingFile } from './read-aside.ts';
 
 /** Exit codes with a meaning for whoever started the process. */
@@ -47,16 +45,6 @@ interface Step {
   readonly name: string;
   readonly run: () => void | Promise<void>;
 }
-
-/** Addresses of modules that users bring along. Promises and timers that they forget harm nobody else. With any entry, the process survives uncaught errors that show no sign of Synod. */
-export const MODULES = new Set<string>();
-/** What stacks call Synod's built code, its sources (with `--enable-source-maps`), and the packages that hold its state. */
-const OWN_CODE = [
-  new URL('../../', import.meta.url).href,
-  ...['shared', 'services'].map((folder) => fileURLToPath(new URL(`../../../${folder}/`, import.meta.url))),
-  `${sep}node_modules${sep}lmdb${sep}`,
-  `${sep}node_modules${sep}@grpc${sep}`,
-];
 
 export class Lifecycle {
   readonly #log: Log;
@@ -141,14 +129,10 @@ export class Lifecycle {
     this.#exit(EXIT.refused);
   }
 
-  /**
-   * Whether an error that nobody caught counts as a module's. If so, logs it. Many errors of a module have no frame of it: those of Node's
-   * functions, of its sockets, of its packages. So it gets every error that shows no sign of Synod either.
-   */
+  /** Whether an error that nobody caught counts as a module's. If so, logs it. */
   #isOfModule(error: unknown, message: string): boolean {
     const stack = error instanceof Error ? String(error.stack) : '';
-    const isOwn = isOwnKind(error) || OWN_CODE.some((place) => stack.includes(place));
-    const module = [...MODULES].find((file) => !isOwn || stack.includes(file));
+    const module = moduleToBlame(error);
     if (module !== undefined) this.#log.error({ module, error: messageOf(error), stack }, message);
     return module !== undefined;
   }
@@ -190,11 +174,6 @@ function exitProcess(code: number): void {
       process.kill(process.pid, 'SIGKILL');
     });
   process.exit(code);
-}
-
-/** These need no stack to be known, and a module's package may have turned stacks off for the whole process. */
-function isOwnKind(error: unknown): boolean {
-  return error instanceof InvariantError || error instanceof SynodError;
 }
 
 /** Anything can be thrown, also an object that throws when it is looked at. A handler that throws ends the process without a line. */

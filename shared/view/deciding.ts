@@ -95,7 +95,7 @@ function withStoppedList(verdict: Deciding, members: readonly Member[]): Decidin
 
 /** Operators take a plain OK as leave to replace a learner's disk, so it needs every log at every learner. */
 function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
-  if (verdict.reason !== ALL_WELL) return verdict;
+  if (verdict.code !== 'OK' || isLearnerSilent(members)) return verdict;
   const learners = members.flatMap(({ id, said }) =>
     typeof said !== 'string' && said.role === 'learner' ? [{ id, logs: unservedBy(said) }] : [],
   );
@@ -109,6 +109,13 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
     if (own.length > 0) flaws.push(`learner ${String(id)} does not serve ${logsText(own)}`);
   }
   return although(verdict, flaws.join(', and '));
+}
+
+/** Then the line says that already, and what the others lack may be a result of it, or be there. */
+function isLearnerSilent(members: readonly Member[]): boolean {
+  return members.some(
+    ({ place, said, absent }) => place.role === 'learner' && typeof said === 'string' && absent !== 'not asked',
+  );
 }
 
 /** The flaws of an OK that are no single member's. */
@@ -133,7 +140,7 @@ function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
 
 /** No other check notices a learner that DNS no longer lists. One that is not confirmed does not count either. */
 function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding {
-  if (verdict.reason !== ALL_WELL) return verdict;
+  if (verdict.code !== 'OK' || isLearnerSilent(members)) return verdict;
   const acceptors = members.flatMap(({ said }) =>
     typeof said !== 'string' && said.role === 'acceptor' ? said.status : [],
   );
@@ -147,15 +154,15 @@ function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding
 
 /** Learners hold a slot for the acceptors only once they have compared it. If they cannot, nothing else shows why journals fill. */
 function withApart(verdict: Deciding, members: readonly Member[]): Deciding {
-  const links = members.flatMap(({ said }) =>
-    typeof said !== 'string' && said.role === 'learner'
-      ? [said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER)]
-      : [],
-  );
-  const areApart = links.length > 1 && links.every((own) => own.length > 0 && own.every(({ connected }) => !connected));
+  const learners = members.flatMap(({ said }) => (typeof said !== 'string' && said.role === 'learner' ? said : []));
+  const isAlone = (said: Said): boolean => {
+    const links = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
+    return links.length > 0 && !links.some((link) => isHeard(said, link));
+  };
+  const areApart = learners.length > 1 && learners.every(isAlone);
   if (!areApart) return verdict;
   if (verdict.code === 'LOGS REFUSED') return answer(true, verdict.code, `${verdict.reason}. Also, ${CAVEATS.apart}`);
-  return verdict.reason === ALL_WELL ? although(verdict, CAVEATS.apart) : verdict;
+  return verdict.code === 'OK' ? although(verdict, CAVEATS.apart) : verdict;
 }
 
 /** Such a learner is ready, and proposers may still reach it. */

@@ -26,7 +26,7 @@ export interface Sending {
   readonly code: string | null;
   readonly message: string | null;
   readonly outcome: Outcome | null;
-  /** A decree: the value of another was chosen. */
+  /** A decree: another value was chosen. */
   readonly othersValue: boolean;
 }
 

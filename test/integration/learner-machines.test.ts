@@ -16,7 +16,7 @@ import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../shared
 import { endedKey, retention } from '../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
-import { MODULES } from '../../shared/platform/lifecycle.ts';
+import { MODULES } from '../../shared/platform/modules.ts';
 import { LmdbRows } from '../../shared/platform/lmdb/rows.ts';
 import { LearnerStore } from '../../shared/replica/store.ts';
 import { silentLog } from '../support/silent-log.ts';

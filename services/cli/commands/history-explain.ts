@@ -136,7 +136,7 @@ function verdict(row: HistoryRow | undefined, slot: number | null, learners: rea
   const isReused = row?.sendings.some(({ code, othersValue }) => code === 'ALREADY_EXISTS' || othersValue) === true;
   if (applied && isReused)
     return `Different values were sent under this id. Only one is chosen, in slot ${String(slot)}, and applied, once.`;
-  if (row?.best.othersValue === true) return 'The value of another was chosen in this decree, and not this one.';
+  if (row?.best.othersValue === true) return 'Another value was chosen in this decree, and not this one.';
   if (row === undefined && applied && found[0]?.kind === 'session')
     return `Slot ${String(slot)} opens a session of this client. For one of its values, give CLIENT:SESSION:SEQUENCE.`;
   if (applied) return `It is chosen in slot ${String(slot)} and applied, once.`;

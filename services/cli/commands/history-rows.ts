@@ -141,7 +141,7 @@ function notesOf(row: HistoryRow): string[] {
       : '',
     asked > 1 ? `sent ${String(asked)} times` : '',
     told !== null && told.end !== best.end ? `its client was told ${told.end}` : '',
-    best.othersValue ? "another's value" : '',
+    best.othersValue ? 'another value won' : '',
     best.otherSlot === null ? '' : `sent in slot ${String(best.otherSlot)}, too`,
     best.message === null ? '' : `${best.code ?? ''}: ${best.message}`,
   ].filter((note) => note !== '');

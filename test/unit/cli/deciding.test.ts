@@ -221,6 +221,18 @@ describe('the first line of status', () => {
       'OK: values can be chosen, although the learners cannot call one another',
     ],
     [
+      'learners are cut off from one another, and a proposer is down',
+      { apart: true, down: ['p2'] },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is silent and the learners cannot call one another',
+    ],
+    [
+      'a log is stopped at a learner, and a proposer is down',
+      { stopped: { l1: ['x'] }, down: ['p2'] },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is silent and learner 1 does not serve log x',
+    ],
+    [
       'a learner can call no proposer',
       { cutOff: ['l2'] },
       true,

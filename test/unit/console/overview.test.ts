@@ -103,6 +103,11 @@ test('a learner that can call no proposer is a trouble', () => {
   expect(titles(after({ says: { l2: { lacksProposer: true } } }))).toEqual(['learner 2 can call no proposer']);
 });
 
+test('learners are apart if nothing gets through, although their connections stand', () => {
+  expect(decidingOf(cluster({ silent: /l.>l./ })).summary).toContain('the learners cannot call one another');
+  expect(decidingOf(cluster({})).summary).toBe('OK: values can be chosen');
+});
+
 test('a healthy cluster has no trouble', () => {
   expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });
 });

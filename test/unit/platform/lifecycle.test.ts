@@ -3,7 +3,10 @@ import { describe, expect, test } from '@jest/globals';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import inspector from 'node:inspector';
-import { Lifecycle, MODULES } from '../../../shared/platform/lifecycle.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { ClientError } from '../../../shared/platform/grpc/call-error.ts';
+import { Lifecycle } from '../../../shared/platform/lifecycle.ts';
+import { MODULES } from '../../../shared/platform/modules.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 
@@ -125,6 +128,27 @@ describe('a process', () => {
     signals.emit('unhandledRejection', Object.assign(new Error('failed'), { stack }));
     MODULES.clear();
     expect(codes).toEqual([1]);
+  });
+
+  const own = (file: string): string => new URL(`../../../shared/${file}.js`, import.meta.url).href;
+  const withFrames = (error: Error, ...places: string[]): Error =>
+    Object.assign(error, { stack: ['Error: x', ...places.map((place) => `    at f (${place}:1:1)`)].join('\n') });
+  const protobuf = join('/', 'node_modules', '@bufbuild', 'wire.js');
+  test.each<[string, Error, number[]]>([
+    ['another file of the module, called by Synod', withFrames(new Error(), '/orders.cjs', own('replica/store')), []],
+    ['Synod, called by another file', withFrames(new Error(), own('replica/rows'), 'file:///orders.mjs'), []],
+    ['the rows that it lent to the module', withFrames(new Error(), own('replica/machine-state')), []],
+    ['a call of the client', withFrames(new ClientError('UNAVAILABLE', '', 'none'), own('client/client')), []],
+    ['a common package alone', withFrames(new Error(), protobuf), []],
+    ['a common package, called by Synod', withFrames(new Error(), protobuf, own('replica/store')), [1]],
+    ['Synod, called by Node', withFrames(new Error(), own('replica/store'), 'node:internal/timers'), [1]],
+    ['Synod, without a stack', withFrames(new SynodError('INTERNAL', '')), [1]],
+  ])('with a module, goes on unless an error is only Synod’s: one of %s', (_, error, expected) => {
+    const { signals, codes } = lifecycle();
+    MODULES.add('file:///machines.mjs');
+    signals.emit('unhandledRejection', error);
+    MODULES.clear();
+    expect(codes).toEqual(expected);
   });
 
   test('goes on when it has no file left for a connection, and ends at any other error of that kind', () => {

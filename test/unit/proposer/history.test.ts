@@ -121,7 +121,7 @@ describe('a record', () => {
     expect([record?.code, record?.outcome, record?.message]).toEqual(refusal);
   });
 
-  test('of a decree says when the value of another was chosen', () => {
+  test('of a decree says when another value was chosen', () => {
     const ring = history();
     const entry = encodeEntry({ kind: 'decree', client: CLIENT, payload: new Uint8Array([1]) });
     const other = encodeEntry({ kind: 'decree', client: 'cd'.repeat(16), payload: new Uint8Array([1]) });

@@ -222,8 +222,7 @@ function chosenSentence(story: Story): Text {
   if (votes > 0) parts.push(text(` with ${countText(votes, 'vote')}`, `，得到 ${votes} 票`));
   if (applied > 0) parts.push(text(`, applied by ${countText(applied, 'learner')}`, `，已由 ${applied} 个学习者应用`));
   if (took !== undefined) parts.push(text(`, and answered after ${msText(took)}`, `，${msText(took)} 后得到答复`));
-  if (story.records.some(({ othersValue }) => othersValue))
-    parts.push(text('; another client’s value lost', '；另一个客户端的值落选'));
+  if (story.records.some(({ othersValue }) => othersValue)) parts.push(text('; another value lost', '；另一个值落选'));
   return sentence(parts.map(({ en }) => en).join(''), parts.map(({ zh }) => zh).join(''));
 }
 
