@@ -271,6 +271,8 @@ export class RoleProcess {
     this.#options.say(`${this.name} ${how}; starting it again in ${String(waitMs)} ms (log ${this.logFile}).`);
     this.#timer = setTimeout(() => {
       this.start();
+      const pid = this.#child?.pid;
+      if (pid !== undefined) this.#options.say(`${this.name} now has pid ${String(pid)}.`);
     }, waitMs);
   }
 }

@@ -77,5 +77,7 @@ export function errorLine(error: unknown, json: boolean): string {
     outcome === 'none'
       ? 'outcome none: nothing was changed'
       : 'outcome unknown: it may have taken effect, or still may';
-  return `synodctl: ${message} [${code}, ${meaning}]`;
+  // The member that was called may be well, and may only have waited for others.
+  const hint = code === 'DEADLINE_EXCEEDED' && !message.includes('synodctl status') ? '; see synodctl status' : '';
+  return `synodctl: ${message}${hint} [${code}, ${meaning}]`;
 }

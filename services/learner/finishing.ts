@@ -13,7 +13,7 @@ import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.
 const TIMEOUT_MS = 1_000;
 /** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
 const RUNNING_MAX = 64;
-/** So many looks in a row without a connection mean that the learner is cut off. Looks are counted, so a pause of this process is not. */
+/** So many looks in a row without a connection mean that the learner is cut off. Looks are counted, not seconds, so a pause of this process does not count. */
 const MISSES_MAX = 10;
 
 export class Finishing {

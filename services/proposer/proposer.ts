@@ -324,7 +324,7 @@ class ProposerProcess implements RunningProposer {
     // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need not go elsewhere.
     if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
     if (machine.failedProbes >= FAILED_PROBES_MAX)
-      return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name}); see synodctl status`;
+      return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name})`;
     if (quorum.isPhase2(connected) && quorum.isPhase1(connected)) return true;
     return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
   }

@@ -1,5 +1,5 @@
 /**
- * Whose an error is that nobody caught. Users bring modules along, and a promise or a timer that one of them forgets must not end the learner:
+ * Decides whether an uncaught error is a module's or Synod's. Users bring modules along, and a promise or a timer that one of them forgets must not end the learner:
  * the same command would do so at every learner, at every start. An error of Synod's must end it. All that tells them apart is the error.
  */
 import { sep } from 'node:path';
@@ -20,9 +20,13 @@ const OWN_CODE = [
   ...['lmdb', '@grpc'].map(inPackage),
 ];
 /** Node, and packages that both Synod and a module may call. Their frames are a sign of neither. */
-const COMMON_CODE = ['(node:', ' node:', ...['@bufbuild', 'prom-client', 'pino'].map(inPackage)];
-/** Calls modules, and lends them their rows. Synod catches all that it throws, so an uncaught error from there has passed through a module. */
-const BORDER = /replica[\\/]machine-state\.[jt]s:/;
+const COMMON_CODE = [
+  '(node:',
+  ' node:',
+  ...['@bufbuild', 'prom-client', 'pino', 'ordered-binary', 'msgpackr'].map(inPackage),
+];
+/** What modules can call: their rows, and the client. Synod catches what these throw, so an uncaught error from there has passed through a module. */
+const BORDER = /shared[\\/](replica[\\/]machine-state\.[jt]s:|client[\\/])/;
 /** A line of a stack that names a place. Built-in functions have none. */
 const FRAME = /^\s+at .*:\d+:\d+\)?$/gm;
 
@@ -33,11 +37,12 @@ const FRAME = /^\s+at .*:\d+:\d+\)?$/gm;
 export function moduleToBlame(error: unknown): string | undefined {
   const stack = error instanceof Error ? String(error.stack) : '';
   const named = [...MODULES].find((file) => stack.includes(file));
+  if (error instanceof InvariantError) return named;
   const frames = (stack.match(FRAME) ?? []).filter((frame) => !isIn(COMMON_CODE, frame));
   const isOwn =
     (isOwnKind(error) || frames.length > 0) &&
     frames.every((frame) => isIn(OWN_CODE, frame) && !BORDER.test(frame)) &&
-    // A module may use Synod's client. Whoever made the call, its failure leaves nothing half done here.
+    // It may be made outside the client's own files. Whoever made the call, its failure leaves nothing half done here.
     !(error instanceof ClientError);
   return named ?? (isOwn ? undefined : [...MODULES][0]);
 }

@@ -111,7 +111,7 @@ function withUnserved(verdict: Deciding, members: readonly Member[]): Deciding {
   return although(verdict, flaws.join(', and '));
 }
 
-/** Then the line says that already, and what the others lack may be a result of it, or be there. */
+/** The line already names a silent learner. That one may have the logs that the others lack. */
 function isLearnerSilent(members: readonly Member[]): boolean {
   return members.some(
     ({ place, said, absent }) => place.role === 'learner' && typeof said === 'string' && absent !== 'not asked',
@@ -171,7 +171,7 @@ function withCutOff(verdict: Deciding, members: readonly Member[]): Deciding {
     typeof said !== 'string' && said.role === 'learner' && said.status.lacksProposer ? id : [],
   );
   if (verdict.code !== 'OK' || ids.length === 0) return verdict;
-  return although(verdict, `learner ${ids.join(' and ')} can call no proposer, so writes to stores fail there`);
+  return although(verdict, `${names(ids, 'learner')} can call no proposer, so writes to stores fail there`);
 }
 
 /** Such an acceptor answers, but votes for nothing new. It comes last: the other flaws are often its cause. */
@@ -347,8 +347,18 @@ function judge(
   // Each of the checks above may have been passed by another proposer.
   if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const away = [silent, proposers.text, learners.text].filter((text) => text !== '');
-  return answer(true, 'OK', `${ALL_WELL}${away.length === 0 ? '' : `, although ${away.join(' and ')}`}`);
+  const cutOff = answering.filter((each) => !connected.includes(each));
+  return okDespite([silent, proposers.text, cutOffText(cutOff), learners.text]);
+}
+
+/** Empty flaws are left out. */
+function okDespite(flaws: readonly string[]): Deciding {
+  return flaws.filter((flaw) => flaw !== '').reduce(although, answer(true, 'OK', ALL_WELL));
+}
+
+function cutOffText(proposers: readonly { id: number }[]): string {
+  const ids = proposers.map(({ id }) => id);
+  return ids.length === 0 ? '' : `too few acceptors are connected to ${names(ids, 'proposer')}`;
 }
 
 /** A leader takes values only with the session table of its log, which a learner sends. `away`: the learners, in words. */

@@ -40,6 +40,7 @@ function run(afterwards: string, ...flags: string[]): { status: number | null; s
     import { writeSync } from 'node:fs';
     import { Lifecycle } from ${built('shared/platform/lifecycle.js')};
     import { assert } from ${built('shared/base/assert.js')};
+    import { connect } from ${built('shared/client/index.js')};
     import { loadMachines } from ${built('services/learner/own-machines.js')};
     const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
     new Lifecycle({ log, graceMs: 1, leave: () => undefined }).install();
@@ -55,11 +56,18 @@ test('a learner survives what a module forgets when it is loaded, in each method
   expect(run('')).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(7) });
 });
 
+test.each([
+  ['that another file makes', 'setImmediate(() => assert(false, "R4", 7))'],
+  ['of the client', 'Promise.resolve({ proposers: 5 }).then(connect)'],
+])('a learner survives an error that Synod’s code throws at a call %s', (_, afterwards) => {
+  expect(run(afterwards)).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(8) });
+});
+
 /** A number in the place of the function makes a plain TypeError, which only its stack ties to Synod. */
 test.each<[string, string, ...string[]]>([
-  ['in a promise', 'Promise.resolve().then(() => assert(false, "R4", 7))'],
-  ['in a callback', 'setImmediate(() => assert(false, "R4", 7))'],
-  ['with source maps', 'setImmediate(() => assert(false, "R4", 7))', '--enable-source-maps'],
+  ['in a promise', 'Promise.resolve().then(assert.bind(null, false, "R4", 7))'],
+  ['in a callback', 'setImmediate(assert, false, "R4", 7)'],
+  ['with source maps', 'setImmediate(assert, false, "R4", 7)', '--enable-source-maps'],
   ['without a stack', 'Error.stackTraceLimit = 0; setImmediate(() => assert(false, "R4", () => "broken"))'],
 ])('negative control: it ends at an error of Synod’s code %s', (_, afterwards, ...flags) => {
   expect(run(afterwards, ...flags)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });

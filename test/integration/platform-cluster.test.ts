@@ -243,6 +243,7 @@ describe('a running cluster', () => {
     await until(() => cluster.pid('learner', 2) !== before && cluster.pid('learner', 2) !== undefined);
     await cluster.ready();
     expect(lines.join('\n')).toMatch(/learner 2 was ended by SIGKILL; starting it again in 200 ms/);
+    expect(lines.join('\n')).toMatch(/learner 2 now has pid \d+/);
   });
 
   test('leaves it down where a test asks for that, until it is restarted', async () => {

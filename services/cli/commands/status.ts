@@ -344,7 +344,7 @@ function notesOf(said: Said, all: boolean): string[] {
         logsNote('STALLED', stalled, stalled.length),
         alarmNote(stores.filter(({ isFull }) => isFull).map(({ url }) => url)),
         unservedNote(stores.filter(({ failure }) => failure !== '').length),
-        lacksProposer ? 'can call NO PROPOSER (check its --proposers, and firewalls)' : '',
+        lacksProposer ? 'can call NO PROPOSER (if one runs, check --proposers and firewalls)' : '',
         subscribers === 0 ? '' : `${String(subscribers)} subscribers`,
         ...unheard,
       ];

@@ -299,6 +299,6 @@ export function whenOf({ atMs }: Configuration): string | undefined {
   return atMs === 0 || Number.isNaN(when.getTime()) ? undefined : when.toISOString().replace(/\.\d+Z$/, 'Z');
 }
 
-export function names(ids: readonly number[]): string {
-  return `${ids.length === 1 ? 'acceptor' : 'acceptors'} ${ids.join(', ')}`;
+export function names(ids: readonly number[], role = 'acceptor'): string {
+  return `${role}${ids.length === 1 ? '' : 's'} ${ids.join(', ')}`;
 }

@@ -19,6 +19,7 @@ import type { Io } from '../../../services/cli/io.ts';
 import { noLogsText } from '../../../services/cli/commands/log-rows.ts';
 import { run } from '../../../services/cli/program.ts';
 import { errorLine, EXIT, worseCode } from '../../../services/cli/exit.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { table } from '../../../shared/view/table.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { ageText, bytesText, showName } from '../../../shared/view/text.ts';
@@ -881,6 +882,12 @@ describe('values', () => {
   test('an error is one line, and a line break in a name does not become a space', () => {
     const error = new UsageError('log "a"\nb" is odd:\n  see c');
     expect(errorLine(error, false)).toBe(String.raw`synodctl: log "a"\u000ab" is odd: see c`);
+  });
+
+  test('that is a timeout points to status, since the member that was called may be well', () => {
+    const lineOf = (code: 'DEADLINE_EXCEEDED' | 'NOT_FOUND'): string => errorLine(new SynodError(code, 'no'), false);
+    expect(lineOf('DEADLINE_EXCEEDED')).toContain('no; see synodctl status [');
+    expect(lineOf('NOT_FOUND')).not.toContain('status');
   });
 
   test('what is no text is shown as base64, and base64 is read back', () => {

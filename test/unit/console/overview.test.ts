@@ -108,6 +108,12 @@ test('learners are apart if nothing gets through, although their connections sta
   expect(decidingOf(cluster({})).summary).toBe('OK: values can be chosen');
 });
 
+test('status names a proposer that reaches no quorum while another one does', () => {
+  expect(decidingOf(cluster({ silent: /a.>p1/ })).summary).toBe(
+    'OK: values can be chosen, although too few acceptors are connected to proposer 1',
+  );
+});
+
 test('a healthy cluster has no trouble', () => {
   expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });
 });

@@ -3,6 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { EventEmitter } from 'node:events';
 import { join } from 'node:path';
 import inspector from 'node:inspector';
+import { InvariantError } from '../../../shared/base/assert.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/platform/grpc/call-error.ts';
 import { Lifecycle } from '../../../shared/platform/lifecycle.ts';
@@ -142,6 +143,7 @@ describe('a process', () => {
     ['a common package alone', withFrames(new Error(), protobuf), []],
     ['a common package, called by Synod', withFrames(new Error(), protobuf, own('replica/store')), [1]],
     ['Synod, called by Node', withFrames(new Error(), own('replica/store'), 'node:internal/timers'), [1]],
+    ['a broken rule, whoever called', withFrames(new InvariantError('R4'), own('replica/store'), '/a.js'), [1]],
     ['Synod, without a stack', withFrames(new SynodError('INTERNAL', '')), [1]],
   ])('with a module, goes on unless an error is only Synod’s: one of %s', (_, error, expected) => {
     const { signals, codes } = lifecycle();

@@ -73,13 +73,13 @@ export function verdictOf(
   const [en, zh] = canDecide === true ? [', but ', '，但'] : [': ', '：'];
   const title = reason === undefined ? head : text(head.en + en + reason.en, head.zh + zh + reason.zh);
   const said = `${quoted(rest.charAt(0).toUpperCase() + rest.slice(1).replace('; see below', ''))}.`;
-  const condition = CONDITIONS.find(([caveat]) => rest.includes(caveat))?.[1];
+  const conditions = CONDITIONS.filter(([caveat]) => rest.includes(caveat)).map(([, words]) => words);
   const why =
     code === 'OK'
-      ? text(quorum.words.en + (condition?.en ?? ''), quorum.words.zh + (condition?.zh ?? ''))
+      ? conditions.reduce((sum, { en, zh }) => text(sum.en + en, sum.zh + zh), quorum.words)
       : text(said, ['NO QUORUM', 'NO ROOM'].includes(code) ? quorum.words.zh : said);
   const look = lookAt(troubles);
-  const isWell = code === 'OK' && troubles.length === 0 && condition === undefined;
+  const isWell = code === 'OK' && troubles.length === 0 && conditions.length === 0;
   const health = canDecide === null ? 'unknown' : canDecide ? (isWell ? 'good' : 'warn') : 'bad';
   return { health, canDecide, title, why: text(why.en + look.en, why.zh + look.zh) };
 }

@@ -81,7 +81,7 @@ export interface ProposalRecord {
   code: number;
   message: string;
   outcome: Outcome;
-  /** DECREE: another value was chosen: another client's, or one that was sent under the same id before. */
+  /** DECREE: another value was chosen: another client's, or one that was sent earlier under the same id. */
   othersValue: boolean;
 }
 
