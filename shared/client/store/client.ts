@@ -139,25 +139,28 @@ export class StoreClient {
     const { timeoutMs = this.#place.timeoutMs, signal, repeatable = false } = options;
     const tuning = signal === undefined ? { timeoutMs } : { timeoutMs, signal };
     const isRead = READS.test(method.path);
-    if (!repeatable && !isRead && !this.#hasSoughtQuorum) await this.#seekQuorum(tuning);
+    const without = repeatable || isRead || this.#hasSoughtQuorum ? undefined : await this.#seekQuorum(tuning);
     return this.using((connection) => connection.unary(method, request, tuning), repeatable).catch((error: unknown) => {
-      throw error instanceof ClientError && isRead ? error.withOutcome('none') : error;
+      if (!(error instanceof ClientError)) throw error;
+      throw isRead ? error.withOutcome('none') : withHint(error, without);
     });
   }
 
   /**
    * Moves on to an address that has a quorum, by a read: a learner that is cut off would keep a write until its time is up, with outcome
-   * unknown. If none has one, the write may still wait for it. So this rejects only if no connection stands.
+   * unknown. If none has one, the write may still wait for it. So this resolves with the error of the last read, and rejects only if no
+   * connection stands.
    */
-  async #seekQuorum(tuning: CallTuning & { readonly timeoutMs: number }): Promise<void> {
+  async #seekQuorum(tuning: CallTuning & { readonly timeoutMs: number }): Promise<ClientError | undefined> {
     const timeoutMs = Math.min(tuning.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS);
-    const look = async (connection: Connection): Promise<void> => {
+    const look = async (connection: Connection): Promise<undefined> => {
       this.#hasSoughtQuorum = true;
       if (this.#addresses.length > 1)
         await connection.unary(ClusterService.memberList, { linearizable: true }, { ...tuning, timeoutMs });
     };
-    await this.using(look, true).catch((error: unknown) => {
+    return this.using(look, true).catch((error: unknown) => {
       if (!(error instanceof ClientError) || !this.#hasSoughtQuorum) throw error;
+      return error;
     });
   }
 
@@ -500,4 +503,12 @@ function readerOf(address: string, { tlsSetting, userAdvice }: StorePlace): (sta
     const isRefusal = status.get(OUTCOME_TRAILER) === undefined && error.code !== 'UNAVAILABLE';
     return new ClientError(error.code, message, isRefusal ? 'none' : error.outcome, { address, cause: error });
   };
+}
+
+/** A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. It could say why a `read` did. */
+function withHint(error: ClientError, read: ClientError | undefined): ClientError {
+  if (!error.silent || read === undefined || read.silent) return error;
+  const { code, message, outcome, address, unreachable } = error;
+  const place = { address, unreachable, silent: true, cause: error };
+  return new ClientError(code, `${message}; just before, a read failed: ${read.message}`, outcome, place);
 }

@@ -21,15 +21,15 @@ afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** `writes`: whether it has a quorum by the time that a write comes. */
-async function learner(hasQuorum: boolean, writes = hasQuorum): Promise<string> {
+/** `writes`: whether it has a quorum by the time that a write comes. `refusal`: what a write gets otherwise. */
+async function learner(hasQuorum: boolean, writes = hasQuorum, refusal = NO_QUORUM): Promise<string> {
   const server = new Server();
   const header = { clusterId: 1n, revision: 2n };
   server.addService(
     { put: KVService.put, memberList: ClusterService.memberList },
     {
       put: (_call: unknown, answer: sendUnaryData<PutResponse>) =>
-        answer(writes ? null : NO_QUORUM, PutResponse.fromPartial({ header })),
+        answer(writes ? null : refusal, PutResponse.fromPartial({ header })),
       memberList: (
         { request }: ServerUnaryCall<MemberListRequest, unknown>,
         answer: sendUnaryData<MemberListResponse>,
@@ -75,5 +75,18 @@ test.each(['before', 'after'])(
     const addresses = [await learner(false, true), deadAddress()];
     const client = clientOf(where === 'before' ? addresses : addresses.reverse());
     expect(await client.call(KVService.put, PUT)).toMatchObject({ header: { revision: 2n } });
+  },
+);
+
+test.each([
+  [false, /did not answer in time; just before, a read failed: request timed out$/],
+  [true, /did not answer in time$/],
+])(
+  'a write that is not answered says why the read before it failed, if it did; with a quorum: %s',
+  async (has, message) => {
+    // The client cannot tell this from its own deadline.
+    const late = { code: status.DEADLINE_EXCEEDED, details: '' };
+    const client = clientOf([await learner(has, false, late), await learner(has, false, late)]);
+    await expect(client.call(KVService.put, PUT)).rejects.toThrow(message);
   },
 );
