@@ -175,6 +175,7 @@ export const USUAL = {
   'test/unit/journal/scan.test.ts': 1,
   'test/unit/learner-store/careless.test.ts': 4,
   'test/unit/learner/cut-off.test.ts': 2,
+  'test/unit/platform/bind-error.test.ts': 1,
   'test/unit/learner-store/free-pages.test.ts': 5,
   'test/unit/learner-store/damaged-pages.test.ts': 2,
   'test/integration/module-errors.test.ts': 2,

@@ -109,7 +109,7 @@ function logStatus(log: AcceptorLogStatus, holders: number, learners: ReadonlyMa
 }
 
 /** What keeps the floor of a log from rising, for a person. */
-function keptBecause(log: AcceptorLogStatus, wanted: number): string {
+export function keptBecause(log: AcceptorLogStatus, wanted: number): string {
   const end = log.highest + 1;
   if (log.floor >= end) return '';
   const agreed = log.holders.filter((h) => Math.min(h.held, h.agreed) >= end).length;
@@ -117,7 +117,12 @@ function keptBecause(log: AcceptorLogStatus, wanted: number): string {
   const held = log.holders.filter((h) => h.held >= end).length;
   const slots = slotsText(log.floor, log.highest);
   if (log.isHeldBack === true) return `${slots}: the log is stopped, and goes on at too few learners (trim.holders)`;
-  if (held < wanted) return `${slots}: held by ${String(held)} of ${String(wanted)} learner disks (trim.holders)`;
+  if (held < wanted) {
+    // While a log is written, its last slots are always on their way to the disks.
+    const heldTo = log.holders.map((h) => h.held).sort((a, b) => b - a)[wanted - 1] ?? 0;
+    const lacking = slotsText(Math.max(log.floor, heldTo), log.highest);
+    return `${lacking}: held by ${String(held)} of ${String(wanted)} learner disks (trim.holders)`;
+  }
   const compared = `learners compare digests every ${String(CHECKPOINT_SLOTS)} slots`;
   const agreedTo = log.holders.map((h) => h.agreed).sort((a, b) => b - a)[wanted - 1] ?? 0;
   // The slots since the last comparison are always kept; more than that, with one comparison under way, is worth a look.

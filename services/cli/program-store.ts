@@ -91,7 +91,7 @@ function placeOptions(command: Command): Command {
     .option('--port-base <n>', 'the local cluster on this port base (SYNOD_PORT_BASE; default 7000)')
     .option(
       '--timeout <seconds>',
-      'time limit of each request but the download of a snapshot (default 5); for lock and elect, of the wait (default none)',
+      'time limit of each request (default 5), except the download of a snapshot; for lock and elect, of the wait (default none)',
     )
     .option('--tls-ca <file>', 'connect over TLS: the authorities of the cluster (SYNOD_TLS_CA)')
     .option('--tls-cert <file>', 'your certificate (SYNOD_TLS_CERT)')

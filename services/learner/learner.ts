@@ -455,6 +455,14 @@ class LearnerProcess implements RunningLearner {
   #makeNode(quorum: QuorumSystem, acceptors: readonly number[]): LearnerNode {
     const config = this.#config;
     const host = this.#host;
+    // With a module, an error that nobody catches does not end the process. One that leaves a step of the node half done must.
+    const guarded = (callback: () => void) => (): void => {
+      try {
+        callback();
+      } catch (error) {
+        this.#fatal(error);
+      }
+    };
     return new LearnerNode(
       {
         id: config.id,
@@ -469,11 +477,11 @@ class LearnerProcess implements RunningLearner {
         compareMs: config['compare.interval'],
       },
       {
-        clock: host.clock,
+        clock: { now: () => host.clock.now(), after: (ms, callback) => host.clock.after(ms, guarded(callback)) },
         random: this.#ports.random ?? realRandom,
         log: host.log,
         soon: (callback) => {
-          setImmediate(callback);
+          setImmediate(guarded(callback));
         },
         toAcceptor: (acceptor, message) => this.#acceptors.send(acceptor, message),
         toLearner: (learner, comparisons) => {

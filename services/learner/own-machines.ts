@@ -2,7 +2,7 @@
 import { realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
-import { MODULES } from '../../shared/platform/modules.ts';
+import { MODULES } from '../../shared/platform/lifecycle.ts';
 import { MACHINES } from '../../shared/machine/machines.ts';
 import type { StateMachine } from '../../shared/machine/state-machine.ts';
 
@@ -20,11 +20,9 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
     new SynodError('INVALID_ARGUMENT', `--machines ${file} ${why}: see docs/state-machines.md`);
   let exported: unknown;
   try {
-    // Stacks name the real file, by its URL or, in CommonJS, by its path. A ConfigMap is mounted behind symbolic links.
     const path = realpathSync(file);
-    const { href } = pathToFileURL(path);
-    MODULES.add(href).add(path);
-    ({ machines: exported } = (await import(href)) as { machines?: unknown });
+    MODULES.add(path);
+    ({ machines: exported } = (await import(pathToFileURL(path).href)) as { machines?: unknown });
   } catch (error) {
     throw refuse(`cannot be loaded: ${messageOf(error)}`);
   }

@@ -3,16 +3,16 @@
  *
  * SIGTERM and SIGINT run the stop steps one after the other, all within one grace; a second signal does not wait. An error that
  * nobody caught, or `die` (R4), ends the process at once with code 1: what it knows can no longer be trusted, and the protocol is
- * made to live with processes that die. The exception is an error that counts as that of a user's module.
+ * made to live with processes that die. The exception is a process that runs a user's module: see `MODULES`.
  */
 import { isatty } from 'node:tty';
+import { InvariantError } from '../base/assert.ts';
 import { messageOf } from '../base/errors.ts';
 import { isShortage } from '../ports/disk.ts';
 import type { Log } from '../ports/telemetry.ts';
 import { realClock, within } from './clock.ts';
 import { closeStrayDebugger } from './debugger.ts';
 import { leaveReason } from './last-words.ts';
-import { isOwnKind, moduleToBlame } from './modules.ts';
 import { hangingFile } from './read-aside.ts';
 
 /** Exit codes with a meaning for whoever started the process. */
@@ -45,6 +45,14 @@ interface Step {
   readonly name: string;
   readonly run: () => void | Promise<void>;
 }
+
+/**
+ * The files of modules that users bring along. If there is one, an uncaught error ends the process only if it is a broken invariant. Otherwise a
+ * promise or timer that a module forgets would end every learner, at every start. A stack does not show whose error it is: a module may have many
+ * files, call Synod's code, turn stacks off, or quote a client's text. Applying, saving and the timers of a learner's node catch their own errors,
+ * and end the process themselves.
+ */
+export const MODULES = new Set<string>();
 
 export class Lifecycle {
   readonly #log: Log;
@@ -87,12 +95,12 @@ export class Lifecycle {
     this.#signals.on('uncaughtException', (thrown: unknown) => {
       const error = readable(thrown);
       if (isRefusedConnection(error)) this.#refusedConnection(error);
-      else if (!this.#isOfModule(error, 'a module seems to have thrown an error outside of its methods'))
+      else if (!this.#survives(error, 'an error that nobody caught, probably of a module'))
         this.die('an error that nobody caught', error);
     });
     this.#signals.on('unhandledRejection', (thrown: unknown) => {
       const error = readable(thrown);
-      if (!this.#isOfModule(error, 'a module seems to have a promise that was rejected, and not to wait for it'))
+      if (!this.#survives(error, 'a rejection that nobody caught, probably of a module'))
         this.die('a rejection that nobody caught', error);
     });
     if (process.env['SYNOD_SUPERVISED'] === '1') this.#followSupervisor();
@@ -129,12 +137,13 @@ export class Lifecycle {
     this.#exit(EXIT.refused);
   }
 
-  /** Whether an error that nobody caught counts as a module's. If so, logs it. */
-  #isOfModule(error: unknown, message: string): boolean {
-    const stack = error instanceof Error ? String(error.stack) : '';
-    const module = moduleToBlame(error);
-    if (module !== undefined) this.#log.error({ module, error: messageOf(error), stack }, message);
-    return module !== undefined;
+  /** Whether the process goes on after an error that nobody caught. If so, logs it. */
+  #survives(error: unknown, message: string): boolean {
+    const [module] = MODULES;
+    if (module === undefined || error instanceof InvariantError) return false;
+    const stack = error instanceof Error ? error.stack : undefined;
+    this.#log.error({ module, error: messageOf(error), stack }, message);
+    return true;
   }
 
   /** Nothing is harmed: who called tries again. Said once in a while, as it may come with every call. */
@@ -176,12 +185,16 @@ function exitProcess(code: number): void {
   process.exit(code);
 }
 
-/** Anything can be thrown, also an object that throws when it is looked at. A handler that throws ends the process without a line. */
+/**
+ * Anything can be thrown, also an object that throws when it is looked at, perhaps only the second time. A handler that throws ends the process
+ * without a line. So the handlers get a copy.
+ */
 function readable(thrown: unknown): unknown {
   try {
-    return isOwnKind(thrown) || (thrown instanceof Error && typeof thrown.stack === 'string')
-      ? thrown
-      : messageOf(thrown);
+    if (thrown instanceof InvariantError) return thrown;
+    if (!(thrown instanceof Error)) return messageOf(thrown);
+    const { stack, code, syscall } = thrown as NodeJS.ErrnoException;
+    return Object.assign(new Error(messageOf(thrown)), { stack: String(stack), code, syscall });
   } catch {
     return messageOf(thrown);
   }

@@ -9,7 +9,7 @@ import { missingValues, unservedBy } from './missing-values.ts';
 import { isAnotherHeard, unknownAcceptors } from './configured.ts';
 import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
-import { isHeard, linkOf } from './hearing.ts';
+import { areLearnersApart, isHeard, lacksHolders, linkOf } from './hearing.ts';
 import { clustersOf, sameIds } from './identities.ts';
 import { laterOf, waitingSpares } from './later.ts';
 import type { Member, Said } from './member.ts';
@@ -141,26 +141,15 @@ function withUnasked(verdict: Deciding, members: readonly Member[]): Deciding {
 /** No other check notices a learner that DNS no longer lists. One that is not confirmed does not count either. */
 function withFewHolders(verdict: Deciding, members: readonly Member[]): Deciding {
   if (verdict.code !== 'OK' || isLearnerSilent(members)) return verdict;
-  const acceptors = members.flatMap(({ said }) =>
-    typeof said !== 'string' && said.role === 'acceptor' ? said.status : [],
-  );
-  const holders = Math.max(0, ...acceptors.map(({ journal }) => journal?.holders ?? 0));
-  const following = acceptors.flatMap(({ links }) =>
-    links.filter(({ role, doubt = '' }) => role === Role.ROLE_LEARNER && doubt === ''),
-  );
-  const { size } = new Set(following.map(({ id }) => id));
-  return size >= holders ? verdict : although(verdict, CAVEATS.holders);
+  const { ids, quorum } = votersOf(members);
+  const lacking = members.filter((each) => takesPart(each) && lacksHolders(each)).map(({ id }) => id);
+  const rest = ids.filter((id) => !lacking.includes(id));
+  return quorum?.isPhase2(maskOf(ids, rest)) === false ? although(verdict, CAVEATS.holders) : verdict;
 }
 
 /** Learners hold a slot for the acceptors only once they have compared it. If they cannot, nothing else shows why journals fill. */
 function withApart(verdict: Deciding, members: readonly Member[]): Deciding {
-  const learners = members.flatMap(({ said }) => (typeof said !== 'string' && said.role === 'learner' ? said : []));
-  const isAlone = (said: Said): boolean => {
-    const links = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
-    return links.length > 0 && !links.some((link) => isHeard(said, link));
-  };
-  const areApart = learners.length > 1 && learners.every(isAlone);
-  if (!areApart) return verdict;
+  if (!areLearnersApart(members)) return verdict;
   if (verdict.code === 'LOGS REFUSED') return answer(true, verdict.code, `${verdict.reason}. Also, ${CAVEATS.apart}`);
   return verdict.code === 'OK' ? although(verdict, CAVEATS.apart) : verdict;
 }

@@ -2,7 +2,7 @@
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import type { Link } from '../wire/gen/synod/v1/common.ts';
 import type { RoleName } from './endpoints.ts';
-import type { Said } from './member.ts';
+import type { Member, Said } from './member.ts';
 
 /** Where a message is due about every second, so long without one is silence. Milliseconds. */
 const SILENT_MS = 4_000;
@@ -24,6 +24,33 @@ export function linkOf({ status }: Said, role: RoleName, id: number): Link | und
 export function isHeard(hearer: Said, link: Link): boolean {
   const silentMs = Math.max(SILENT_MS, SILENT_INTERVALS * (link.intervalMs ?? 0));
   return link.connected && ((link.heardMsAgo ?? 0) < silentMs || !isDue(hearer, link));
+}
+
+/** Whether no two learners hear each other. They compare nothing unless messages get through both ways. */
+export function areLearnersApart(members: readonly Member[]): boolean {
+  const learners = members.flatMap(({ id, said }) =>
+    typeof said !== 'string' && said.role === 'learner' ? { id, said } : [],
+  );
+  const misses = (hearer: number, other: number): boolean =>
+    learners.some(({ id, said }) => {
+      const link = id === hearer ? linkOf(said, 'learner', other) : undefined;
+      return link !== undefined && !isHeard(said, link);
+    });
+  return (
+    learners.length > 1 &&
+    learners.every(({ id, said }) => {
+      const others = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
+      return others.every((other) => misses(id, other.id) || misses(other.id, id));
+    })
+  );
+}
+
+/** Whether an acceptor has fewer confirmed learners than its `trim.holders`. */
+export function lacksHolders({ said }: Member): boolean {
+  if (typeof said === 'string' || said.role !== 'acceptor') return false;
+  const { links, journal } = said.status;
+  const following = links.filter(({ role, doubt = '' }) => role === Role.ROLE_LEARNER && doubt === '');
+  return new Set(following.map(({ id }) => id)).size < (journal?.holders ?? 0);
 }
 
 function isDue(hearer: Said, { role, roundTripUs }: Link): boolean {

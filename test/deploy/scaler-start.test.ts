@@ -6,6 +6,6 @@ test('the scaler passes an IPv6 address to the system without its brackets, and 
   await built();
   const flags = ['--cluster', 'c', '--statefulset', 's', '--http', '[fe80::1]:8001'];
   const { code, out, err } = await runToEnd(['bin/synod.mjs', 'scaler', ...flags]);
-  expect(out + err).toMatch(/\[fe80::1\]:8001 cannot be bound \(listen E/);
+  expect(out + err).toMatch(/cannot listen on \[fe80::1\]:8001 \(--http\): listen E/);
   expect(code).not.toBe(0);
 });

@@ -45,6 +45,7 @@ import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
 import { Peer } from './peer.ts';
+import { getPage } from '../support/page.ts';
 
 let store: LocalStore;
 let client: Peer;
@@ -403,7 +404,7 @@ test('the status names no leader while the cluster does not decide', async () =>
 });
 
 test('pages for monitors say whether this learner is alive, and whether the cluster decides', async () => {
-  const codeOf = async (path: string): Promise<number> => (await fetch(`http://${store.address}${path}`)).status;
+  const codeOf = async (path: string): Promise<number> => (await getPage(`http://${store.address}${path}`)).status;
   const alive = ['/livez', '/health?serializable=true'];
   const reading = ['/readyz?exclude=linearizable_read', '/readyz/serializable_read'];
   const deciding = ['/readyz', '/readyz/linearizable_read', '/health'];

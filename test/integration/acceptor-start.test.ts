@@ -32,6 +32,7 @@ import {
   start,
   to,
 } from './acceptor-support.ts';
+import { getPage } from '../support/page.ts';
 
 afterEach(cleanUp);
 
@@ -72,15 +73,15 @@ describe('a new cluster', () => {
     // Questions about itself are always answered.
     const status = await connection.unary(Service.status, { header: undefined }, { timeoutMs: 60_000 });
     expect(status).toMatchObject({ speaks: false, silentBecause: expect.stringContaining('acceptors 3') });
-    expect((await fetch(`http://${first.acceptor.http}/readyz`)).status).toBe(503);
+    expect((await getPage(`http://${first.acceptor.http}/readyz`)).status).toBe(503);
 
     const third = await start(three);
     await until(() => [first, second, third].every(speaks), SPEAKS_MS);
     expect((await callPrepare(connection, prepare(1), header)).answer?.$case).toBe('promised');
     // Ready once it asked the others who should have found it.
-    while ((await fetch(`http://${first.acceptor.http}/readyz`)).status !== 200)
+    while ((await getPage(`http://${first.acceptor.http}/readyz`)).status !== 200)
       await new Promise((resolve) => setTimeout(resolve, 20));
-    const metrics = await (await fetch(`http://${first.acceptor.http}/metrics`)).text();
+    const metrics = await (await getPage(`http://${first.acceptor.http}/metrics`)).text();
     expect(metrics).toMatch(/synod_acceptor_speaks\{[^}]*\} 1/);
     expect(metrics).toMatch(/synod_acceptor_promises_total\{[^}]*purpose="lead"[^}]*\} 1/);
     expect(metrics).toMatch(/synod_acceptor_fsync_seconds_count\{[^}]*\} [1-9]/);

@@ -4,6 +4,7 @@
  * Method: real servers and clients on loopback, disks in memory whose syncs can be held back. Every wait is for a condition.
  */
 import { afterEach, describe, expect, test } from '@jest/globals';
+import { keptBecause } from '../../services/acceptor/status.ts';
 import { AcceptorServiceService as Service } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../shared/wire/raw.ts';
 import { FAST } from '../../shared/paxos/ballot.ts';
@@ -94,6 +95,15 @@ describe('unary calls', () => {
     await callAccept(connection, accept(1, 0, ['x', 'y', 'z'], { log: 'synod.probe.1' }));
     const kept = (await connection.unary(Service.status, { header: undefined }, { timeoutMs: 60_000 })).journal;
     expect(kept?.keptBecause).toBe('log "a": slot 0 above its trim floor');
+  });
+
+  test('of a log that is being written, only the slots that learners still lack are said to lack them', () => {
+    const keptWith = (...held: number[]): string => {
+      const holders = held.map((each) => ({ held: each, agreed: 0 }));
+      return keptBecause({ floor: 0, highest: 236, holders } as unknown as Parameters<typeof keptBecause>[0], 2);
+    };
+    expect(keptWith(235, 233)).toBe('slots 233 to 236: held by 0 of 2 learner disks (trim.holders)');
+    expect(keptWith(237)).toBe('slots 0 to 236: held by 1 of 2 learner disks (trim.holders)');
   });
 
   test('Forget says whether the learner disk was known, and journals nothing for one that is not (R14)', async () => {

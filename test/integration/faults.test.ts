@@ -10,6 +10,7 @@ import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_
 import { TestCluster } from '../support/proposer.ts';
 import { cutShort } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
+import { getPage } from '../support/page.ts';
 
 let cluster: TestCluster;
 afterEach(async () => {
@@ -64,7 +65,7 @@ describe('an acceptor that is cut off', () => {
 });
 
 describe('what a role under test says of itself', () => {
-  const page = async (http: string, path: string): Promise<string> => (await fetch(`http://${http}${path}`)).text();
+  const page = async (http: string, path: string): Promise<string> => (await getPage(`http://${http}${path}`)).text();
 
   test('Status, /status.json and metrics tell that faults are on, which are in force, and what they took', async () => {
     cluster = await TestCluster.startAll({ faults: true });

@@ -3,9 +3,9 @@
  * others come. Method: real gRPC in one process. No proposer runs, so whatever is refused with another reason was not proposed.
  */
 import { createHash } from 'node:crypto';
-import { readFileSync, realpathSync, symlinkSync, writeFileSync } from 'node:fs';
+import { readFileSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { fileURLToPath, pathToFileURL } from 'node:url';
+import { fileURLToPath } from 'node:url';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { RunningLearner } from '../../services/learner/learner.ts';
@@ -16,13 +16,13 @@ import { machineLog, MACHINES, machinesByLog, RETENTION_LOG } from '../../shared
 import { endedKey, retention } from '../../shared/machine/retention.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
-import { MODULES } from '../../shared/platform/modules.ts';
 import { LmdbRows } from '../../shared/platform/lmdb/rows.ts';
 import { LearnerStore } from '../../shared/replica/store.ts';
 import { silentLog } from '../support/silent-log.ts';
 import { TestCluster, command, noOp, open } from '../support/learner.ts';
 import { refusal, refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
+import { getPage } from '../support/page.ts';
 
 let cluster: TestCluster;
 let learner: RunningLearner;
@@ -117,7 +117,7 @@ test('a learner that lacks the module of a log that another one has is not ready
   const two = await TestCluster.start(2);
   const machines = fileURLToPath(new URL('../../docs/examples/seats.mjs', import.meta.url));
   const pageOf = async (at: RunningLearner): Promise<string> =>
-    (await fetch(`http://${at.http}/readyz?verbose`)).text();
+    (await getPage(`http://${at.http}/readyz?verbose`)).text();
   try {
     const first = await two.startLearner(1, { machines });
     two.vote('synod.machine.seats', 0, [open()]);
@@ -302,15 +302,4 @@ test('a module gets commands and questions in memory of their own, which holds n
   await expect(front.execute(request, { timeoutMs: 1_000 } as never)).rejects.toThrow('3 of 3 bytes');
   expect(() => store.ask(machineLog('sizes'), shared)).toThrow('3 of 3 bytes');
   await store.close();
-});
-
-test('a module behind a symbolic link is known by the file that its stacks name', async () => {
-  const [file, link] = [join(cluster.folder, 'real.mjs'), join(cluster.folder, 'link.mjs')];
-  writeFileSync(file, 'export const machines = {};');
-  symlinkSync(file, link);
-  await loadMachines(link);
-  expect([MODULES.has(pathToFileURL(realpathSync(file)).href), MODULES.has(pathToFileURL(link).href)]).toEqual([
-    true,
-    false,
-  ]);
 });

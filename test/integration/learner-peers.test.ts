@@ -20,6 +20,7 @@ import { MemoryDisk, openMemoryStore } from '../../services/embedded/memory-lear
 import { TestCluster, command, open } from '../support/learner.ts';
 import { refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
+import { getPage } from '../support/page.ts';
 
 let cluster: TestCluster;
 afterEach(async () => {
@@ -101,7 +102,7 @@ describe('digests', () => {
     // The other log is read as before, and the learner is ready.
     voteMany(100, cluster.acceptors, 'y');
     await expect(client.unary(service.read, { ...request, log: 'y' }, call)).resolves.toMatchObject({ applied: 100 });
-    expect((await fetch(`http://${sound.http}/readyz`)).status).toBe(200);
+    expect((await getPage(`http://${sound.http}/readyz`)).status).toBe(200);
     const status = await client.unary(service.status, { header: undefined }, call);
     expect(status).toMatchObject({ trusted: false, stoppedLogs: 1, stopped: [{ log: 'x', slot: 0 }] });
     expect(cluster.refusals).toEqual([]);
@@ -189,7 +190,7 @@ interface Page {
 /** The status page of a learner once it is as wanted; asked for again and again, one question at a time. */
 async function pageWhere(learner: RunningLearner, isWanted: (page: Page) => boolean): Promise<Page> {
   for (const end = performance.now() + 300_000; performance.now() < end;) {
-    const page = (await (await fetch(`http://${learner.http}/status.json`)).json()) as Page;
+    const page = (await (await getPage(`http://${learner.http}/status.json`)).json()) as Page;
     if (isWanted(page)) return page;
     await new Promise((resolve) => setImmediate(resolve));
   }
@@ -366,13 +367,13 @@ test.each([
   for (const acceptor of cluster.acceptors) acceptor.roster = new Map([[1, digit.repeat(32)]]);
   voteMany(400, cluster.acceptors, 'x', 300);
   const learner = await cluster.startLearner(1);
-  while (!said.test(await (await fetch(`http://${learner.http}/readyz?verbose`)).text()));
+  while (!said.test(await (await getPage(`http://${learner.http}/readyz?verbose`)).text()));
   await until(() => applied(learner) === end);
 });
 
 /** A copy counts once it is over, which is a moment after its last slot is applied. */
 async function counted(learner: RunningLearner, line: RegExp): Promise<void> {
-  while (!line.test(await (await fetch(`http://${learner.http}/metrics`)).text()));
+  while (!line.test(await (await getPage(`http://${learner.http}/metrics`)).text()));
 }
 
 describe('a learner that is behind', () => {
@@ -449,7 +450,7 @@ describe('a learner that is behind', () => {
     disk.flushes = new Promise((resolve) => (flushed = resolve));
     const second = await cluster.startLearner(2, {}, store);
     await until(() => applied(second) === 700);
-    const pageOf = async (): Promise<string> => (await fetch(`http://${second.http}/readyz`)).text();
+    const pageOf = async (): Promise<string> => (await getPage(`http://${second.http}/readyz`)).text();
     expect(await pageOf()).toContain('copying logs from other learners: 1 to go');
     flushed();
     while ((await pageOf()) !== 'ok\n');
@@ -461,7 +462,7 @@ describe('a learner that is behind', () => {
     for (const acceptor of cluster.acceptors) acceptor.floorFor('x', 300);
     const first = await cluster.startLearner(1);
     const says = async (text: string): Promise<void> => {
-      while (!(await (await fetch(`http://${first.http}/readyz`)).text()).includes(text));
+      while (!(await (await getPage(`http://${first.http}/readyz`)).text()).includes(text));
     };
     await says('copying logs from other learners: 1 to go');
     // The other one begins with an empty disk as well.
@@ -480,7 +481,7 @@ describe('a learner that is behind', () => {
     ]);
     const first = await cluster.startLearner(1, { learners });
     await counted(first, /outcome="failed"[^}]*\} ([2-9]|\d\d)/);
-    expect(await (await fetch(`http://${first.http}/readyz`)).text()).toContain(
+    expect(await (await getPage(`http://${first.http}/readyz`)).text()).toContain(
       '1 to go; no other learner is connected',
     );
   });

@@ -93,3 +93,13 @@ test('a log that goes on at no learner stops counting as lag once the other one 
   await passUntil(() => hasHeard(2));
   expect((await asks[0]!()).why).toBe('');
 });
+
+test('an error in a timer of the node is fatal, and is not left to a handler that a module has made lenient', async () => {
+  await startCluster();
+  const learner = await cluster.startLearner(1, { 'check.interval': 1_000 });
+  jest.spyOn(learner.store, 'check').mockImplementationOnce(() => {
+    throw new TypeError('a bug');
+  });
+  await passUntil(() => cluster.fatals.length > 0);
+  expect(cluster.fatals.splice(0)).toEqual(['a bug']);
+});

@@ -19,6 +19,7 @@ import { CLIENT, TestCluster, command, noOp, open } from '../support/learner.ts'
 import { MemoryDisk, openMemoryStore } from '../../services/embedded/memory-learner-store.ts';
 import { refusal, refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
+import { getPage } from '../support/page.ts';
 
 let cluster: TestCluster;
 let learner: RunningLearner;
@@ -356,10 +357,13 @@ describe('for operators', () => {
     const status = await client.unary(service.status, { header: undefined }, call);
     expect(status).toMatchObject({ trusted: true, logs: 2, process: { notReady: [] } });
     expect(status.acceptors.map((a) => a.sendsValues)).toEqual([true, false, false]);
-    const metrics = await (await fetch(`http://${learner.http}/metrics`)).text();
+    const metrics = await (await getPage(`http://${learner.http}/metrics`)).text();
     expect(metrics).toMatch(/synod_learner_lag_slots\{[^}]*\} 1/);
-    expect((await fetch(`http://${learner.http}/readyz`)).status).toBe(200);
-    expect(await (await fetch(`http://${learner.http}/status.json`)).json()).toMatchObject({ role: 'learner', id: 1 });
+    expect((await getPage(`http://${learner.http}/readyz`)).status).toBe(200);
+    expect(await (await getPage(`http://${learner.http}/status.json`)).json()).toMatchObject({
+      role: 'learner',
+      id: 1,
+    });
   });
 
   test('a learner forgets one disk at a time: its calls go before those of clients at the acceptors', async () => {

@@ -1,5 +1,5 @@
 /**
- * Goal: errors that a module leaves behind do not end a learner, and uncaught errors of Synod's code do. Method: the built loader and lifecycle
+ * Goal: errors that a module leaves behind do not end a learner, and a broken invariant does. Method: the built loader and lifecycle
  * in a process of their own, because Node itself must report the errors.
  */
 import { spawnSync } from 'node:child_process';
@@ -13,7 +13,6 @@ afterAll(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** None of its errors has a frame of the module. */
 const MODULE = `
 import { createReadStream } from 'node:fs';
 import { readFile } from 'node:fs/promises';
@@ -32,7 +31,7 @@ export const machines = { careless: new Careless() };
 `;
 
 /** Calls every method of the module, then runs `afterwards`. It prints a line for each error. */
-function run(afterwards: string, ...flags: string[]): { status: number | null; stdout: string } {
+function run(afterwards: string): { status: number | null; stdout: string } {
   const built = (path: string): string => JSON.stringify(new URL(`../../dist/${path}`, import.meta.url));
   const file = join(folder, 'module.mjs');
   writeFileSync(file, MODULE);
@@ -49,26 +48,24 @@ function run(afterwards: string, ...flags: string[]): { status: number | null; s
     machine.read();
     for (const _pause of machine.apply()) await null;
     ${afterwards}`;
-  return spawnSync(process.execPath, [...flags, '--input-type=module', '-e', script, file], { encoding: 'utf8' });
+  return spawnSync(process.execPath, ['--input-type=module', '-e', script, file], { encoding: 'utf8' });
 }
 
 test('a learner survives what a module forgets when it is loaded, in each method, and in a later step of a command', () => {
   expect(run('')).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(7) });
 });
 
-test.each([
-  ['that another file makes', 'setImmediate(() => assert(false, "R4", 7))'],
-  ['of the client', 'Promise.resolve({ proposers: 5 }).then(connect)'],
-])('a learner survives an error that Synod’s code throws at a call %s', (_, afterwards) => {
-  expect(run(afterwards)).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(8) });
+test('a learner survives a call of the client that a module gets wrong', () => {
+  const outcome = run('Promise.resolve({ proposers: 5 }).then(connect)');
+  expect(outcome).toMatchObject({ status: 0, stdout: 'survived\n'.repeat(8) });
 });
 
-/** A number in the place of the function makes a plain TypeError, which only its stack ties to Synod. */
-test.each<[string, string, ...string[]]>([
-  ['in a promise', 'Promise.resolve().then(assert.bind(null, false, "R4", 7))'],
-  ['in a callback', 'setImmediate(assert, false, "R4", 7)'],
-  ['with source maps', 'setImmediate(assert, false, "R4", 7)', '--enable-source-maps'],
-  ['without a stack', 'Error.stackTraceLimit = 0; setImmediate(() => assert(false, "R4", () => "broken"))'],
-])('negative control: it ends at an error of Synod’s code %s', (_, afterwards, ...flags) => {
-  expect(run(afterwards, ...flags)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
+test.each([
+  ['in a promise', 'Promise.resolve().then(() => assert(false, "R4", () => "broken"))'],
+  [
+    'in a callback, without a stack',
+    'Error.stackTraceLimit = 0; setImmediate(() => assert(false, "R4", () => "broken"))',
+  ],
+])('negative control: it ends at a broken invariant %s', (_, afterwards) => {
+  expect(run(afterwards)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
 });

@@ -8,6 +8,7 @@ import { Member } from '../../shared/platform/member.ts';
 import { CachedNames } from '../support/cached-names.ts';
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
+import { getPage } from '../support/page.ts';
 
 const nameOf = (role: string, id: number): string => `${role}-${String(id)}.test`;
 
@@ -29,7 +30,7 @@ afterEach(async () => {
 /** What `/readyz` says of acceptor 3. */
 async function readiness(): Promise<string> {
   const { http = '' } = cluster.acceptors.get(3) ?? {};
-  return (await fetch(`http://${http}/readyz?verbose`)).text();
+  return (await getPage(`http://${http}/readyz?verbose`)).text();
 }
 
 async function untilReadiness(holds: (text: string) => boolean): Promise<void> {

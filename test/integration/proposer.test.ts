@@ -16,6 +16,7 @@ import type {
 import { CLIENT, TestCluster } from '../support/proposer.ts';
 import { cutShort, refusal, refusalSaying } from '../support/refusal.ts';
 import { until } from '../support/until.ts';
+import { getPage } from '../support/page.ts';
 
 const BASIC = 1;
 let cluster: TestCluster;
@@ -465,8 +466,8 @@ describe('for operators', () => {
     const { logs } = await client.unary(Service.logs, all, { timeoutMs: 60_000 });
     expect(logs).toEqual([expect.objectContaining({ log: 'a', leader })]);
     const base = `http://${cluster.proposers.get(leader)?.http ?? ''}`;
-    expect((await fetch(`${base}/readyz`)).status).toBe(200);
-    const metrics = await (await fetch(`${base}/metrics`)).text();
+    expect((await getPage(`${base}/readyz`)).status).toBe(200);
+    const metrics = await (await getPage(`${base}/metrics`)).text();
     for (const name of ['proposals_total', 'quorums_total', 'leader_changes_total', 'batch_values', 'accept_seconds'])
       expect(metrics).toContain(`synod_proposer_${name}`);
     expect(metrics).toMatch(/synod_proposer_proposals_total\{protocol="multi",outcome="timeout",[^}]*\} 0/);
@@ -475,7 +476,7 @@ describe('for operators', () => {
     for (const phase of ['prepare', 'accept'])
       expect(metrics).toMatch(new RegExp(`synod_proposer_quorum_connected{phase="${phase}",[^}]*} 1`));
     expect(metrics).toMatch(/synod_proposer_leaderless_logs\{[^}]*\} 0/);
-    const page = (await (await fetch(`${base}/status.json`)).json()) as { logs: unknown[] };
+    const page = (await (await getPage(`${base}/status.json`)).json()) as { logs: unknown[] };
     expect(page.logs).toHaveLength(1);
   });
 });

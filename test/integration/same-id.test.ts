@@ -21,6 +21,7 @@ import { MemoryDisk as LearnerDisk, openMemoryStore } from '../../services/embed
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 import { cleanUp, cleanups, configOf, follow, proposer, start, to } from './acceptor-support.ts';
+import { getPage } from '../support/page.ts';
 
 const CALL = { timeoutMs: 300_000 };
 
@@ -87,7 +88,7 @@ test('a learner on a copy of the disk of a running one ends, and the first one g
   await cluster.startLearner(1, { listen, data }, await openMemoryStore(new LearnerDisk(), { identity }));
   await until(() => cluster.refusals.length > 0);
   expect(cluster.refusals).toEqual([expect.stringContaining(`learner 1 runs already at ${first.address}`)]);
-  expect((await fetch(`http://${first.http}/status.json`)).status).toBe(200);
+  expect((await getPage(`http://${first.http}/status.json`)).status).toBe(200);
 });
 
 /** An acceptor whose time stands until the test moves it. */

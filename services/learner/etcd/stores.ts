@@ -8,6 +8,7 @@ import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { retention } from '../../../shared/machine/retention.ts';
 import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
+import { isAddressMissing } from '../../../shared/platform/bind-error.ts';
 import { hostPortText } from '../../../shared/platform/config/values.ts';
 import type { HostPort } from '../../../shared/platform/config/values.ts';
 import { storeLog, storeNumber } from '../../../shared/store/log.ts';
@@ -93,8 +94,9 @@ export class Stores {
       this.#default.start();
       await this.#default.serve(listen).catch((error: unknown) => {
         if (!(error instanceof SynodError)) throw error;
-        // A port that is in use is tried again. An address may come later, too, so a supervisor should start the learner again.
-        if (error.code === 'FAILED_PRECONDITION') throw new SynodError('UNAVAILABLE', error.message, 'none', error);
+        // A port that is in use is tried again. Anything else ends the start, and a supervisor should try another: an address may come later.
+        if (error.code === 'FAILED_PRECONDITION' || isAddressMissing(error))
+          throw new SynodError('UNAVAILABLE', error.message, 'none', error);
       });
     }
     await this.#update(listen, false);

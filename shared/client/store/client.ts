@@ -139,10 +139,10 @@ export class StoreClient {
     const { timeoutMs = this.#place.timeoutMs, signal, repeatable = false } = options;
     const tuning = signal === undefined ? { timeoutMs } : { timeoutMs, signal };
     const isRead = READS.test(method.path);
-    const without = repeatable || isRead || this.#hasSoughtQuorum ? undefined : await this.#seekQuorum(tuning);
+    const readError = repeatable || isRead || this.#hasSoughtQuorum ? undefined : await this.#seekQuorum(tuning);
     return this.using((connection) => connection.unary(method, request, tuning), repeatable).catch((error: unknown) => {
       if (!(error instanceof ClientError)) throw error;
-      throw isRead ? error.withOutcome('none') : withHint(error, without);
+      throw isRead ? error.withOutcome('none') : withHint(error, readError);
     });
   }
 
@@ -505,7 +505,7 @@ function readerOf(address: string, { tlsSetting, userAdvice }: StorePlace): (sta
   };
 }
 
-/** A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. It could say why a `read` did. */
+/** A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. The `read` just before it may have given the reason. */
 function withHint(error: ClientError, read: ClientError | undefined): ClientError {
   if (!error.silent || read === undefined || read.silent) return error;
   const { code, message, outcome, address, unreachable } = error;

@@ -14,15 +14,15 @@ import { createServer as createTlsServer } from 'node:https';
 import type { AddressInfo, Socket } from 'node:net';
 import { Server as TlsServer, TLSSocket } from 'node:tls';
 import type { TlsOptions } from 'node:tls';
-import { SynodError, messageOf } from '../../base/errors.ts';
 import { peerOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import { boundHandshakes } from '../../grpc-server/handshakes.ts';
-import { isShortage } from '../../ports/disk.ts';
+import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
+import { bindError } from '../bind-error.ts';
 import { BOUNDED, inOrder } from '../http-server.ts';
 import { oncePerTurn } from '../shared-work.ts';
 import type { EventLoop } from '../telemetry/event-loop.ts';
@@ -77,7 +77,7 @@ interface Page {
   readonly body: string;
 }
 
-/** Serves the pages. Throws UNAVAILABLE when the address is in use, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
+/** Serves the pages. Throws UNAVAILABLE when the address is in use or does not exist yet, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
 export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
   let stopping = false;
   const { metrics, checks } = options;
@@ -240,18 +240,8 @@ function text(code: number, body: string): Page {
 /** Resolves with the port that was bound. Throws as `serveAdmin` does, and names `flag`. */
 export function listen(server: Server, { host, port }: HostPort, flag = '--http'): Promise<number> {
   return new Promise((resolve, reject) => {
-    server.once('error', (error: NodeJS.ErrnoException) => {
-      if (isShortage(error)) {
-        const why = `cannot listen on ${hostPortText({ host, port })} (${flag}): ${error.message}`;
-        reject(new SynodError('RESOURCE_EXHAUSTED', why, 'none', error));
-        return;
-      }
-      const inUse = error.code === 'EADDRINUSE';
-      const why = inUse ? 'is in use by another process' : `cannot be bound (${error.message})`;
-      const code = inUse ? 'UNAVAILABLE' : 'FAILED_PRECONDITION';
-      reject(
-        new SynodError(code, `${hostPortText({ host, port })} ${why}; choose another with ${flag}`, 'none', error),
-      );
+    server.once('error', (error) => {
+      reject(bindError(error, hostPortText({ host, port }), flag));
     });
     server.listen(port, host.replace(/^\[|\]$/g, ''), () => {
       resolve((server.address() as AddressInfo).port);

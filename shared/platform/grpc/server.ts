@@ -1,11 +1,12 @@
 /** A gRPC server as every role runs one: guarded handlers, limits, health, reflection on request, and an end in order. */
 import type { ServiceDefinition, UntypedServiceImplementation } from '@grpc/grpc-js';
 import type { InvariantError } from '../../base/assert.ts';
-import { SynodError, messageOf } from '../../base/errors.ts';
+import { SynodError } from '../../base/errors.ts';
 import type { Route } from '../../grpc-server/call.ts';
 import type { Room } from '../../grpc-server/relief.ts';
 import type { GrpcServerOptions } from '../../grpc-server/server.ts';
 import { statusOf } from '../../wire/status.ts';
+import { bindError } from '../bind-error.ts';
 import { Guard } from './guard.ts';
 import type { GuardOptions } from './guard.ts';
 import { Health } from './health.ts';
@@ -68,7 +69,7 @@ export interface RunningServer {
   close(graceMs: number): Promise<void>;
 }
 
-/** Binds and serves. Throws UNAVAILABLE when the address is in use, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
+/** Binds and serves. Throws UNAVAILABLE when the address is in use or does not exist yet, RESOURCE_EXHAUSTED without descriptors, FAILED_PRECONDITION when it can never be bound. */
 export async function serve(options: ServeOptions): Promise<RunningServer> {
   const ageMsMax = options.facing === 'clients' ? (options.connectionAgeMsMax ?? 3_600_000) : undefined;
   const guard = new Guard({
@@ -175,12 +176,7 @@ async function bind(server: Transport, address: string, setting: string): Promis
   try {
     return await server.listen(address.slice(0, at).replace(/^\[(.*)\]$/, '$1'), Number(address.slice(at + 1)));
   } catch (error) {
-    const message = messageOf(error);
-    if (message.includes('EADDRINUSE'))
-      throw new SynodError('UNAVAILABLE', `${address} is in use by another process; choose another with ${setting}`);
-    // By the text: grpc-js passes on no code.
-    const code = /\bE[MN]FILE\b/.test(message) ? 'RESOURCE_EXHAUSTED' : 'FAILED_PRECONDITION';
-    throw new SynodError(code, `cannot listen on ${address} (${setting}): ${message}`, 'none', error);
+    throw bindError(error, address, setting);
   }
 }
 

@@ -148,11 +148,10 @@ export function differencesOf(present: Configuration, successor: Configuration):
     });
     if (next === undefined) return says('leaves', `leaves, with disk ${old?.disk ?? ''}`);
     if (old === undefined) return says('joins', `joins at ${next.address}, with disk ${next.disk}`);
+    // An address that is only carried over may be out of date: the settings of the roles come first.
+    const at = old.address === next.address && !next.isPinned ? '' : ` at ${next.address}`;
     if (old.disk !== next.disk)
-      return says(
-        'disk',
-        `goes on at ${next.address} with disk ${next.disk}; the votes on disk ${old.disk} never count again`,
-      );
+      return says('disk', `goes on${at} with disk ${next.disk}; the votes on disk ${old.disk} never count again`);
     return old.address === next.address ? [] : says('moves', `moves from ${old.address} to ${next.address}`);
   });
   const text = `the quorum system ${present.quorum} becomes ${successor.quorum}`;

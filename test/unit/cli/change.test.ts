@@ -12,6 +12,7 @@ import { isLastChange, isSettling, progressOf } from '../../../shared/view/confi
 import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
 import {
+  differencesOf,
   doneLines,
   historyLines,
   lossesOf,
@@ -238,6 +239,15 @@ test('proposers and learners are asked for new members only, and a guessed port 
     unreached: [{ acceptor: 3, by: 'proposer 2', why: 'no route' }],
     unchecked: ['the learners (none is named in the endpoints)', 'proposer 3 (no other member names its address)'],
   });
+});
+
+test('a plan names the address of a new disk only if the change sets it: one that is carried over may be out of date', () => {
+  const textWith = (place: object): string => {
+    const members = membersOn('1 2 3b').map((each) => (each.acceptor === 3 ? { ...each, ...place } : each));
+    return differencesOf(first, successorOf(first, { ...PLAIN, members }))[0]!.text;
+  };
+  expect(textWith({})).toMatch(/^acceptor 3 goes on with disk/);
+  expect(textWith({ address: 'new:1', isPinned: true })).toMatch(/^acceptor 3 goes on at new:1 with disk/);
 });
 
 test('the history shows what differs between configurations, and other words for it only as a remark', () => {

@@ -103,8 +103,8 @@ test('a learner that can call no proposer is a trouble', () => {
   expect(titles(after({ says: { l2: { lacksProposer: true } } }))).toEqual(['learner 2 can call no proposer']);
 });
 
-test('learners are apart if nothing gets through, although their connections stand', () => {
-  expect(decidingOf(cluster({ silent: /l.>l./ })).summary).toContain('the learners cannot call one another');
+test.each([/l.>l./, /l1>l2/])('learners are apart in the silence %s, although their connections stand', (silent) => {
+  expect(decidingOf(cluster({ silent })).summary).toContain('the learners cannot call one another');
   expect(decidingOf(cluster({})).summary).toBe('OK: values can be chosen');
 });
 
@@ -112,6 +112,14 @@ test('status names a proposer that reaches no quorum while another one does', ()
   expect(decidingOf(cluster({ silent: /a.>p1/ })).summary).toBe(
     'OK: values can be chosen, although too few acceptors are connected to proposer 1',
   );
+});
+
+test('a quorum of acceptors that count too few learners is not hidden by one that counts all', () => {
+  const journal = { hasRoom: true, refusedLogs: [], holders: 2 };
+  const short = { journal, links: [] };
+  const summaryOf = (a2: object): string => decidingOf(cluster({ says: { a1: short, a2, a3: { journal } } })).summary;
+  expect(summaryOf(short)).toContain('fewer learners than trim.holders');
+  expect(summaryOf({ journal })).toBe('OK: values can be chosen');
 });
 
 test('a healthy cluster has no trouble', () => {
@@ -151,7 +159,9 @@ test.each([
   [2, 'good', 'values can be chosen'],
   [3, 'warn', expect.stringContaining('although acceptors count fewer learners than trim.holders')],
 ])('with two learners and trim.holders %i, the verdict is %s', (holders, health, reason) => {
-  const says = { a1: { journal: { hasRoom: true, refusedLogs: [], holders } } };
+  // Acceptor 3 is content, but it is no quorum.
+  const journal = { hasRoom: true, refusedLogs: [], holders };
+  const says = { a1: { journal }, a2: { journal } };
   expect(decidingOf(cluster({ says })).reason).toEqual(reason);
   expect(after({ says }).verdict.health).toBe(health);
 });

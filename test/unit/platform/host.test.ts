@@ -23,6 +23,7 @@ import { errorOf } from '../../../shared/wire/status.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
+import { getPage } from '../../support/page.ts';
 
 const HEADER: Header = {
   cluster: 'test',
@@ -95,7 +96,7 @@ async function health(): Promise<number | undefined> {
 }
 
 async function readyz(): Promise<string> {
-  return (await fetch(`http://${host.http}/readyz`)).text();
+  return (await getPage(`http://${host.http}/readyz`)).text();
 }
 
 describe('the host of a role', () => {
@@ -164,7 +165,7 @@ describe('the host of a role', () => {
       },
     });
     expect(deeds).toEqual(['drains: stopping\n', `health ${String(NOT_SERVING)}`, 'closes: stopping\n']);
-    await expect(fetch(`http://${http}/readyz`)).rejects.toThrow();
+    await expect(getPage(`http://${http}/readyz`)).rejects.toThrow();
   });
 
   test('does every step of a stop, and then names the one that failed', async () => {
@@ -178,7 +179,7 @@ describe('the host of a role', () => {
     });
     await expect(stopped).rejects.toThrow('no hand-over');
     expect(deeds).toEqual(['closes']);
-    await expect(fetch(`http://${http}/readyz`)).rejects.toThrow();
+    await expect(getPage(`http://${http}/readyz`)).rejects.toThrow();
   });
 
   test('ends a process that must not run only after it closed its server', async () => {

@@ -1,13 +1,10 @@
 /** Goal: a process ends in order when asked, and at once when something is wrong. */
 import { describe, expect, test } from '@jest/globals';
 import { EventEmitter } from 'node:events';
-import { join } from 'node:path';
 import inspector from 'node:inspector';
 import { InvariantError } from '../../../shared/base/assert.ts';
-import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/platform/grpc/call-error.ts';
-import { Lifecycle } from '../../../shared/platform/lifecycle.ts';
-import { MODULES } from '../../../shared/platform/modules.ts';
+import { Lifecycle, MODULES } from '../../../shared/platform/lifecycle.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 
@@ -84,73 +81,32 @@ describe('a process', () => {
     expect(lines[0]).toMatch(/^ending now/);
   });
 
-  test('goes on when a module that somebody brought along forgets a promise, and says which', () => {
-    const { signals, codes, lines } = lifecycle();
-    MODULES.add('file:///machines.mjs');
-    const error = new Error('forgotten');
-    error.stack = 'Error: forgotten\n    at audit (file:///machines.mjs:3:9)';
-    signals.emit('unhandledRejection', error);
-    MODULES.clear();
-    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^a module seems to have a promise/)]]);
-    signals.emit('unhandledRejection', error);
-    expect(codes).toEqual([1]);
-  });
-
-  test('goes on when a timer of such a module throws, and says which', () => {
-    const { signals, codes, lines } = lifecycle();
-    MODULES.add('file:///machines.mjs');
-    const error = new Error('late');
-    error.stack = 'Error: late\n    at Timeout._onTimeout (file:///machines.mjs:3:9)';
-    signals.emit('uncaughtException', error);
-    MODULES.clear();
-    expect([codes, lines]).toEqual([[], [expect.stringMatching(/^a module seems to have thrown/)]]);
-    signals.emit('uncaughtException', error);
-    expect(codes).toEqual([1]);
-  });
-
-  test('goes on when a peer resets a connection that nobody listens to, but only if it has a module', () => {
-    const { signals, codes } = lifecycle();
-    const error = Object.assign(new Error('read ECONNRESET'), {
-      code: 'ECONNRESET',
-      stack: 'Error: read ECONNRESET\n    at TCP.onStreamRead (node:internal/stream_base_commons:217:20)',
+  describe.each(['uncaughtException', 'unhandledRejection'])('with a module, at an %s', (event) => {
+    function after(error: unknown): { codes: number[]; lines: string[] } {
+      const { signals, codes, lines } = lifecycle();
+      MODULES.add('/machines.mjs');
+      signals.emit(event, error);
+      MODULES.clear();
+      return { codes, lines };
+    }
+    let looks = 0;
+    const moody = Object.defineProperty(new Error('x'), 'stack', {
+      get: () => (looks++ % 2 === 0 ? 'a stack' : (JSON.parse('') as string)),
     });
-    MODULES.add('file:///machines.mjs');
-    signals.emit('uncaughtException', error);
-    MODULES.clear();
-    expect(codes).toEqual([]);
-    signals.emit('uncaughtException', error);
-    expect(codes).toEqual([1]);
-  });
 
-  test.each(['lmdb', '@grpc'])('ends at an uncaught error of the package %s, although it has a module', (name) => {
-    const { signals, codes } = lifecycle();
-    const stack = `Error: failed\n    at ${join('/', 'node_modules', name, 'write.js')}:1:1`;
-    MODULES.add('file:///machines.mjs');
-    signals.emit('unhandledRejection', Object.assign(new Error('failed'), { stack }));
-    MODULES.clear();
-    expect(codes).toEqual([1]);
-  });
+    test.each<[string, unknown]>([
+      ['a plain error', new Error('forgotten')],
+      ['an error of Synod’s client', new ClientError('UNAVAILABLE', 'nobody answers', 'none')],
+      ['a text that looks like a frame of Synod', new Error('x\n    at /node_modules/lmdb/write.js:1:1\n')],
+      ['a million line feeds', new Error(`x${'\n'.repeat(1e6)}y`)],
+      ['an error that throws at a second look', moody],
+    ])('goes on after %s, and logs it', (_, error) => {
+      expect(after(error)).toEqual({ codes: [], lines: [expect.stringContaining('probably of a module')] });
+    });
 
-  const own = (file: string): string => new URL(`../../../shared/${file}.js`, import.meta.url).href;
-  const withFrames = (error: Error, ...places: string[]): Error =>
-    Object.assign(error, { stack: ['Error: x', ...places.map((place) => `    at f (${place}:1:1)`)].join('\n') });
-  const protobuf = join('/', 'node_modules', '@bufbuild', 'wire.js');
-  test.each<[string, Error, number[]]>([
-    ['another file of the module, called by Synod', withFrames(new Error(), '/orders.cjs', own('replica/store')), []],
-    ['Synod, called by another file', withFrames(new Error(), own('replica/rows'), 'file:///orders.mjs'), []],
-    ['the rows that it lent to the module', withFrames(new Error(), own('replica/machine-state')), []],
-    ['a call of the client', withFrames(new ClientError('UNAVAILABLE', '', 'none'), own('client/client')), []],
-    ['a common package alone', withFrames(new Error(), protobuf), []],
-    ['a common package, called by Synod', withFrames(new Error(), protobuf, own('replica/store')), [1]],
-    ['Synod, called by Node', withFrames(new Error(), own('replica/store'), 'node:internal/timers'), [1]],
-    ['a broken rule, whoever called', withFrames(new InvariantError('R4'), own('replica/store'), '/a.js'), [1]],
-    ['Synod, without a stack', withFrames(new SynodError('INTERNAL', '')), [1]],
-  ])('with a module, goes on unless an error is only Synod’s: one of %s', (_, error, expected) => {
-    const { signals, codes } = lifecycle();
-    MODULES.add('file:///machines.mjs');
-    signals.emit('unhandledRejection', error);
-    MODULES.clear();
-    expect(codes).toEqual(expected);
+    test('negative control: ends at a broken invariant', () => {
+      expect(after(new InvariantError('R4')).codes).toEqual([1]);
+    });
   });
 
   test('goes on when it has no file left for a connection, and ends at any other error of that kind', () => {
