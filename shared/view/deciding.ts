@@ -336,8 +336,11 @@ function judge(
   // Each of the checks above may have been passed by another proposer.
   if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const cutOff = answering.filter((each) => !connected.includes(each));
-  return okDespite([silent, proposers.text, cutOffText(cutOff), learners.text]);
+  const unable = unableTexts(
+    members,
+    connected.map(({ id }) => id),
+  );
+  return okDespite([silent, proposers.text, ...unable, learners.text]);
 }
 
 /** Empty flaws are left out. */
@@ -345,9 +348,15 @@ function okDespite(flaws: readonly string[]): Deciding {
   return flaws.filter((flaw) => flaw !== '').reduce(although, answer(true, 'OK', ALL_WELL));
 }
 
-function cutOffText(proposers: readonly { id: number }[]): string {
-  const ids = proposers.map(({ id }) => id);
-  return ids.length === 0 ? '' : `too few acceptors are connected to ${names(ids, 'proposer')}`;
+/** Proposers that answer, but may take no values. `connected`: those that reach a quorum. */
+function unableTexts(members: readonly Member[], connected: readonly number[]): string[] {
+  const all = members.filter(({ place, said }) => place.role === 'proposer' && typeof said !== 'string');
+  const cutOff = all.flatMap(({ id }) => (connected.includes(id) ? [] : id));
+  const waiting = all.filter(({ id, said }) => connected.includes(id) && !isReady(said)).length;
+  return [
+    cutOff.length === 0 ? '' : `too few acceptors are connected to ${names(cutOff, 'proposer')}`,
+    countText(waiting, members.filter(({ place }) => place.role === 'proposer').length, 'proposer', 'not ready'),
+  ];
 }
 
 /** A leader takes values only with the session table of its log, which a learner sends. `away`: the learners, in words. */

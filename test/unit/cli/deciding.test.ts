@@ -233,6 +233,12 @@ describe('the first line of status', () => {
       'OK: values can be chosen, although 1 of 2 proposers is silent and learner 1 does not serve log x',
     ],
     [
+      'one proposer reaches no learner',
+      { notReady: { p1: 'learners: none answers' } },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is not ready',
+    ],
+    [
       'a learner can call no proposer',
       { cutOff: ['l2'] },
       true,
