@@ -9,6 +9,9 @@ import type { ProposeStream } from '../../shared/client/propose-stream.ts';
 /** What goes beyond this is sent with a call for each command, so that proposers need not keep thousands of streams. */
 const STREAMS_MAX = 100;
 
+/** A learner that is cut off tries for only this long, so that the caller has time left for another one. Milliseconds. */
+const CUT_OFF_MS = 2_000;
+
 interface Open {
   readonly stream: ProposeStream;
   isUsed: boolean;
@@ -22,15 +25,23 @@ export function asStopping(error: unknown): unknown {
 
 export class Commands {
   readonly #client: SynodClient;
+  readonly #isCutOff: () => boolean;
   readonly #open = new Map<string, Open>();
 
-  constructor(client: SynodClient) {
+  /** `isCutOff`: whether this learner has had no connection to a proposer for a while. */
+  constructor(client: SynodClient, isCutOff: () => boolean = () => false) {
     this.#client = client;
+    this.#isCutOff = isCutOff;
   }
 
   /** Resolves with the slot once the command is chosen. Rejects with a ClientError that says whether the outcome is known. */
   propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
-    return this.#send(log, command, timeoutMs).catch((error: unknown) => {
+    const isCutOff = this.#isCutOff();
+    return this.#send(log, command, isCutOff ? Math.min(timeoutMs, CUT_OFF_MS) : timeoutMs).catch((error: unknown) => {
+      if (isCutOff && error instanceof ClientError && error.code === 'DEADLINE_EXCEEDED') {
+        const message = `this learner can call no proposer: ${error.message}`;
+        throw new ClientError('UNAVAILABLE', message, error.outcome, { cause: error });
+      }
       throw asStopping(error);
     });
   }

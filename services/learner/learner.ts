@@ -164,7 +164,7 @@ class LearnerProcess implements RunningLearner {
         onProposal: (client) => this.#node.results.expect(client),
       },
     );
-    this.#commands = new Commands(this.#client);
+    this.#commands = new Commands(this.#client, () => this.#finishing.isCutOff);
     this.#finishing = new Finishing(directory, host, (addresses) => {
       this.#client.setProposers(addresses);
     });

@@ -4,15 +4,24 @@ import { SynodError } from '../base/errors.ts';
 import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
-import { Role } from '../wire/gen/synod/v1/common.ts';
 import { missingValues, unservedBy } from './missing-values.ts';
 import { isAnotherHeard, unknownAcceptors } from './configured.ts';
 import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
-import { areLearnersApart, isHeard, lacksHolders, linkOf } from './hearing.ts';
+import { areLearnersApart, lacksHolders } from './hearing.ts';
 import { clustersOf, sameIds } from './identities.ts';
 import { laterOf, waitingSpares } from './later.ts';
 import type { Member, Said } from './member.ts';
+import {
+  acceptorLinks,
+  areProposersApart,
+  crossedLearners,
+  failsCheck,
+  heardBy,
+  maskOf,
+  reachedByProposers,
+} from './paths.ts';
+import type { Reach } from './paths.ts';
 import { showName } from './text.ts';
 
 export interface Deciding {
@@ -312,35 +321,64 @@ function judge(
   const connected = answering.filter(({ reached }) => quorum.isPhase2(maskOf(ids, reached)));
   if (answering.length > 0 && connected.length === 0)
     return answer(false, 'NO QUORUM', 'no proposer is connected to enough acceptors; nothing can be chosen');
-  const canElect = quorum.isPhase1(maskOf(ids, up));
+  /** Whether a proposer reaches such a quorum among these acceptors; true if no proposer answers. */
+  const isReached = (phase: 'isPhase1' | 'isPhase2', among: readonly number[]): boolean =>
+    answering.length === 0 || answering.some(({ reached }) => quorum[phase](maskOf(ids, among) & maskOf(ids, reached)));
+  if (full.length > 0 && !isReached('isPhase2', willing))
+    return answer(
+      false,
+      'NO ROOM',
+      `${out.join(' and ')}, and no proposer reaches enough of the others; nothing can be chosen`,
+    );
+  const canElect = quorum.isPhase1(maskOf(ids, up)) && isReached('isPhase1', up);
+  const few = quorum.isPhase1(maskOf(ids, up)) ? 'no proposer is connected to a phase-1 quorum' : silent;
   const unlearned = withoutLearner(
     learners.text,
     members.filter(({ id }) => connected.some((each) => each.id === id)),
   );
-  if (!canElect && !isLed)
-    return answer(false, 'NO QUORUM', `${silent}, and no log has a leader; nothing can be chosen`);
+  if (!canElect && !isLed) return answer(false, 'NO QUORUM', `${few}, and no log has a leader; nothing can be chosen`);
   // No learner can be connected to a phase-1 quorum now, and those that run still send session tables.
   if (!canElect && unlearned.canDecide !== true && awayOf('learner', members, () => true).all) return unlearned;
   if (!canElect)
-    return answer(true, 'NO ELECTIONS', `${silent}; logs with a leader go on, and no other leader can be elected`);
+    return answer(true, 'NO ELECTIONS', `${few}; logs with a leader go on, and no other leader can be elected`);
   // Pulses may get through while votes do not, and earlier versions send none. A proposer finds that out with its probes.
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
     return answer(false, 'NO QUORUM', 'no proposer gets answers from enough acceptors; nothing can be chosen');
   if (learners.all) return unlearned;
+  return judgeRoles(members, connected, crossedLearners(members, connected, ids, quorum), [
+    silent,
+    proposers.text,
+    learners.text,
+  ]);
+}
+
+/** The rest of `judge`, where enough acceptors can vote. `connected`: the proposers that reach a quorum. `away`: the members that are, in words. */
+function judgeRoles(
+  members: readonly Member[],
+  connected: readonly Reach[],
+  crossed: ReturnType<typeof crossedLearners>,
+  away: readonly string[],
+): Deciding {
   // One that lacks learners, or is not found yet, may still choose values.
   const isNoneReady = awayOf('proposer', members, isReady).all;
   const missing = missingValues(members);
   // Other logs go on.
   if (missing !== undefined) return answer(isNoneReady ? null : true, 'VALUES MISSING', missing);
   if (isNoneReady) return answer(null, 'NOT READY', 'no proposer is ready, so proposals may fail; their notes say why');
-  // Each of the checks above may have been passed by another proposer.
-  if (connected.length < answering.length && connected.every(({ lacksLearner }) => lacksLearner))
+  // Each of the checks before may have been passed by another proposer.
+  if (connected.length > 0 && connected.every(({ lacksLearner }) => lacksLearner))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const unable = unableTexts(
-    members,
-    connected.map(({ id }) => id),
-  );
-  return okDespite([silent, proposers.text, ...unable, learners.text]);
+  const common = `${names(crossed.ids, 'learner')} and a proposer have no quorum of acceptors in common`;
+  if (crossed.areAll)
+    return answer(null, 'NO LEARNER', `${common}; what is chosen now cannot be learned there, and stores wait`);
+  return okDespite([
+    ...away,
+    ...unableTexts(
+      members,
+      connected.map(({ id }) => id),
+    ),
+    crossed.ids.length === 0 ? '' : common,
+  ]);
 }
 
 /** Empty flaws are left out. */
@@ -355,6 +393,7 @@ function unableTexts(members: readonly Member[], connected: readonly number[]): 
   const waiting = all.filter(({ id, said }) => connected.includes(id) && !isReady(said)).length;
   return [
     cutOff.length === 0 ? '' : `too few acceptors are connected to ${names(cutOff, 'proposer')}`,
+    areProposersApart(members) ? 'not all proposers hear one another, so some proposals may time out' : '',
     countText(waiting, members.filter(({ place }) => place.role === 'proposer').length, 'proposer', 'not ready'),
   ];
 }
@@ -398,7 +437,7 @@ function acceptorsOf(members: readonly Member[], said: readonly Said[]): Map<num
       : // None of them was asked: what the others hear has to do.
         said.flatMap((each) => {
           const heard = heardBy(each);
-          return linksOf(each).map(({ id }): [number, boolean] => [id, heard.includes(id)]);
+          return acceptorLinks(each).map(({ id }): [number, boolean] => [id, heard.includes(id)]);
         });
   const all = new Map<number, boolean>();
   for (const [id, isUp] of known.sort(([a], [b]) => a - b)) all.set(id, isUp || (all.get(id) ?? false));
@@ -417,37 +456,6 @@ function isFull(member: Member): boolean {
   return (
     takesPart(member) && typeof said !== 'string' && said.role === 'acceptor' && said.status.journal?.hasRoom === false
   );
-}
-
-function linksOf({ status }: Said) {
-  return status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
-}
-
-function heardBy(said: Said): number[] {
-  return linksOf(said).flatMap((link) => (isHeard(said, link) ? [link.id] : []));
-}
-
-/** For each proposer that answers, the acceptors that it hears and that do not say that they miss it. */
-function reachedByProposers(members: readonly Member[]): { id: number; reached: number[]; lacksLearner: boolean }[] {
-  const misses = (acceptor: number, proposer: number): boolean =>
-    members.some(({ id, said }) => {
-      if (id !== acceptor || typeof said === 'string' || said.role !== 'acceptor') return false;
-      const link = linkOf(said, 'proposer', proposer);
-      return link !== undefined && !isHeard(said, link);
-    });
-  return members.flatMap(({ id, said }) => {
-    if (typeof said === 'string' || said.role !== 'proposer') return [];
-    const learners = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
-    // Where learners are found by DNS, it may know none.
-    const lacksLearner =
-      learners.length === 0 ? failsCheck(said, 'learners') : !learners.some((link) => isHeard(said, link));
-    return [{ id, reached: heardBy(said).filter((each) => !misses(each, id)), lacksLearner }];
-  });
-}
-
-/** Positions in the list of all ids, as quorum systems take them. */
-export function maskOf(ids: readonly number[], some: readonly number[]): number {
-  return ids.reduce((mask, id, at) => (some.includes(id) ? mask | (1 << at) : mask), 0);
 }
 
 /** Undefined where not all acceptors are known, or not the system. */
@@ -481,11 +489,6 @@ function awayOf(
 
 function isReady(said: Said | string): boolean {
   return typeof said === 'string' || said.status.process === undefined || said.status.process.notReady.length === 0;
-}
-
-/** A reason for not being ready begins with the name of its check. */
-export function failsCheck({ status: { process } }: Said, check: string): boolean {
-  return process?.notReady.some((reason) => reason.startsWith(`${check}: `)) ?? false;
 }
 
 /** `2 of 3 acceptors are silent`; empty where none is. */

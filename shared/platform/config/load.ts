@@ -4,7 +4,7 @@
  * `SYNOD_TRIM_HOLDERS`, and the file may nest them. Every fault is named at once.
  */
 import { readFileSync } from 'node:fs';
-import { parse as parseYaml } from 'yaml';
+import { parse as parseYaml, YAMLError } from 'yaml';
 import type { z } from 'zod';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { nearest } from './nearest.ts';
@@ -131,10 +131,10 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
   let root: unknown;
   try {
     const content = (options.readFile ?? ((path: string) => readFileSync(path, 'utf8')))(name);
-    // All values are texts, as in flags: 1234e5678 is a name here, and no number.
-    root = parseYaml(content, { schema: 'failsafe' });
+    // All values are texts, as in flags: 1234e5678 is a name here, and no number. Warnings would quote the file.
+    root = parseYaml(content, { schema: 'failsafe', logLevel: 'error' });
   } catch (error) {
-    faults.push(`the file of --config, ${name}, cannot be read: ${messageOf(error)}`);
+    faults.push(`the file of --config, ${name}, cannot be read: ${whyUnreadable(error)}`);
     return out;
   }
   if (root === null || root === undefined) return out;
@@ -150,6 +150,15 @@ function readYaml(name: string, keys: readonly string[], options: LoadOptions, f
   };
   for (const [key, value] of Object.entries(root)) visit(key, value);
   return out;
+}
+
+/** The parser's own words quote the file, which may hold the secret. */
+function whyUnreadable(error: unknown): string {
+  if (error instanceof ReferenceError) return 'it is not valid YAML: a value that begins with * needs quotes';
+  if (!(error instanceof YAMLError)) return messageOf(error);
+  const [at] = error.linePos ?? [];
+  const where = at === undefined ? '' : ` at line ${String(at.line)}, column ${String(at.col)}`;
+  return `it is not valid YAML${where} (${error.code.toLowerCase().replaceAll('_', ' ')})`;
 }
 
 /** A value of the file as a flag would have it: lists with commas, maps as `key=value`. */

@@ -122,6 +122,30 @@ test('a quorum of acceptors that count too few learners is not hidden by one tha
   expect(summaryOf({ journal })).toBe('OK: values can be chosen');
 });
 
+test.each<[string, World, RegExp]>([
+  [
+    'proposers miss one acceptor and learners another',
+    { silent: /a1>p|a3>l/ },
+    /^NO LEARNER: learners 1, 2 and a proposer have no quorum/,
+  ],
+  ['only one learner does', { silent: /a1>p|a3>l2/ }, /^OK: .*although learner 2 and a proposer have no quorum/],
+  ['all miss the same acceptor', { silent: /a1>/ }, /^OK: values can be chosen$/],
+  ['proposers hear only a learner that is deaf', { silent: /l2>p|a.>l1/ }, /^NOT READY/],
+  ['one proposer does not hear the other', { silent: /p1>p2/ }, /^OK: .*although not all proposers hear one another/],
+  [
+    'proposers reach a phase-2 quorum only',
+    { silent: /a3>p/, setting: 'sizes:3,1', says: { p1: { led: 1 } } },
+    /^NO ELECTIONS: no proposer is connected to a phase-1 quorum/,
+  ],
+  [
+    'one acceptor is full, and proposers miss another',
+    { silent: /a3>p/, says: { a1: { journal: { hasRoom: false, refusedLogs: [] } } } },
+    /^NO ROOM: 1 of 3 acceptors is full, and no proposer reaches/,
+  ],
+])('the verdict looks at what the quorums of members have in common: %s', (_, world, summary) => {
+  expect(decidingOf(cluster(world)).summary).toMatch(summary);
+});
+
 test('a healthy cluster has no trouble', () => {
   expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });
 });

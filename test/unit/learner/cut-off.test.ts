@@ -1,6 +1,9 @@
 /** Goal: a learner that can call no proposer says so. Method: the test makes the looks that a timer would, with real connections on loopback. */
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { Commands } from '../../../services/learner/commands.ts';
 import { Finishing } from '../../../services/learner/finishing.ts';
+import type { SynodClient } from '../../../shared/client/client.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -52,4 +55,17 @@ test('one proposer that answers ends that, without any write', async () => {
   await until(() => !finishing.isCutOff);
   look(30);
   expect([finishing.isCutOff, lines.slice(1)]).toEqual([false, ['a proposer can be reached again']]);
+});
+
+test.each([
+  [true, 2_000, /^this learner can call no proposer: not chosen/],
+  [false, 7_000, /^not chosen/],
+])('a learner gives a command up before its caller does only if it is cut off: %s', async (isCutOff, ms, message) => {
+  const propose = jest.fn((_command: Uint8Array, _ms: number) =>
+    Promise.reject(new ClientError('DEADLINE_EXCEEDED', 'not chosen', 'none')),
+  );
+  const client = { proposeStream: () => ({ propose }) } as unknown as SynodClient;
+  const proposed = new Commands(client, () => isCutOff).propose('a', Buffer.from('x'), 7_000);
+  await expect(proposed).rejects.toMatchObject({ message: expect.stringMatching(message) as unknown, outcome: 'none' });
+  expect(propose.mock.calls[0]![1]).toBe(ms);
 });

@@ -166,6 +166,15 @@ describe('what is wrong', () => {
     expect(faults([], {}, file).join('\n')).toContain(said);
   });
 
+  test.each(['secret: "TOPSECRET', 'secret: TOPSECRET\n\tid: 1', 'secret: *TOPSECRET'])(
+    'a syntax error does not quote the file: %j',
+    (file) => {
+      const said = faults([], {}, file).join('\n');
+      expect(said).toContain('it is not valid YAML');
+      expect(said).not.toContain('TOPSECRET');
+    },
+  );
+
   test('a variable close to a setting is warned of, and one of somebody else is not', () => {
     const { warnings } = load(['--cluster', 'c'], { SYNOD_TRIM_HOLDER: '3', SYNOD_ACCEPTOR_SERVICE_HOST: '10.0.0.1' });
     expect(warnings).toEqual(['the variable SYNOD_TRIM_HOLDER is not used; did you mean SYNOD_TRIM_HOLDERS?']);

@@ -1,5 +1,6 @@
 /** The overview of a running cluster, from what its members say now and said a moment ago. */
-import { decidingOf, failsCheck, votersOf } from '../../../../shared/view/deciding.ts';
+import { decidingOf, votersOf } from '../../../../shared/view/deciding.ts';
+import { failsCheck } from '../../../../shared/view/paths.ts';
 import type { RoleName } from '../../../../shared/view/endpoints.ts';
 import type { Member } from '../../../../shared/view/member.ts';
 import { countText } from '../../../../shared/view/text.ts';
