@@ -5,11 +5,13 @@
 import type { SynodClient } from '../../shared/client/client.ts';
 import { ClientError } from '../../shared/client/errors.ts';
 import type { ProposeStream } from '../../shared/client/propose-stream.ts';
+import { sleep } from '../../shared/client/retry.ts';
+import type { Clock } from '../../shared/ports/clock.ts';
 
 /** What goes beyond this is sent with a call for each command, so that proposers need not keep thousands of streams. */
 const STREAMS_MAX = 100;
 
-/** A learner that is cut off tries for only this long, so that the caller has time left for another one. Milliseconds. */
+/** A learner that is cut off waits only this long for a connection, so that the caller has time left for another one. Milliseconds. */
 const CUT_OFF_MS = 2_000;
 
 interface Open {
@@ -26,24 +28,37 @@ export function asStopping(error: unknown): unknown {
 export class Commands {
   readonly #client: SynodClient;
   readonly #isCutOff: () => boolean;
+  readonly #clock: Clock;
   readonly #open = new Map<string, Open>();
 
   /** `isCutOff`: whether this learner has had no connection to a proposer for a while. */
-  constructor(client: SynodClient, isCutOff: () => boolean = () => false) {
+  constructor(client: SynodClient, isCutOff: () => boolean, clock: Clock) {
     this.#client = client;
     this.#isCutOff = isCutOff;
+    this.#clock = clock;
   }
 
   /** Resolves with the slot once the command is chosen. Rejects with a ClientError that says whether the outcome is known. */
   propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
-    const isCutOff = this.#isCutOff();
-    return this.#send(log, command, isCutOff ? Math.min(timeoutMs, CUT_OFF_MS) : timeoutMs).catch((error: unknown) => {
-      if (isCutOff && error instanceof ClientError && error.code === 'DEADLINE_EXCEEDED') {
-        const message = `this learner can call no proposer: ${error.message}`;
-        throw new ClientError('UNAVAILABLE', message, error.outcome, { cause: error });
-      }
+    const sent = this.#isCutOff()
+      ? this.#sendOnceConnected(log, command, timeoutMs)
+      : this.#send(log, command, timeoutMs);
+    return sent.catch((error: unknown) => {
       throw asStopping(error);
     });
+  }
+
+  /** A command that is sent gets all its time, or its outcome would be unknown. So this waits for a connection before it sends. */
+  async #sendOnceConnected(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
+    const waitMs = Math.min(timeoutMs / 2, CUT_OFF_MS);
+    await sleep(this.#clock, waitMs, undefined);
+    if (this.#isCutOff())
+      throw new ClientError(
+        'UNAVAILABLE',
+        'this learner can call no proposer: check that one runs, its --proposers, and firewalls',
+        'none',
+      );
+    return this.#send(log, command, timeoutMs - waitMs);
   }
 
   async #send(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {

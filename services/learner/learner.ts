@@ -15,7 +15,7 @@ import { addressesOf, idsOf, isNewer, originOf, quorumOf } from '../../shared/pa
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
-import { newIncarnation, realRandom } from '../../shared/platform/clock.ts';
+import { newIncarnation, realClock, realRandom } from '../../shared/platform/clock.ts';
 import { isFixed } from '../../shared/platform/config/values.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
 import { directoryOf } from '../../shared/platform/discovery/directory-of.ts';
@@ -164,7 +164,7 @@ class LearnerProcess implements RunningLearner {
         onProposal: (client) => this.#node.results.expect(client),
       },
     );
-    this.#commands = new Commands(this.#client, () => this.#finishing.isCutOff);
+    this.#commands = new Commands(this.#client, () => this.#finishing.isCutOff, realClock);
     this.#finishing = new Finishing(directory, host, (addresses) => {
       this.#client.setProposers(addresses);
     });

@@ -1,6 +1,6 @@
 /** Commands and questions of clients to state machines. */
 import { copyOf } from '../../shared/base/bytes.ts';
-import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { SynodError, messageOf, shortened } from '../../shared/base/errors.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
@@ -30,6 +30,9 @@ import type {
 import { asStopping } from './commands.ts';
 import { ATTEMPT_MS, signalOf } from './patience.ts';
 import type { Peers } from './peers.ts';
+
+/** Of the cause in an error that ends with advice. Characters. */
+const CAUSE_MAX = 800;
 
 /** What is known of the state machines of the other learners. */
 type Others = Pick<Peers, 'versionOf' | 'requireEverywhere'>;
@@ -152,7 +155,8 @@ export class Machines {
 
 /** The errors of a wait tell readers to try again. A command that is sent again would take effect twice. */
 function chosenError(slot: number, error: SynodError): SynodError {
-  const cause = error.message.replace(/[.;] try again[^.]*$/i, '');
+  // The whole is cut off at its end on the way to the caller, and the advice matters more than the words of a module.
+  const cause = shortened(error.message.replace(/[.;] try again[^.]*$/i, ''), CAUSE_MAX);
   const advice = `The command is chosen in slot ${String(slot)} and takes effect when that slot is applied: do not send it again`;
   return new SynodError(error.code, `${cause}. ${advice}`, 'unknown', error);
 }

@@ -1,6 +1,7 @@
 /** State machines that users bring along, from a JavaScript module. */
 import { realpathSync } from 'node:fs';
 import { pathToFileURL } from 'node:url';
+import { inspect } from 'node:util';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { MODULES } from '../../shared/platform/lifecycle.ts';
 import { requireFile } from '../../shared/platform/whole-file.ts';
@@ -39,7 +40,7 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
     if (missing !== undefined) throw refuse(`has a machine "${name}" without a method ${missing}`);
     const { version = 1 } = machine as StateMachine;
     if (!Number.isSafeInteger(version) || version < 1 || version > VERSION_MAX)
-      throw refuse(`has a machine "${name}" whose version is ${JSON.stringify(version)}, not a whole number from 1 on`);
+      throw refuse(`has a machine "${name}" whose version is ${inspect(version)}, not a whole number from 1 on`);
     machines.set(name, machine as StateMachine);
   }
   return machines;

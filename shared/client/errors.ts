@@ -4,6 +4,7 @@ import { messageOf } from '../base/errors.ts';
 import type { Code, Outcome } from '../base/errors.ts';
 import { ClientError } from '../platform/grpc/call-error.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
+import { OTHER_ORIGIN } from '../wire/codec/header.ts';
 
 export { ClientError, errorReader } from '../platform/grpc/call-error.ts';
 
@@ -38,9 +39,16 @@ export function isOtherRole(error: ClientError): boolean {
   return error.code === 'UNIMPLEMENTED';
 }
 
-/** What answered is of another cluster than the request names. The text is that of `checkHeader`. */
-export function isOtherCluster(error: ClientError): boolean {
-  return error.code === 'FAILED_PRECONDITION' && error.message.startsWith('the message is for cluster ');
+/**
+ * What answered is of another cluster than the request names. The texts are those of `checkHeader`, and of the check of the secret. A learner's
+ * client sends more than the id, so it can be refused for any of these.
+ */
+export function isOtherCluster({ code, message }: ClientError): boolean {
+  if (code === 'PERMISSION_DENIED') return message.startsWith('the caller sent another secret');
+  return (
+    code === 'FAILED_PRECONDITION' &&
+    (/^the message is for (cluster|configuration) /.test(message) || message.includes(OTHER_ORIGIN))
+  );
 }
 
 /** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */

@@ -174,15 +174,25 @@ export class Lifecycle {
   }
 }
 
-/** Node's exit waits for libuv's threads, and so for a read that hangs. A signal does not. It comes last, after the log is written. */
-function exitProcess(code: number): void {
-  if (hangingFile() !== undefined)
-    process.once('exit', () => {
-      // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
-      if (process.pid === 1) process.abort();
-      process.kill(process.pid, 'SIGKILL');
-    });
-  process.exit(code);
+/** Ends the process, whatever hangs or listens. */
+export function exitProcess(code: number): never {
+  // Last among the listeners, so that the log is written.
+  process.once('exit', killIfReadHangs);
+  try {
+    return process.exit(code);
+  } catch {
+    // A listener of a module has thrown. A second exit calls none.
+    killIfReadHangs();
+    return process.exit(code);
+  }
+}
+
+/** Node's exit waits for libuv's threads, and so for a read that hangs. A signal does not. */
+function killIfReadHangs(): void {
+  if (hangingFile() === undefined) return;
+  // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
+  if (process.pid === 1) process.abort();
+  process.kill(process.pid, 'SIGKILL');
 }
 
 /**

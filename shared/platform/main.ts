@@ -7,7 +7,7 @@ import { loadConfig } from './config/load.ts';
 import type { Loaded } from './config/load.ts';
 import type { RolePorts, RunningRole } from './host.ts';
 import { leaveReason } from './last-words.ts';
-import { EXIT, Lifecycle } from './lifecycle.ts';
+import { EXIT, Lifecycle, exitProcess } from './lifecycle.ts';
 import { createLogger } from './telemetry/logger.ts';
 import { queueDirectWrites, standardError, standardOutput } from './telemetry/output.ts';
 
@@ -98,5 +98,5 @@ export function runMain(main: () => Promise<void>): void {
 function end(why: string, code: number): never {
   standardError().write(`${why}\n`);
   leaveReason(why);
-  process.exit(code);
+  return exitProcess(code);
 }

@@ -15,7 +15,7 @@ import type { Member, Said } from './member.ts';
 import {
   acceptorLinks,
   areProposersApart,
-  crossedLearners,
+  crossedPairs,
   failsCheck,
   heardBy,
   maskOf,
@@ -321,16 +321,17 @@ function judge(
   const connected = answering.filter(({ reached }) => quorum.isPhase2(maskOf(ids, reached)));
   if (answering.length > 0 && connected.length === 0)
     return answer(false, 'NO QUORUM', 'no proposer is connected to enough acceptors; nothing can be chosen');
-  /** Whether a proposer reaches such a quorum among these acceptors; true if no proposer answers. */
+  /** Whether a proposer reaches such a quorum among these acceptors; true if not all proposers tell. */
   const isReached = (phase: 'isPhase1' | 'isPhase2', among: readonly number[]): boolean =>
-    answering.length === 0 || answering.some(({ reached }) => quorum[phase](maskOf(ids, among) & maskOf(ids, reached)));
+    !areAllAsked('proposer', members) ||
+    answering.some(({ reached }) => quorum[phase](maskOf(ids, among) & maskOf(ids, reached)));
   if (full.length > 0 && !isReached('isPhase2', willing))
     return answer(
       false,
       'NO ROOM',
       `${out.join(' and ')}, and no proposer reaches enough of the others; nothing can be chosen`,
     );
-  const canElect = quorum.isPhase1(maskOf(ids, up)) && isReached('isPhase1', up);
+  const canElect = quorum.isPhase1(maskOf(ids, up)) && isReached('isPhase1', ids);
   const few = quorum.isPhase1(maskOf(ids, up)) ? 'no proposer is connected to a phase-1 quorum' : silent;
   const unlearned = withoutLearner(
     learners.text,
@@ -345,18 +346,18 @@ function judge(
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
     return answer(false, 'NO QUORUM', 'no proposer gets answers from enough acceptors; nothing can be chosen');
   if (learners.all) return unlearned;
-  return judgeRoles(members, connected, crossedLearners(members, connected, ids, quorum), [
+  return judgeRoles(members, connected, crossedPairs(members, connected, ids, quorum), [
     silent,
     proposers.text,
     learners.text,
   ]);
 }
 
-/** The rest of `judge`, where enough acceptors can vote. `connected`: the proposers that reach a quorum. `away`: the members that are, in words. */
+/** The rest of `judge`, where enough acceptors can vote. `connected`: the proposers that reach a quorum. `away`: the members that are away, in words. */
 function judgeRoles(
   members: readonly Member[],
   connected: readonly Reach[],
-  crossed: ReturnType<typeof crossedLearners>,
+  crossed: ReturnType<typeof crossedPairs>,
   away: readonly string[],
 ): Deciding {
   // One that lacks learners, or is not found yet, may still choose values.
@@ -366,19 +367,26 @@ function judgeRoles(
   if (missing !== undefined) return answer(isNoneReady ? null : true, 'VALUES MISSING', missing);
   if (isNoneReady) return answer(null, 'NOT READY', 'no proposer is ready, so proposals may fail; their notes say why');
   // Each of the checks before may have been passed by another proposer.
-  if (connected.length > 0 && connected.every(({ lacksLearner }) => lacksLearner))
+  if (areAllAsked('proposer', members) && connected.every(({ lacksFollower }) => lacksFollower))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const common = `${names(crossed.ids, 'learner')} and a proposer have no quorum of acceptors in common`;
-  if (crossed.areAll)
-    return answer(null, 'NO LEARNER', `${common}; what is chosen now cannot be learned there, and stores wait`);
+  const common = `${names(crossed.learners, 'learner')} and ${names(crossed.proposers, 'proposer')} have no quorum of acceptors in common, so the logs that are led there are not learned`;
+  if (crossed.areAll && areAllAsked('proposer', members) && areAllAsked('learner', members))
+    return answer(null, 'NO LEARNER', `${common}, and stores wait`);
   return okDespite([
     ...away,
     ...unableTexts(
       members,
       connected.map(({ id }) => id),
     ),
-    crossed.ids.length === 0 ? '' : common,
+    crossed.learners.length === 0 ? '' : common,
   ]);
+}
+
+/** Whether no member of this role runs without having been asked, as far as is known, and at least one answers. */
+function areAllAsked(role: RoleName, members: readonly Member[]): boolean {
+  const ofRole = members.filter(({ place }) => place.role === role);
+  const isOneAnswering = ofRole.some(({ said }) => typeof said !== 'string');
+  return isOneAnswering && ofRole.every(({ absent }) => absent !== 'not asked') && !isAnotherHeard(role, members);
 }
 
 /** Empty flaws are left out. */
@@ -470,8 +478,8 @@ function systemOf(setting: string, ids: readonly number[]): QuorumSystem | undef
 }
 
 /**
- * Members of a role that do not do their work, where any was asked, and whether none is left of those that `serves` holds for. A proposer
- * that is not ready lacks others, who count themselves.
+ * Members of a role that do not do their work, where any was asked, and whether none is left of those that `serves` holds for. Proposers
+ * that are not ready are left to `unableTexts`.
  */
 function awayOf(
   role: RoleName,

@@ -26,7 +26,7 @@ export function isHeard(hearer: Said, link: Link): boolean {
   return link.connected && ((link.heardMsAgo ?? 0) < silentMs || !isDue(hearer, link));
 }
 
-/** Whether no two learners hear each other. They compare nothing unless messages get through both ways. */
+/** Whether too few learners hear each other for `trim.holders`, or none. They compare nothing unless messages get through both ways. */
 export function areLearnersApart(members: readonly Member[]): boolean {
   const learners = members.flatMap(({ id, said }) =>
     typeof said !== 'string' && said.role === 'learner' ? { id, said } : [],
@@ -36,20 +36,24 @@ export function areLearnersApart(members: readonly Member[]): boolean {
       const link = id === hearer ? linkOf(said, 'learner', other) : undefined;
       return link !== undefined && !isHeard(said, link);
     });
-  return (
-    learners.length > 1 &&
-    learners.every(({ id, said }) => {
-      const others = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
-      return others.every((other) => misses(id, other.id) || misses(other.id, id));
-    })
+  const othersOf = (said: Said): Link[] => said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
+  const alone = learners.filter(({ id, said }) =>
+    othersOf(said).every((other) => misses(id, other.id) || misses(other.id, id)),
   );
+  const all = Math.max(learners.length, ...learners.map(({ said }) => 1 + othersOf(said).length));
+  const holders = members.map(({ said }) =>
+    typeof said !== 'string' && said.role === 'acceptor' ? (said.status.journal?.holders ?? 0) : 0,
+  );
+  return learners.length > 1 && alone.length > 0 && all - alone.length < Math.max(2, ...holders);
 }
 
-/** Whether an acceptor has fewer confirmed learners than its `trim.holders`. */
+/** Whether an acceptor hears fewer confirmed learners than its `trim.holders`. */
 export function lacksHolders({ said }: Member): boolean {
   if (typeof said === 'string' || said.role !== 'acceptor') return false;
   const { links, journal } = said.status;
-  const following = links.filter(({ role, doubt = '' }) => role === Role.ROLE_LEARNER && doubt === '');
+  const following = links.filter(
+    (link) => link.role === Role.ROLE_LEARNER && (link.doubt ?? '') === '' && isHeard(said, link),
+  );
   return new Set(following.map(({ id }) => id)).size < (journal?.holders ?? 0);
 }
 

@@ -8,10 +8,14 @@ import type { Member, Said } from './member.ts';
 export interface Reach {
   /** Of the proposer. */
   readonly id: number;
-  /** Acceptors. */
+  /** The acceptors that it hears, and that hear it. */
   readonly reached: readonly number[];
-  /** It hears no learner that follows the acceptors, so it cannot begin to lead a log. */
+  /** The acceptors that get its messages, whether or not it hears their answers. */
+  readonly told: readonly number[];
+  /** It hears no learner, so it cannot begin to lead a log. */
   readonly lacksLearner: boolean;
+  /** It hears no learner that hears an acceptor, so it may get no session table that is recent enough. */
+  readonly lacksFollower: boolean;
 }
 
 /** Positions in the list of all ids, as quorum systems take them. */
@@ -37,7 +41,7 @@ function learnersOf(members: readonly Member[]): { id: number; said: Said }[] {
   return members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === 'learner' ? { id, said } : []));
 }
 
-/** For each proposer that answers, the acceptors that it hears and that do not say that they miss it. */
+/** For each proposer that answers. An acceptor is taken to hear it unless it says otherwise. */
 export function reachedByProposers(members: readonly Member[]): Reach[] {
   const misses = (acceptor: number, proposer: number): boolean =>
     members.some(({ id, said }) => {
@@ -49,34 +53,38 @@ export function reachedByProposers(members: readonly Member[]): Reach[] {
   return members.flatMap(({ id, said }) => {
     if (typeof said === 'string' || said.role !== 'proposer') return [];
     const learners = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
+    const heard = learners.filter((link) => isHeard(said, link));
     // Where learners are found by DNS, it may know none.
-    const lacksLearner =
-      learners.length === 0
-        ? failsCheck(said, 'learners')
-        : !learners.some((link) => isHeard(said, link) && !deaf.includes(link.id));
-    return [{ id, reached: heardBy(said).filter((each) => !misses(each, id)), lacksLearner }];
+    const lacksLearner = learners.length === 0 ? failsCheck(said, 'learners') : heard.length === 0;
+    const lacksFollower = heard.length === 0 ? lacksLearner : heard.every((link) => deaf.includes(link.id));
+    const told = acceptorLinks(said).flatMap((link) => (link.connected && !misses(link.id, id) ? link.id : []));
+    return [{ id, reached: heardBy(said).filter((each) => told.includes(each)), told, lacksLearner, lacksFollower }];
   });
 }
 
 /**
- * A learner counts only votes that it hears itself. So it needs a quorum among the acceptors that the leader reaches, and it is not enough that each
- * of the two has one. Returns the learners that have a quorum, but none in common with one of these proposers, and whether that holds for every pair.
+ * A learner counts only votes that it hears itself. So it needs a quorum among the acceptors that the leader reaches; it is not enough that each
+ * of the two has one. Returns the learners and proposers that have none in common, and whether that holds for every pair.
  */
-export function crossedLearners(
+export function crossedPairs(
   members: readonly Member[],
   proposers: readonly Reach[],
   ids: readonly number[],
   quorum: QuorumSystem,
-): { readonly ids: number[]; readonly areAll: boolean } {
+): { readonly learners: number[]; readonly proposers: number[]; readonly areAll: boolean } {
   const learners = learnersOf(members)
     .map(({ id, said }) => ({ id, heard: maskOf(ids, heardBy(said)) }))
-    .filter(({ heard }) => quorum.isPhase2(heard))
-    .map(({ id, heard }) => ({
-      id,
-      misses: proposers.filter(({ reached }) => !quorum.isPhase2(heard & maskOf(ids, reached))).length,
-    }));
-  const crossed = learners.filter(({ misses }) => misses > 0).map(({ id }) => id);
-  return { ids: crossed, areAll: crossed.length > 0 && learners.every(({ misses }) => misses === proposers.length) };
+    .filter(({ heard }) => quorum.isPhase2(heard));
+  const pairs = learners.flatMap(({ id: learner, heard }) =>
+    proposers.flatMap(({ id: proposer, told }) =>
+      quorum.isPhase2(heard & maskOf(ids, told)) ? [] : { learner, proposer },
+    ),
+  );
+  return {
+    learners: [...new Set(pairs.map(({ learner }) => learner))],
+    proposers: [...new Set(pairs.map(({ proposer }) => proposer))],
+    areAll: pairs.length > 0 && pairs.length === learners.length * proposers.length,
+  };
 }
 
 /** Whether a proposer that answers does not hear another one that does. */

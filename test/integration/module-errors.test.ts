@@ -42,7 +42,8 @@ function run(afterwards: string): { status: number | null; stdout: string } {
     import { connect } from ${built('shared/client/index.js')};
     import { loadMachines } from ${built('services/learner/own-machines.js')};
     const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
-    new Lifecycle({ log, graceMs: 1, leave: () => undefined }).install();
+    const lifecycle = new Lifecycle({ log, graceMs: 1, leave: () => undefined });
+    lifecycle.install();
     const machine = (await loadMachines(process.argv[1])).get('careless');
     machine.check();
     machine.read();
@@ -68,4 +69,10 @@ test.each([
   ],
 ])('negative control: it ends at a broken invariant %s', (_, afterwards) => {
   expect(run(afterwards)).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
+});
+
+test('a learner ends although a module’s listener for the exit throws', () => {
+  const listens = 'process.on("exit", () => { throw new Error("no stats"); }); setTimeout(() => undefined, 200_000);';
+  const outcome = run(`${listens} setImmediate(() => lifecycle.die("a write failed"))`);
+  expect(outcome).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
 });

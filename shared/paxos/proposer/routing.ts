@@ -273,13 +273,11 @@ export class Routing {
       case 'asking':
       case 'preparing':
         return 'no quorum of acceptors answered';
-      default: {
+      default:
         if (proposal.sent) return 'the leader did not answer, reaches no quorum of acceptors, or waits for a learner';
-        const named = leader?.candidacy.refusedFor;
-        return named === undefined || this.#election.isAlive(named)
-          ? 'no leader could be found or elected'
-          : `acceptors say that proposer ${String(named)} leads, and this proposer does not hear it`;
-      }
+        return leader?.candidacy.wasRefusedAsLed === true
+          ? 'acceptors say that another proposer leads, and the proposal could not be passed on to it'
+          : 'no leader could be found or elected';
     }
   }
 }

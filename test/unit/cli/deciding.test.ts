@@ -350,7 +350,12 @@ describe('the first line of status', () => {
       false,
       'NO QUORUM: no proposer gets answers',
     ],
-    ['they answer one of two proposers', { notReady: { p1: UNANSWERED } }, true, 'OK: values can be chosen'],
+    [
+      'they answer one of two proposers',
+      { notReady: { p1: UNANSWERED } },
+      true,
+      'OK: values can be chosen, although 1 of 2 proposers is not ready',
+    ],
     [
       'no proposer is ready, for other reasons',
       { notReady: { p1: 'learners: no learner answers', p2: 'running: it is stopping' } },

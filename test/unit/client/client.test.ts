@@ -750,7 +750,7 @@ describe('a member', () => {
 
   test('tells its callers that the learner is stopping, not that they have cancelled', async () => {
     const own = client();
-    const commands = new Commands(own);
+    const commands = new Commands(own, () => false, realClock);
     const propose = () => commands.propose('a', Buffer.from('x'), 60_000);
     await propose();
     const waiting = propose();
@@ -761,7 +761,7 @@ describe('a member', () => {
   });
 
   test('sends commands of very many logs without a stream for each', async () => {
-    const commands = new Commands(client());
+    const commands = new Commands(client(), () => false, realClock);
     const names = Array.from({ length: 110 }, (_, i) => `log ${i}`);
     await Promise.all(names.map((name) => commands.propose(name, Buffer.from(name), 60_000)));
     const streamed = [...one.streamed, ...two.streamed].flatMap(({ hello }) => hello?.log ?? []);

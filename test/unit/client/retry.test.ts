@@ -1,5 +1,7 @@
 /** Goal: what a call that ran out of time says is the newest reason that anybody gave. Method: a clock that the tries drive. */
 import { expect, test } from '@jest/globals';
+import { Misses } from '../../../shared/client/misses.ts';
+import { OTHER_ORIGIN } from '../../../shared/wire/codec/header.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
@@ -277,4 +279,17 @@ test('the error of the stopped log of limits says what that means for other logs
   const said = (log: string): string => stoppedError({ log, slot: 1, reason: 'a damaged row' }).message;
   expect(said('synod.machine.retention')).toContain('none is trimmed or ended here');
   expect(said('orders')).not.toContain('trimmed');
+});
+
+test.each<[ClientError['code'], string, boolean]>([
+  ['PERMISSION_DENIED', 'the caller sent another secret than this member has', true],
+  ['FAILED_PRECONDITION', 'the message is for configuration 1, and this is 2', true],
+  ['FAILED_PRECONDITION', `learner 1 ${OTHER_ORIGIN}: its acceptors began with other disks`, true],
+  ['PERMISSION_DENIED', 'only an operator may call this', false],
+])('after %s "%s" at one of two addresses, the other one is tried: %s', (code, message, isTried) => {
+  const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
+  const [misses, error] = [new Misses(routes), new ClientError(code, message, 'none')];
+  misses.add(routes.pick('a'), error);
+  routes.close();
+  expect(misses.mayPass(error)).toBe(isTried);
 });

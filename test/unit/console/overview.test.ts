@@ -122,15 +122,23 @@ test('a quorum of acceptors that count too few learners is not hidden by one tha
   expect(summaryOf({ journal })).toBe('OK: values can be chosen');
 });
 
+const HOLDERS = { journal: { hasRoom: true, refusedLogs: [], holders: 2 } };
 test.each<[string, World, RegExp]>([
   [
     'proposers miss one acceptor and learners another',
-    { silent: /a1>p|a3>l/ },
-    /^NO LEARNER: learners 1, 2 and a proposer have no quorum/,
+    { silent: /p.>a1|a3>l/ },
+    /^NO LEARNER: learners 1, 2 and proposers 1, 2 have no quorum/,
   ],
-  ['only one learner does', { silent: /a1>p|a3>l2/ }, /^OK: .*although learner 2 and a proposer have no quorum/],
+  ['only one learner does', { silent: /p.>a1|a3>l2/ }, /^OK: .*although learner 2 and proposers 1, 2 have no quorum/],
+  ['only one proposer does', { silent: /p1>a1|a3>l/ }, /^OK: .*learners 1, 2 and proposer 1 have no quorum/],
+  ['the acceptor still hears the proposers', { silent: /a1>p|a3>l/ }, /^OK: values can be chosen$/],
   ['all miss the same acceptor', { silent: /a1>/ }, /^OK: values can be chosen$/],
   ['proposers hear only a learner that is deaf', { silent: /l2>p|a.>l1/ }, /^NOT READY/],
+  [
+    'two acceptors each miss a learner',
+    { silent: /l1>a1|l2>a2/, says: { a1: HOLDERS, a2: HOLDERS } },
+    /fewer learners than trim.holders/,
+  ],
   ['one proposer does not hear the other', { silent: /p1>p2/ }, /^OK: .*although not all proposers hear one another/],
   [
     'proposers reach a phase-2 quorum only',

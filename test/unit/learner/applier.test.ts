@@ -545,7 +545,13 @@ test.each([
   const clock = { now: () => 0, after };
   const waiting = new Waiting(clock, waitingMax);
   const stopped = new StoppedLogs(silentLog, waiting);
-  const barrier = new Barrier({ store, waiting, stopped, clock, waitsFor: () => 'a cause' } as unknown as BarrierPorts);
+  const barrier = new Barrier({
+    store,
+    waiting,
+    stopped,
+    clock,
+    waitsFor: () => 'a cause'.repeat(200),
+  } as unknown as BarrierPorts);
   const node = { applier, store, stopped, barrier } as unknown as LearnerNode;
   const client = { propose: () => Promise.resolve({ slot: 5 }) } as unknown as SynodClient;
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
@@ -554,6 +560,8 @@ test.each([
     { timeoutMs: 1_000, peer: '' } as unknown as CallContext,
   );
   await expect(executed).rejects.toThrow(/chosen in slot 5 .* do not send it again$/);
+  // Statuses are cut at this length.
+  await expect(executed).rejects.toThrow(/^.{1,1024}$/);
   await expect(executed).rejects.not.toThrow(/try again/i);
   await expect(barrier.applied('a', 6, 1_000)).rejects.toThrow(/try again/i);
 });

@@ -3,9 +3,9 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { Commands } from '../../../services/learner/commands.ts';
 import { Finishing } from '../../../services/learner/finishing.ts';
 import type { SynodClient } from '../../../shared/client/client.ts';
-import { ClientError } from '../../../shared/client/errors.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { FakeLog, deadAddress, fakeProposer } from '../client/fakes.ts';
@@ -58,14 +58,16 @@ test('one proposer that answers ends that, without any write', async () => {
 });
 
 test.each([
-  [true, 2_000, /^this learner can call no proposer: not chosen/],
-  [false, 7_000, /^not chosen/],
-])('a learner gives a command up before its caller does only if it is cut off: %s', async (isCutOff, ms, message) => {
-  const propose = jest.fn((_command: Uint8Array, _ms: number) =>
-    Promise.reject(new ClientError('DEADLINE_EXCEEDED', 'not chosen', 'none')),
-  );
+  ['is refused unsent if that lasts', true, [], { outcome: 'none', code: 'UNAVAILABLE' }],
+  ['is sent with the time left if that ends', false, [5_000], { slot: 1 }],
+])('a command at a learner that is cut off %s', async (_, isStillCutOff, limits, end) => {
+  const propose = jest.fn((_command: Uint8Array, _ms: number) => Promise.resolve({ slot: 1 }));
   const client = { proposeStream: () => ({ propose }) } as unknown as SynodClient;
-  const proposed = new Commands(client, () => isCutOff).propose('a', Buffer.from('x'), 7_000);
-  await expect(proposed).rejects.toMatchObject({ message: expect.stringMatching(message) as unknown, outcome: 'none' });
-  expect(propose.mock.calls[0]![1]).toBe(ms);
+  const clock = new ManualClock();
+  let isCutOff = true;
+  const proposed = new Commands(client, () => isCutOff, clock).propose('a', Buffer.from('x'), 7_000);
+  isCutOff = isStillCutOff;
+  clock.advance(2_000);
+  expect(await proposed.catch((error: unknown) => error)).toMatchObject(end);
+  expect(propose.mock.calls.map(([, ms]) => ms)).toEqual(limits);
 });

@@ -291,6 +291,25 @@ describe('forwarding', () => {
     expect(whyLate(true)).toMatch(/no quorum of acceptors voted/);
   });
 
+  test('a proposal that is late says so if acceptors name a leader that this proposer does not hear', () => {
+    const whyLate = (reason: 'led' | 'ballot'): string => {
+      const rig = two();
+      rig.step({ kind: 'peer-down', peer: 2, refused: true });
+      const token = rig.propose('x', { log: HERS, timeoutMs: 1 });
+      const [asked] = rig.out.flatMap((each) =>
+        each.kind === 'to-acceptor' && each.message.kind === 'prepare' ? each.message : [],
+      );
+      const { log, ballot } = asked!;
+      const where = { state: 'led', leader: 2, first: undefined, highest: -1, watermark: 0, floor: 0 } as const;
+      for (const acceptor of [0, 1, 2])
+        rig.from(acceptor, { kind: 'rejected', log, ballot, promised: ballot, reason, ...where });
+      rig.tick(1);
+      return (rig.answerTo(token) as Refused).message;
+    };
+    expect(whyLate('led')).toMatch(/another proposer leads/);
+    expect(whyLate('ballot')).not.toMatch(/another proposer leads/);
+  });
+
   test('a proposal that is late says so if an acceptor had no space meanwhile, although that alone blocks no quorum', () => {
     const whyLate = (reason: 'space' | 'ballot'): string => {
       const rig = two();
