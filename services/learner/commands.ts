@@ -3,7 +3,7 @@
  * much; a log that nobody uses has none.
  */
 import type { SynodClient } from '../../shared/client/client.ts';
-import { ClientError } from '../../shared/client/errors.ts';
+import { ClientError, isStranger } from '../../shared/client/errors.ts';
 import type { ProposeStream } from '../../shared/client/propose-stream.ts';
 import { sleep } from '../../shared/client/retry.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
@@ -13,14 +13,22 @@ const STREAMS_MAX = 100;
 
 /** A learner that is cut off waits only this long for a connection, so that the caller has time left for another one. Milliseconds. */
 const CUT_OFF_MS = 2_000;
+const LOOK_MS = 100;
 
 interface Open {
   readonly stream: ProposeStream;
   isUsed: boolean;
 }
 
-/** The learner closes its own client when it stops. Its caller has cancelled nothing; the outcome says whether it may try another learner. */
-export function asStopping(error: unknown): unknown {
+/**
+ * An error of the learner's own client, for the learner's caller. The learner closes that client when it stops, and proposers refuse it if it has
+ * other settings. Neither is the caller's doing; the outcome says whether it may try another learner.
+ */
+export function forCaller(error: unknown): unknown {
+  if (error instanceof ClientError && isStranger(error))
+    return new ClientError('UNAVAILABLE', `proposers refuse this learner: ${error.message}`, error.outcome, {
+      cause: error,
+    });
   if (!(error instanceof ClientError) || error.code !== 'CANCELLED') return error;
   return new ClientError('UNAVAILABLE', 'this learner is stopping', error.outcome, { cause: error });
 }
@@ -44,21 +52,24 @@ export class Commands {
       ? this.#sendOnceConnected(log, command, timeoutMs)
       : this.#send(log, command, timeoutMs);
     return sent.catch((error: unknown) => {
-      throw asStopping(error);
+      throw forCaller(error);
     });
   }
 
-  /** A command that is sent gets all its time, or its outcome would be unknown. So this waits for a connection before it sends. */
+  /** Waits for a connection first: a command that is sent and then given up early would have an unknown outcome. */
   async #sendOnceConnected(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
-    const waitMs = Math.min(timeoutMs / 2, CUT_OFF_MS);
-    await sleep(this.#clock, waitMs, undefined);
-    if (this.#isCutOff())
-      throw new ClientError(
-        'UNAVAILABLE',
-        'this learner can call no proposer: check that one runs, its --proposers, and firewalls',
-        'none',
-      );
-    return this.#send(log, command, timeoutMs - waitMs);
+    const began = this.#clock.now();
+    const waitedMs = (): number => this.#clock.now() - began;
+    while (this.#isCutOff()) {
+      if (waitedMs() >= Math.min(timeoutMs / 2, CUT_OFF_MS))
+        throw new ClientError(
+          'UNAVAILABLE',
+          'this learner can call no proposer: check that one runs, its --proposers, and firewalls',
+          'none',
+        );
+      await sleep(this.#clock, LOOK_MS, undefined);
+    }
+    return this.#send(log, command, Math.max(1, Math.round(timeoutMs - waitedMs())));
   }
 
   async #send(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {

@@ -27,7 +27,7 @@ import type {
   ExecuteRequest,
   ExecuteResponse,
 } from '../../shared/wire/gen/synod/v1/learner_service.ts';
-import { asStopping } from './commands.ts';
+import { forCaller } from './commands.ts';
 import { ATTEMPT_MS, signalOf } from './patience.ts';
 import type { Peers } from './peers.ts';
 
@@ -105,7 +105,7 @@ export class Machines {
         ...(timeoutMs > ATTEMPT_MS && { signal: signalOf(call) }),
       })
       .catch((error: unknown) => {
-        throw call.isCancelled ? error : asStopping(error);
+        throw call.isCancelled ? error : forCaller(error);
       });
     try {
       await barrier.applied(log, slot + 1, leftMs(), 'command');

@@ -39,15 +39,22 @@ export function isOtherRole(error: ClientError): boolean {
   return error.code === 'UNIMPLEMENTED';
 }
 
+/** What answered is of another cluster than the request names. The text is that of `checkHeader`. */
+export function isOtherCluster(error: ClientError): boolean {
+  return error.code === 'FAILED_PRECONDITION' && error.message.startsWith('the message is for cluster ');
+}
+
 /**
- * What answered is of another cluster than the request names. The texts are those of `checkHeader`, and of the check of the secret. A learner's
- * client sends more than the id, so it can be refused for any of these.
+ * What answered is of another cluster, or has other settings. A learner's client also shows its configuration, its origin, and a secret or a
+ * certificate, and can be refused for each. The texts are those of `checkHeader`, and of the check of the secret.
  */
-export function isOtherCluster({ code, message }: ClientError): boolean {
-  if (code === 'PERMISSION_DENIED') return message.startsWith('the caller sent another secret');
+export function isStranger(error: ClientError): boolean {
+  const { code, message } = error;
+  if (code === 'PERMISSION_DENIED')
+    return /^the (caller sent another secret|message names learner \d+ as)/.test(message);
+  if (code !== 'FAILED_PRECONDITION') return false;
   return (
-    code === 'FAILED_PRECONDITION' &&
-    (/^the message is for (cluster|configuration) /.test(message) || message.includes(OTHER_ORIGIN))
+    isOtherCluster(error) || message.startsWith('the message is for configuration ') || message.includes(OTHER_ORIGIN)
   );
 }
 

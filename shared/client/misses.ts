@@ -1,6 +1,6 @@
 /** What the failed attempts of one call or stream say about the addresses. */
 import type { Connection } from '../platform/grpc/connection.ts';
-import { isOtherCluster, isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
+import { isStranger, isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import type { Routes } from './routes.ts';
 
@@ -51,7 +51,7 @@ export class Misses {
 
   /** Whether another attempt may succeed after this error. One wrong address says nothing about the others. */
   mayPass(last: ClientError): boolean {
-    if (isOtherCluster(last)) return [...this.#last.values()].filter(isOtherCluster).length < this.#routes.size;
+    if (isStranger(last)) return [...this.#last.values()].filter(isStranger).length < this.#routes.size;
     return isOtherRole(last) ? this.#otherRoles.size < this.#routes.size : worthRetrying(last);
   }
 
@@ -63,7 +63,7 @@ export class Misses {
   /** The refusal of another cluster, if all were tried and nobody else could be reached: the cluster may have been replaced. */
   get onlyOtherCluster(): ClientError | undefined {
     const said = [...this.#last.values()].filter((error) => !error.unreachable);
-    return this.#last.size >= this.#routes.size && said.every(isOtherCluster) ? said[0] : undefined;
+    return this.#last.size >= this.#routes.size && said.every(isStranger) ? said[0] : undefined;
   }
 
   /** What a learner said, if all were tried and the log is stopped at each one that could be reached. */

@@ -8,7 +8,7 @@ import type { Connection, ConnectOptions } from '../platform/grpc/connection.ts'
 import { FOR_VALUES } from '../platform/grpc/options.ts';
 import type { ChannelTuning } from '../platform/grpc/options.ts';
 import type { Clock } from '../ports/clock.ts';
-import { ClientError, errorReader, isOtherCluster, isOtherRole, isLackingThere, isStoppedThere } from './errors.ts';
+import { ClientError, errorReader, isStranger, isOtherRole, isLackingThere, isStoppedThere } from './errors.ts';
 import { waitWithin } from './waiters.ts';
 
 /** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
@@ -167,7 +167,7 @@ export class Routes {
   failed(log: string, connection: Connection, error: ClientError): void {
     const at = this.#routes.findIndex((each) => each.connection === connection);
     const route = this.#routes[at];
-    if (route !== undefined && (error.silent || isOtherRole(error) || isOtherCluster(error) || !connection.isUp))
+    if (route !== undefined && (error.silent || isOtherRole(error) || isStranger(error) || !connection.isUp))
       route.doubtedAt = this.#clock.now();
     this.#hints.delete(log);
     const leader = this.#named(error.leader);

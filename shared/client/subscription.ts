@@ -91,7 +91,7 @@ async function* entries(options: SubscriptionOptions): AsyncGenerator<Entry, voi
         isOtherCluster(last) || !misses.mayPass(last) || (isNobodyThere && (options.failFast || !routes.hasAnswered));
       // The reader must hear that its log is stopped, or of another cluster, but its next subscription should not begin there.
       if (!isOver || isStoppedThere(last) || isOtherCluster(last)) routes.failed('', connection, last);
-      if (isOver) throw isOtherCluster(last) ? withSlots(last, next) : last;
+      if (isOver) throw isOtherCluster(last) && next > 0 ? withSlots(last, next) : last;
       pauses.failed(last);
     } finally {
       stream?.cancel();

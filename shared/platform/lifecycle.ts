@@ -174,10 +174,13 @@ export class Lifecycle {
   }
 }
 
-/** Ends the process, whatever hangs or listens. */
+/** Ends the process with this code, although a read of `readAside` hangs, or a module listens for the exit. */
 export function exitProcess(code: number): never {
   // Last among the listeners, so that the log is written.
-  process.once('exit', killIfReadHangs);
+  process.once('exit', () => {
+    process.exitCode = code;
+    killIfReadHangs();
+  });
   try {
     return process.exit(code);
   } catch {

@@ -56,7 +56,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
   const clusters = clustersOf(members);
   if (clusters.length > 1)
     return answer(
-      false,
+      null,
       'CLUSTERS DIFFER',
       `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
     );
@@ -131,7 +131,7 @@ function isLearnerSilent(members: readonly Member[]): boolean {
 export const CAVEATS = {
   holders: 'acceptors count fewer learners than trim.holders, so they drop no new votes and no log can be ended',
   apart:
-    'the learners cannot call one another, so they compare nothing and journals can fill (check --learners and firewalls)',
+    'too few learners can call one another to compare their logs, so journals can fill (check --learners and firewalls)',
   learner: 'not all learners were asked',
   proposer: 'no proposer was asked, so this holds only if one runs',
   acceptor: 'no acceptor was asked, so this holds only if they have room',
@@ -218,11 +218,14 @@ function verdictOf(all: readonly Member[]): Deciding {
   if (all.every((member) => typeof member.said === 'string')) return answer(null, 'UNKNOWN', 'no member answers');
   const { members, said, settings, acceptors, quorum } = inForce(all);
   if (settings.size > 1)
-    return answer(false, 'QUORUMS DIFFER', 'members with different quorum systems refuse one another; see below');
+    return answer(null, 'QUORUMS DIFFER', 'members with different quorum systems refuse one another; see below');
   if (quorum === undefined)
     return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
   const verdict = judge(quorum, acceptors, members, said);
-  const role = verdict.code === 'NO PROPOSER' ? 'proposer' : verdict.code === 'NO LEARNER' ? 'learner' : undefined;
+  const isOfProposers = verdict.code === 'NO PROPOSER' || verdict.reason.startsWith('no proposer ');
+  if (isOfProposers && verdict.code === 'NO QUORUM' && !areAllAsked('proposer', members))
+    return answer(null, 'UNKNOWN', 'no proposer that was asked reaches enough acceptors, but not all were asked');
+  const role = isOfProposers ? 'proposer' : verdict.code === 'NO LEARNER' ? 'learner' : undefined;
   if (role !== undefined && isAnotherHeard(role, members))
     return answer(null, 'UNKNOWN', `no ${role} that was asked does its work, but another one runs`);
   // `judge` counts acceptors that nobody has asked or heard as voters, so its "yes" may be wrong.
@@ -369,9 +372,9 @@ function judgeRoles(
   // Each of the checks before may have been passed by another proposer.
   if (areAllAsked('proposer', members) && connected.every(({ lacksFollower }) => lacksFollower))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const common = `${names(crossed.learners, 'learner')} and ${names(crossed.proposers, 'proposer')} have no quorum of acceptors in common, so the logs that are led there are not learned`;
+  const common = `${names(crossed.learners, 'learner')} and ${names(crossed.proposers, 'proposer')} have no quorum of acceptors in common, so some logs may not be learned there`;
   if (crossed.areAll && areAllAsked('proposer', members) && areAllAsked('learner', members))
-    return answer(null, 'NO LEARNER', `${common}, and stores wait`);
+    return answer(null, 'NO LEARNER', `${common}, and stores may wait`);
   return okDespite([
     ...away,
     ...unableTexts(

@@ -40,7 +40,10 @@ export function areLearnersApart(members: readonly Member[]): boolean {
   const alone = learners.filter(({ id, said }) =>
     othersOf(said).every((other) => misses(id, other.id) || misses(other.id, id)),
   );
-  const all = Math.max(learners.length, ...learners.map(({ said }) => 1 + othersOf(said).length));
+  const silent = members.filter(
+    ({ place, said, absent }) => place.role === 'learner' && typeof said === 'string' && absent !== 'not asked',
+  );
+  const all = Math.max(learners.length, ...learners.map(({ said }) => 1 + othersOf(said).length - silent.length));
   const holders = members.map(({ said }) =>
     typeof said !== 'string' && said.role === 'acceptor' ? (said.status.journal?.holders ?? 0) : 0,
   );

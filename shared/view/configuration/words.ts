@@ -204,7 +204,7 @@ function memberText({ acceptor, state, copied, logs, trouble }: MemberProgress):
         : `has copied ${String(copied)} of ${String(logs)} logs`
       : state === 'silent'
         ? 'does not answer on its disk'
-        : 'has not begun';
+        : 'does not take part yet';
   return `acceptor ${String(acceptor)} ${doing}${trouble === '' ? '' : ` (${trouble})`}`;
 }
 

@@ -195,7 +195,7 @@ test('progress is one short line, with reasons only while nothing moves', () => 
     );
   expect(at(10_000, 2)).toEqual(['1 of 3 complete; acceptor 2 has copied 2 of 9 logs']);
   expect(at(14_999, 2)).toHaveLength(1);
-  expect(at(15_000, 2).at(-1)).toContain('acceptor 3 has not begun (its disk is full)');
+  expect(at(15_000, 2).at(-1)).toContain('acceptor 3 does not take part yet (its disk is full)');
   expect(at(15_250, 3)).toHaveLength(1);
 });
 

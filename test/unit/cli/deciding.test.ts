@@ -218,13 +218,13 @@ describe('the first line of status', () => {
       'learners are cut off from one another',
       { apart: true },
       true,
-      'OK: values can be chosen, although the learners cannot call one another',
+      'OK: values can be chosen, although too few learners can call one another',
     ],
     [
       'learners are cut off from one another, and a proposer is down',
       { apart: true, down: ['p2'] },
       true,
-      'OK: values can be chosen, although 1 of 2 proposers is silent and the learners cannot call one another',
+      'OK: values can be chosen, although 1 of 2 proposers is silent and too few learners can call one another',
     ],
     [
       'a log is stopped at a learner, and a proposer is down',
@@ -237,6 +237,12 @@ describe('the first line of status', () => {
       { notReady: { p1: 'learners: none answers' } },
       true,
       'OK: values can be chosen, although 1 of 2 proposers is not ready',
+    ],
+    [
+      'the only proposer that is asked is cut off',
+      { cut: true, unnamed: ['p2'] },
+      null,
+      'UNKNOWN: no proposer that was asked',
     ],
     [
       'a learner can call no proposer',
@@ -539,7 +545,7 @@ test('members of two clusters are not taken for one', () => {
     return { ...member, said: { ...said, status: { ...said.status, header } } as Said };
   });
   expect(decidingOf(members)).toMatchObject({
-    canDecide: false,
+    canDecide: null,
     summary: expect.stringMatching(
       /^CLUSTERS DIFFER: cluster a answers at acceptor-1:7000, .*; cluster b answers at learner-1:7000, learner-2:7000\./,
     ),

@@ -283,6 +283,7 @@ test('the error of the stopped log of limits says what that means for other logs
 
 test.each<[ClientError['code'], string, boolean]>([
   ['PERMISSION_DENIED', 'the caller sent another secret than this member has', true],
+  ['PERMISSION_DENIED', 'the message names learner 1 as its sender, and comes from a caller without the secret', true],
   ['FAILED_PRECONDITION', 'the message is for configuration 1, and this is 2', true],
   ['FAILED_PRECONDITION', `learner 1 ${OTHER_ORIGIN}: its acceptors began with other disks`, true],
   ['PERMISSION_DENIED', 'only an operator may call this', false],

@@ -104,7 +104,7 @@ test('a learner that can call no proposer is a trouble', () => {
 });
 
 test.each([/l.>l./, /l1>l2/])('learners are apart in the silence %s, although their connections stand', (silent) => {
-  expect(decidingOf(cluster({ silent })).summary).toContain('the learners cannot call one another');
+  expect(decidingOf(cluster({ silent })).summary).toContain('too few learners can call one another');
   expect(decidingOf(cluster({})).summary).toBe('OK: values can be chosen');
 });
 

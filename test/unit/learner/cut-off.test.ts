@@ -1,8 +1,9 @@
 /** Goal: a learner that can call no proposer says so. Method: the test makes the looks that a timer would, with real connections on loopback. */
 import { afterEach, expect, jest, test } from '@jest/globals';
-import { Commands } from '../../../services/learner/commands.ts';
+import { Commands, forCaller } from '../../../services/learner/commands.ts';
 import { Finishing } from '../../../services/learner/finishing.ts';
 import type { SynodClient } from '../../../shared/client/client.ts';
+import { ClientError } from '../../../shared/client/errors.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -70,4 +71,10 @@ test.each([
   clock.advance(2_000);
   expect(await proposed.catch((error: unknown) => error)).toMatchObject(end);
   expect(propose.mock.calls.map(([, ms]) => ms)).toEqual(limits);
+});
+
+test('a learner that proposers refuse is unavailable, so that its callers try another one', () => {
+  const refusal = (message: string): unknown => forCaller(new ClientError('PERMISSION_DENIED', message, 'none'));
+  expect(refusal('the caller sent another secret')).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
+  expect(refusal('only an operator may')).toMatchObject({ code: 'PERMISSION_DENIED' });
 });

@@ -156,7 +156,7 @@ function changeOf(view: View): ChangeProgress {
 
 function copyingOf({ state, copied, logs }: MemberProgress): Told {
   if (state === 'silent') return verdict('bad', 'does not answer on its disk', '未以它的磁盘应答');
-  if (state === 'waiting') return verdict('warn', 'has not begun', '尚未开始');
+  if (state === 'waiting') return verdict('warn', 'does not take part yet', '尚未参与');
   if (logs === 0) return verdict('warn', 'is asking which logs to copy', '正在列出日志');
   return verdict('warn', `has copied ${copied} of ${logs} logs`, `已复制 ${logs} 个日志中的 ${copied} 个`);
 }

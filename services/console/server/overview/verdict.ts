@@ -44,8 +44,8 @@ const CONDITIONS: readonly (readonly [string, Text])[] = [
   [
     CAVEATS.apart,
     text(
-      ' The learners cannot call one another, so they compare nothing and journals can fill.',
-      '学习者之间无法互相连接，因此不会比对状态，journal 可能被写满。',
+      ' Too few learners can call one another to compare their logs, so journals can fill.',
+      '能互相连接并比对日志的学习者太少，journal 可能被写满。',
     ),
   ],
   [CAVEATS.learner, text(' The console does not ask all learners.', '控制台没有询问所有学习者。')],
