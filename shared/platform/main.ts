@@ -96,6 +96,7 @@ export function runMain(main: () => Promise<void>): void {
 }
 
 function end(why: string, code: number): never {
+  standardError().expectEnd();
   standardError().write(`${why}\n`);
   leaveReason(why);
   return exitProcess(code);

@@ -32,6 +32,10 @@ function knownAs(error: SynodError): Pick<Status, 'code' | 'details'> | undefine
       // etcd says so only of what it has not done, and clients repeat that.
       if (error.outcome !== 'none') return LATE;
       return { code: codeNumber('RESOURCE_EXHAUSTED'), details: 'etcdserver: too many requests' };
+    case 'PERMISSION_DENIED':
+    case 'UNAUTHENTICATED':
+      // Clients of etcd take these as final: nothing was done.
+      return error.outcome === 'none' ? undefined : LATE;
     case 'DATA_LOSS':
       return { code: codeNumber('DATA_LOSS'), details: 'etcdserver: corrupt cluster' };
     default:

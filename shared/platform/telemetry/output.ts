@@ -44,6 +44,7 @@ export class Output {
   /** The line that is being written, or what is left of it. */
   #current: Uint8Array | undefined;
   #isBegun = false;
+  #isEnding = false;
   #bytes = 0;
   /** So many of them are in a write to the file that is under way. */
   #underWay = 0;
@@ -67,7 +68,7 @@ export class Output {
     // A write of no bytes would look like one that failed, for ever.
     if (line.length === 0) return;
     const bytes = Buffer.from(line);
-    if (this.#bytes + bytes.length > this.#options.bytesMax) {
+    if (this.#bytes + bytes.length > this.#options.bytesMax * (this.#isEnding ? 2 : 1)) {
       this.#drop();
       return;
     }
@@ -76,8 +77,12 @@ export class Output {
     if (this.#timer === undefined && this.#underWay === 0) this.#pour();
   }
 
-  /** The process is about to exit: the next lines wait for `finish`. The thread pool, which a stalled journal may block, would lose them. */
+  /**
+   * The process is about to exit. The next lines say why, so they get room although the queue is full. They wait for `finish`: the thread pool,
+   * which a stalled journal may block, would lose them.
+   */
   expectEnd(): void {
+    this.#isEnding = true;
     if (this.#options.file !== undefined && this.#timer === undefined && this.#underWay === 0) this.#pourLater();
   }
 

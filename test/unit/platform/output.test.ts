@@ -314,3 +314,14 @@ test('the reason for an end is left as one sentence where somebody asks for it, 
     expect(stderr).toBe('true,false');
   },
 );
+
+test.each([true, false])('the last line gets into a full queue only if the end is announced: %s', (isAnnounced) => {
+  const reader = Object.assign(new Reader(), { room: 0 });
+  const output = new Output({ write: reader.write, bytesMax: 14 });
+  for (const line of numbered(2)) output.write(line);
+  if (isAnnounced) output.expectEnd();
+  output.write('why\n');
+  reader.room = Infinity;
+  output.finish();
+  expect(reader.read.endsWith('why\n')).toBe(isAnnounced);
+});

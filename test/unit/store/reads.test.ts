@@ -380,3 +380,9 @@ describe('a large read', () => {
     await first;
   });
 });
+
+test('a client of etcd hears of a denial only if nothing was done', () => {
+  const detailsOf = (outcome: 'none' | 'unknown'): string =>
+    storeStatusOf(new SynodError('PERMISSION_DENIED', 'denied', outcome)).details;
+  expect([detailsOf('none'), detailsOf('unknown')]).toEqual(['denied', 'etcdserver: request timed out']);
+});
