@@ -49,15 +49,25 @@ export class Commands {
   /** Resolves with the slot once the command is chosen. Rejects with a ClientError that says whether the outcome is known. */
   propose(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
     const sent = this.#isCutOff()
-      ? this.#sendOnceConnected(log, command, timeoutMs)
+      ? this.#connected(timeoutMs).then((leftMs) => this.#send(log, command, leftMs))
       : this.#send(log, command, timeoutMs);
     return sent.catch((error: unknown) => {
       throw forCaller(error);
     });
   }
 
-  /** Waits for a connection first: a command that is sent and then given up early would have an unknown outcome. */
-  async #sendOnceConnected(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {
+  /** The same with a call of its own, which a signal can end. Its errors are the client's: see `forCaller`. */
+  async call(
+    log: string,
+    command: Uint8Array,
+    options: { timeoutMs: number; signal?: AbortSignal },
+  ): Promise<{ readonly slot: number }> {
+    const timeoutMs = this.#isCutOff() ? await this.#connected(options.timeoutMs) : options.timeoutMs;
+    return this.#client.propose(log, command, { ...options, timeoutMs });
+  }
+
+  /** Waits for a connection, and resolves with the time that is left: a command that is sent and then given up early would have an unknown outcome. */
+  async #connected(timeoutMs: number): Promise<number> {
     const began = this.#clock.now();
     const waitedMs = (): number => this.#clock.now() - began;
     while (this.#isCutOff()) {
@@ -69,7 +79,7 @@ export class Commands {
         );
       await sleep(this.#clock, LOOK_MS, undefined);
     }
-    return this.#send(log, command, Math.max(1, Math.round(timeoutMs - waitedMs())));
+    return Math.max(1, Math.round(timeoutMs - waitedMs()));
   }
 
   async #send(log: string, command: Uint8Array, timeoutMs: number): Promise<{ readonly slot: number }> {

@@ -182,7 +182,13 @@ class LearnerProcess implements RunningLearner {
       data.versions,
       origin,
     );
-    this.#machines = new Machines(machines, this.#node, this.#client, this.#peers, host.log);
+    this.#machines = new Machines(
+      machines,
+      this.#node,
+      { propose: (...all) => this.#commands.call(...all) },
+      this.#peers,
+      host.log,
+    );
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({
       host,
@@ -477,7 +483,10 @@ class LearnerProcess implements RunningLearner {
         compareMs: config['compare.interval'],
       },
       {
-        clock: { now: () => host.clock.now(), after: (ms, callback) => host.clock.after(ms, guarded(callback)) },
+        clock: {
+          now: host.clock.now.bind(host.clock),
+          after: (ms, callback) => host.clock.after(ms, guarded(callback)),
+        },
         random: this.#ports.random ?? realRandom,
         log: host.log,
         soon: (callback) => {

@@ -1,7 +1,6 @@
 /** Commands and questions of clients to state machines. */
 import { copyOf } from '../../shared/base/bytes.ts';
 import { SynodError, messageOf, shortened } from '../../shared/base/errors.ts';
-import type { SynodClient } from '../../shared/client/client.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { Slices } from '../../shared/platform/shared-work.ts';
@@ -28,8 +27,13 @@ import type {
   ExecuteResponse,
 } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { forCaller } from './commands.ts';
+import type { Commands } from './commands.ts';
 import { ATTEMPT_MS, signalOf } from './patience.ts';
 import type { Peers } from './peers.ts';
+
+interface Proposing {
+  readonly propose: Commands['call'];
+}
 
 /** Of the cause in an error that ends with advice. Characters. */
 const CAUSE_MAX = 800;
@@ -41,7 +45,7 @@ export class Machines {
   readonly #machines: ReadonlyMap<string, StateMachine>;
   readonly #node: LearnerNode;
   /** Proposes as this learner. */
-  readonly #client: SynodClient;
+  readonly #client: Proposing;
   readonly #log: Log;
   readonly #others: Others;
   /** Logs that reached an end that a quorum named after this start: what is read here never goes back behind an earlier answer. */
@@ -52,7 +56,7 @@ export class Machines {
   constructor(
     machines: ReadonlyMap<string, StateMachine>,
     node: LearnerNode,
-    client: SynodClient,
+    client: Proposing,
     others: Others,
     log: Log,
   ) {

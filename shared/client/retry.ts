@@ -80,7 +80,9 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     } catch (error) {
       last = asClientError(error, connection.address);
     }
-    const saysWhy = !last.silent && !isOtherRole(last) && !wasCutShort(last, options, givenMs, clock.now() - began);
+    unreachable = last.unreachable ? unreachable + 1 : 0;
+    const nobody = unreachable >= routes.size;
+    const saysWhy = isTelling(last, nobody) && !wasCutShort(last, options, givenMs, clock.now() - began);
     if (saysWhy || (reason === undefined && !last.silent)) reason = last;
     if (last.outcome === 'unknown' && options.reads !== true) outcome = 'unknown';
     throwIfGivenUp(options, outcome);
@@ -89,8 +91,6 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     misses.add(connection, last);
     if (!othersMayAnswer(last, misses, options, tries) || (options.isOnce === true && outcome === 'unknown'))
       throw last.withOutcome(outcome);
-    unreachable = last.unreachable ? unreachable + 1 : 0;
-    const nobody = unreachable >= routes.size;
     if (misses.isNobodyThere(last) && options.failFast) throw last.withOutcome(outcome);
     routes.failed(log, connection, last);
     // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
@@ -103,6 +103,11 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
       );
     if (waitMs > 0) await sleep(clock, waitMs, signal);
   }
+}
+
+/** Whether an error may name the cause. A member that is down says less than another one that answers, unless `nobody` can be reached. */
+function isTelling(error: ClientError, nobody: boolean): boolean {
+  return !error.silent && !isOtherRole(error) && (nobody || !error.unreachable);
 }
 
 /** Whether an attempt failed for lack of time. The code need not tell: a learner says UNAVAILABLE if it had no time to ask a quorum. */

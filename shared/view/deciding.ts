@@ -56,7 +56,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
   const clusters = clustersOf(members);
   if (clusters.length > 1)
     return answer(
-      null,
+      mayDecide(members),
       'CLUSTERS DIFFER',
       `${clusters.join('; ')}. Check the endpoints, and --cluster of these members`,
     );
@@ -169,7 +169,10 @@ function withCutOff(verdict: Deciding, members: readonly Member[]): Deciding {
     typeof said !== 'string' && said.role === 'learner' && said.status.lacksProposer ? id : [],
   );
   if (verdict.code !== 'OK' || ids.length === 0) return verdict;
-  return although(verdict, `${names(ids, 'learner')} can call no proposer, so writes to stores fail there`);
+  return although(
+    verdict,
+    `${names(ids, 'learner')} can call no proposer, so writes to stores and state machines fail there`,
+  );
 }
 
 /** Such an acceptor answers, but votes for nothing new. It comes last: the other flaws are often its cause. */
@@ -218,7 +221,11 @@ function verdictOf(all: readonly Member[]): Deciding {
   if (all.every((member) => typeof member.said === 'string')) return answer(null, 'UNKNOWN', 'no member answers');
   const { members, said, settings, acceptors, quorum } = inForce(all);
   if (settings.size > 1)
-    return answer(null, 'QUORUMS DIFFER', 'members with different quorum systems refuse one another; see below');
+    return answer(
+      mayDecide(all),
+      'QUORUMS DIFFER',
+      'members with different quorum systems refuse one another; see below',
+    );
   if (quorum === undefined)
     return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
   const verdict = judge(quorum, acceptors, members, said);
@@ -231,6 +238,20 @@ function verdictOf(all: readonly Member[]): Deciding {
   // `judge` counts acceptors that nobody has asked or heard as voters, so its "yes" may be wrong.
   if (verdict.canDecide === false || unknownAcceptors(members).length === 0) return verdict;
   return answer(null, 'UNKNOWN', 'not all acceptors were asked, and no proposer or learner tells of them');
+}
+
+/** Where members differ: false if the acceptors that take part are no quorum in the system of any acceptor, otherwise not known. */
+function mayDecide(all: readonly Member[]): false | null {
+  const { said, settings, acceptors } = inForce(all);
+  const ids = [...acceptors.keys()];
+  const up = maskOf(
+    ids,
+    ids.filter((id) => acceptors.get(id) === true),
+  );
+  const own = said.filter(({ role }) => role === 'acceptor').map(settingOf);
+  return (own.length > 0 ? own : [...settings]).every((setting) => systemOf(setting, ids)?.isPhase2(up) === false)
+    ? false
+    : null;
 }
 
 /** The acceptors and the quorum system, as the members tell them. */

@@ -71,7 +71,9 @@ test('a learner prefers the member with its very URL, and takes none of another 
   const ids = [await add('http://c:1'), await add('http://c:2'), await add('http://c:3')];
   for (const id of [3, 1]) await learner(id).publish(`http://c:${id}`);
   await learner(4).publish('http://d:2');
-  expect([1, 3, 4].map((id) => String(learner(1).idOf(id)))).toEqual([ids[0], ids[2], '4']);
+  expect([1, 3, 4].map((id) => String(learner(1).firstAmong([id])))).toEqual([ids[0], ids[2], '4']);
+  // Learner 2 is not in the list, so it is not named as the leader.
+  expect(String(learner(1).firstAmong([4, 2, 3]))).toBe(ids[2]);
   expect(names()).toEqual(['', 'learner-1', 'learner-3', 'learner-4']);
 });
 
@@ -97,7 +99,7 @@ test('a learner that is removed stays away until it is added or starts again, an
     refusal(9, 're-configuration failed due to not enough started members'),
   );
   await second.publish('http://b:1');
-  expect(String(second.idOf(2))).toBe(ID);
+  expect(String(second.firstAmong([2]))).toBe(ID);
   await member('remove', { ID });
   await learner(2).publish('http://b:1');
   expect(names()).toEqual(['learner-1', 'learner-2']);

@@ -22,9 +22,11 @@ export class OwnMember {
     this.#log = log;
   }
 
-  /** A member that was taken over keeps the id that its operator was told. */
-  idOf(learner: number): bigint {
-    return this.#find(this.#store.node.view(membersOf), learner)?.ID ?? this.#usualId(learner);
+  /** The id of the first of these learners that is in the list, or else of the first. A member that was taken over keeps the id that its operator was told. */
+  firstAmong(learners: readonly number[]): bigint {
+    const members = this.#store.node.view(membersOf);
+    const [first] = learners.toSorted((a, b) => a - b).flatMap((learner) => this.#find(members, learner) ?? []);
+    return first?.ID ?? this.#usualId(Math.min(...learners));
   }
 
   /** Brings the list up to date, where clients reach this learner at `url`. One call at a time. */

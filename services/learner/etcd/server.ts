@@ -137,7 +137,7 @@ export class StoreServer {
       ...storeServing(store, {
         storeBytes,
         applied: () => node.store.progress(log)?.next ?? 0,
-        leader: () => this.#own.idOf(Math.min(this.#config.id, ...others())),
+        leader: () => this.#own.firstAmong([this.#config.id, ...others()]),
       }),
       http1: (routes) =>
         gateway(routes, pagesOf(store, host.metrics), (call) => host.membership.admit(call, STORE_RIGHTS)),

@@ -166,10 +166,11 @@ export class StoreClient {
 
   /**
    * Does something with a connection. Where nobody answers, and the work may be repeated, the next address has its turn, each one once.
-   * Unlike `persist`, it sets no time limit and rejects with the last error as it is: for downloads, and for callers that retry by themselves.
+   * Unlike `persist`, it sets no time limit and rejects with the last error as it is, or with an earlier answer if the last address is down: for downloads, and for callers that retry by themselves.
    */
   async using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
     let hasLoggedInAgain = false;
+    let answered: ClientError | undefined;
     for (let tries = 1; ;) {
       try {
         return await run(await this.connection());
@@ -182,7 +183,9 @@ export class StoreClient {
         }
         const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
         const isElsewhere = isUnsent || (repeatable && (error.silent || error.code === 'UNAVAILABLE'));
-        if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address)) throw error;
+        if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address))
+          throw error.unreachable ? (answered ?? error) : error;
+        if (!error.unreachable && !error.silent) answered = error;
       }
     }
   }
@@ -254,7 +257,9 @@ export class StoreClient {
         const isHasty = this.closed.aborted || (this.#place.failFast === true && end < Infinity);
         if (isHasty && refused >= size) throw error.withOutcome(outcome);
         // The last attempt is often cut short, and an earlier one had the time to find the cause.
-        if (reason === undefined || !error.silent) reason = error;
+        // A learner that is down says less than another one that answers.
+        if (reason === undefined || (!error.silent && (!error.refused || refused >= size || reason.silent)))
+          reason = error;
       }
       const waitMs = tries < size ? 0 : backoff.next();
       if (performance.now() + waitMs >= end) throw this.#timeIsOver(reason, timeoutMs, outcome);

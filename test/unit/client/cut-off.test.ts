@@ -90,3 +90,10 @@ test.each([
     await expect(client.call(KVService.put, PUT)).rejects.toThrow(message);
   },
 );
+
+test.each(['before', 'after'])('the answer of a learner is the cause, %s a dead one', async (where) => {
+  const addresses = [await learner(false), deadAddress()];
+  const client = clientOf(where === 'before' ? addresses : addresses.reverse());
+  const read = client.call(ClusterService.memberList, { linearizable: true }, { repeatable: true });
+  await expect(read).rejects.toMatchObject({ message: 'request timed out', unreachable: false });
+});

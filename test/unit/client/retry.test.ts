@@ -294,3 +294,22 @@ test.each<[ClientError['code'], string, boolean]>([
   routes.close();
   expect(misses.mayPass(error)).toBe(isTried);
 });
+
+test.each([3, 4])('the answer of a member is the cause although another one is down, after %i tries', async (last) => {
+  let [now, tries] = [0, 0];
+  const after = (_ms: number, run: () => void) => {
+    queueMicrotask(run);
+    return () => undefined;
+  };
+  const routes = new Routes('proposer', [ADDRESS, '127.0.0.1:2'], 0);
+  const times = { timeoutMs: 60_000, attemptMs: 20, timeoutName: 'timeoutMs', clock: { now: () => now, after } };
+  const call = withRetries({ routes, log: 'a', ...times, failFast: false, connect: () => Promise.resolve() }, () => {
+    if (++tries === last) now = 60_000;
+    const unreachable = tries % 2 === 0;
+    return Promise.reject(
+      new ClientError('UNAVAILABLE', unreachable ? 'refused' : 'no quorum', 'none', { unreachable }),
+    );
+  });
+  await expect(call).rejects.toThrow(/last: no quorum$/);
+  routes.close();
+});

@@ -154,6 +154,14 @@ test.each<[string, World, RegExp]>([
   expect(decidingOf(cluster(world)).summary).toMatch(summary);
 });
 
+test('a proposer with another quorum system does not hide that the acceptors are no quorum', () => {
+  const p1 = { process: { quorumSetting: 'sizes:3,1', notReady: [] } };
+  const verdictWith = (speaks: boolean): object =>
+    decidingOf(cluster({ says: { p1, a1: { speaks }, a2: { speaks } } }));
+  expect(verdictWith(false)).toMatchObject({ code: 'QUORUMS DIFFER', canDecide: false });
+  expect(verdictWith(true)).toMatchObject({ code: 'QUORUMS DIFFER', canDecide: null });
+});
+
 test('a healthy cluster has no trouble', () => {
   expect(after({}, {}, {})).toMatchObject({ verdict: { health: 'good' }, troubles: { total: 0 } });
 });

@@ -73,6 +73,15 @@ test.each([
   expect(propose.mock.calls.map(([, ms]) => ms)).toEqual(limits);
 });
 
+test('a command of a state machine is refused unsent at a learner that is cut off', async () => {
+  const clock = new ManualClock();
+  const called = new Commands({} as unknown as SynodClient, () => true, clock).call('a', Buffer.from('x'), {
+    timeoutMs: 5_000,
+  });
+  clock.advance(2_000);
+  await expect(called).rejects.toMatchObject({ outcome: 'none', code: 'UNAVAILABLE' });
+});
+
 test('a learner that proposers refuse is unavailable, so that its callers try another one', () => {
   const refusal = (message: string): unknown => forCaller(new ClientError('PERMISSION_DENIED', message, 'none'));
   expect(refusal('the caller sent another secret')).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
