@@ -56,7 +56,7 @@ export class Commands {
     });
   }
 
-  /** The same with a call of its own, which a signal can end. Its errors are the client's: see `forCaller`. */
+  /** Like `propose`, but without a stream, so that a signal can end the call. Its errors are the client's: see `forCaller`. */
   async call(
     log: string,
     command: Uint8Array,
@@ -66,7 +66,7 @@ export class Commands {
     return this.#client.propose(log, command, { ...options, timeoutMs });
   }
 
-  /** Waits for a connection, and resolves with the time that is left: a command that is sent and then given up early would have an unknown outcome. */
+  /** Waits before sending, because a command that is sent and then given up has an unknown outcome. Resolves with the time left. */
   async #connected(timeoutMs: number): Promise<number> {
     const began = this.#clock.now();
     const waitedMs = (): number => this.#clock.now() - began;

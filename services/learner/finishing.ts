@@ -75,7 +75,7 @@ export class Finishing {
     if (this.#misses === MISSES_MAX)
       log.warn(
         { proposers: this.#proposers.map(({ address }) => address) },
-        'no proposer can be reached from this learner, so writes to stores fail here. Check that a proposer runs, that --proposers is right, and that no firewall or network policy blocks calls from learners to proposers',
+        'no proposer can be reached from this learner, so writes to stores and state machines fail here. Check that a proposer runs, that --proposers is right, and that no firewall or network policy blocks calls from learners to proposers',
       );
   }
 

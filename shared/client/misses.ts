@@ -60,8 +60,8 @@ export class Misses {
     return this.#isStopped ? [...this.#busy].find(({ isClosed }) => !isClosed) : undefined;
   }
 
-  /** The refusal of another cluster, if all were tried and nobody else could be reached: the cluster may have been replaced. */
-  get onlyOtherCluster(): ClientError | undefined {
+  /** The refusal of a stranger (`isStranger`), if all were tried and nobody else could be reached: the cluster may have been replaced. */
+  get onlyStrangers(): ClientError | undefined {
     const said = [...this.#last.values()].filter((error) => !error.unreachable);
     return this.#last.size >= this.#routes.size && said.every(isStranger) ? said[0] : undefined;
   }

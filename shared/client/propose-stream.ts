@@ -481,7 +481,7 @@ export class ProposeStream {
     this.#state.stream.cancel();
     const { routes, log, failFast } = this.#setup;
     this.#misses.add(this.#state.connection, error);
-    this.#trouble = (this.#misses.onlyOtherCluster ?? error).message;
+    this.#trouble = (this.#misses.onlyStrangers ?? error).message;
     const isNobodyThere = failFast && !this.#wasUp && this.#misses.isNobodyThere(error);
     if (!this.#misses.mayPass(error) || isNobodyThere) return this.#end(error);
     routes.failed(log, this.#state.connection, error);

@@ -98,9 +98,7 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     // A stopped log may go on, so it gets its time. But an attempt that the deadline cuts short would leave the outcome unknown.
     if (options.isOnce === true && clock.now() + waitMs + WAIT_MS_MAX >= end) throwIfStopped(misses);
     if (clock.now() + waitMs >= end)
-      throw (
-        misses.onlyOtherCluster?.withOutcome(outcome) ?? timeIsOver(options, tries, reason ?? last, outcome, nobody)
-      );
+      throw misses.onlyStrangers?.withOutcome(outcome) ?? timeIsOver(options, tries, reason ?? last, outcome, nobody);
     if (waitMs > 0) await sleep(clock, waitMs, signal);
   }
 }

@@ -13,6 +13,7 @@ import type { Log } from '../ports/telemetry.ts';
 import { realClock, within } from './clock.ts';
 import { closeStrayDebugger } from './debugger.ts';
 import { leaveReason } from './last-words.ts';
+import { hasLookupOlderThan } from './lookups.ts';
 import { hangingFile } from './read-aside.ts';
 
 /** Exit codes with a meaning for whoever started the process. */
@@ -40,6 +41,7 @@ export interface LifecycleOptions {
 const SAME_SIGNAL_MS = 500;
 
 const REFUSED_EVERY_MS = 10_000;
+const SLOW_LOOKUP_MS = 1_000;
 
 interface Step {
   readonly name: string;
@@ -179,20 +181,23 @@ export function exitProcess(code: number): never {
   // Last among the listeners, so that the log is written.
   process.once('exit', () => {
     process.exitCode = code;
-    killIfReadHangs();
+    killIfHeldUp(code);
   });
   try {
     return process.exit(code);
   } catch {
     // A listener of a module has thrown. A second exit calls none.
-    killIfReadHangs();
+    killIfHeldUp(code);
     return process.exit(code);
   }
 }
 
-/** Node's exit waits for libuv's threads, and so for a read that hangs. A signal does not. */
-function killIfReadHangs(): void {
-  if (hangingFile() === undefined) return;
+/**
+ * Node's exit waits for libuv's threads, and so for a read or a lookup that hangs. A signal does not. A lookup ends by itself, so it is waited for
+ * where the exit code says more than a signal would.
+ */
+function killIfHeldUp(code: number): void {
+  if (hangingFile() === undefined && !(code === EXIT.failed && hasLookupOlderThan(SLOW_LOOKUP_MS))) return;
   // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
   if (process.pid === 1) process.abort();
   process.kill(process.pid, 'SIGKILL');

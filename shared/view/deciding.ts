@@ -4,6 +4,7 @@ import { SynodError } from '../base/errors.ts';
 import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
+import { awayOf, countText, isReady } from './away.ts';
 import { missingValues, unservedBy } from './missing-values.ts';
 import { isAnotherHeard, unknownAcceptors } from './configured.ts';
 import { names } from './configuration/words.ts';
@@ -229,10 +230,7 @@ function verdictOf(all: readonly Member[]): Deciding {
   if (quorum === undefined)
     return answer(null, 'UNKNOWN', 'the members that answer do not tell whether there is a quorum');
   const verdict = judge(quorum, acceptors, members, said);
-  const isOfProposers = verdict.code === 'NO PROPOSER' || verdict.reason.startsWith('no proposer ');
-  if (isOfProposers && verdict.code === 'NO QUORUM' && !areAllAsked('proposer', members))
-    return answer(null, 'UNKNOWN', 'no proposer that was asked reaches enough acceptors, but not all were asked');
-  const role = isOfProposers ? 'proposer' : verdict.code === 'NO LEARNER' ? 'learner' : undefined;
+  const role = verdict.code === 'NO PROPOSER' ? 'proposer' : verdict.code === 'NO LEARNER' ? 'learner' : undefined;
   if (role !== undefined && isAnotherHeard(role, members))
     return answer(null, 'UNKNOWN', `no ${role} that was asked does its work, but another one runs`);
   // `judge` counts acceptors that nobody has asked or heard as voters, so its "yes" may be wrong.
@@ -240,18 +238,22 @@ function verdictOf(all: readonly Member[]): Deciding {
   return answer(null, 'UNKNOWN', 'not all acceptors were asked, and no proposer or learner tells of them');
 }
 
-/** Where members differ: false if the acceptors that take part are no quorum in the system of any acceptor, otherwise not known. */
+/** Where members differ: false if none of them agrees with both a quorum of acceptors and a proposer, otherwise not known. */
 function mayDecide(all: readonly Member[]): false | null {
-  const { said, settings, acceptors } = inForce(all);
+  const { members, said, settings, acceptors } = inForce(all);
   const ids = [...acceptors.keys()];
-  const up = maskOf(
-    ids,
-    ids.filter((id) => acceptors.get(id) === true),
-  );
-  const own = said.filter(({ role }) => role === 'acceptor').map(settingOf);
-  return (own.length > 0 ? own : [...settings]).every((setting) => systemOf(setting, ids)?.isPhase2(up) === false)
-    ? false
-    : null;
+  const setting = (each: Said): string => (settings.size > 1 ? settingOf(each) : ([...settings][0] ?? ''));
+  const sideOf = (each: Said): string => `${setting(each)} ${each.status.header?.cluster ?? ''}`;
+  const mayWith = (one: Said): boolean => {
+    const side = members.filter((each) =>
+      typeof each.said === 'string' ? each.absent === 'not asked' : sideOf(each.said) === sideOf(one),
+    );
+    const has = (role: RoleName, among: readonly Member[]): boolean => among.some(({ place }) => place.role === role);
+    const up = side.flatMap((each) => (each.place.role === 'acceptor' && takesPart(each) ? each.id : []));
+    const hasQuorum = !has('acceptor', members) || systemOf(setting(one), ids)?.isPhase2(maskOf(ids, up)) !== false;
+    return hasQuorum && (has('proposer', side) || !has('proposer', members));
+  };
+  return said.some(mayWith) ? null : false;
 }
 
 /** The acceptors and the quorum system, as the members tell them. */
@@ -344,7 +346,7 @@ function judge(
   const answering = reachedByProposers(members);
   const connected = answering.filter(({ reached }) => quorum.isPhase2(maskOf(ids, reached)));
   if (answering.length > 0 && connected.length === 0)
-    return answer(false, 'NO QUORUM', 'no proposer is connected to enough acceptors; nothing can be chosen');
+    return allCutOff(members, 'no proposer is connected to enough acceptors');
   /** Whether a proposer reaches such a quorum among these acceptors; true if not all proposers tell. */
   const isReached = (phase: 'isPhase1' | 'isPhase2', among: readonly number[]): boolean =>
     !areAllAsked('proposer', members) ||
@@ -368,7 +370,7 @@ function judge(
     return answer(true, 'NO ELECTIONS', `${few}; logs with a leader go on, and no other leader can be elected`);
   // Pulses may get through while votes do not, and earlier versions send none. A proposer finds that out with its probes.
   if (awayOf('proposer', members, (each) => !failsCheck(each, 'acceptors')).all)
-    return answer(false, 'NO QUORUM', 'no proposer gets answers from enough acceptors; nothing can be chosen');
+    return allCutOff(members, 'no proposer gets answers from enough acceptors');
   if (learners.all) return unlearned;
   return judgeRoles(members, connected, crossedPairs(members, connected, ids, quorum), [
     silent,
@@ -393,7 +395,7 @@ function judgeRoles(
   // Each of the checks before may have been passed by another proposer.
   if (areAllAsked('proposer', members) && connected.every(({ lacksFollower }) => lacksFollower))
     return answer(null, 'NOT READY', 'no proposer reaches both enough acceptors and a learner, so proposals may fail');
-  const common = `${names(crossed.learners, 'learner')} and ${names(crossed.proposers, 'proposer')} have no quorum of acceptors in common, so some logs may not be learned there`;
+  const common = `${names(crossed.learners, 'learner')} and ${names(crossed.proposers, 'proposer')} have no quorum of acceptors in common, so these learners may miss the logs that these proposers lead`;
   if (crossed.areAll && areAllAsked('proposer', members) && areAllAsked('learner', members))
     return answer(null, 'NO LEARNER', `${common}, and stores may wait`);
   return okDespite([
@@ -404,6 +406,13 @@ function judgeRoles(
     ),
     crossed.learners.length === 0 ? '' : common,
   ]);
+}
+
+/** `why` holds for the proposers that answer. */
+function allCutOff(members: readonly Member[], why: string): Deciding {
+  return areAllAsked('proposer', members)
+    ? answer(false, 'NO QUORUM', `${why}; nothing can be chosen`)
+    : answer(null, 'UNKNOWN', 'no proposer that was asked reaches enough acceptors, but not all were asked');
 }
 
 /** Whether no member of this role runs without having been asked, as far as is known, and at least one answers. */
@@ -499,32 +508,4 @@ function systemOf(setting: string, ids: readonly number[]): QuorumSystem | undef
     if (error instanceof SynodError) return undefined;
     throw error;
   }
-}
-
-/**
- * Members of a role that do not do their work, where any was asked, and whether none is left of those that `serves` holds for. Proposers
- * that are not ready are left to `unableTexts`.
- */
-function awayOf(
-  role: RoleName,
-  members: readonly Member[],
-  serves: (said: Said) => boolean,
-): { readonly text: string; readonly all: boolean } {
-  const asked = members.filter(({ place }) => place.role === role);
-  const silent = asked.filter(({ said, absent }) => typeof said === 'string' && absent !== 'not asked').length;
-  const waiting = role === 'learner' ? asked.filter(({ said }) => !isReady(said)).length : 0;
-  const texts = [countText(silent, asked.length, role, 'silent'), countText(waiting, asked.length, role, 'not ready')];
-  const isAway = ({ said, absent }: Member): boolean =>
-    typeof said === 'string' ? absent !== 'not asked' : !serves(said);
-  return { text: texts.filter((text) => text !== '').join(' and '), all: asked.length > 0 && asked.every(isAway) };
-}
-
-function isReady(said: Said | string): boolean {
-  return typeof said === 'string' || said.status.process === undefined || said.status.process.notReady.length === 0;
-}
-
-/** `2 of 3 acceptors are silent`; empty where none is. */
-function countText(count: number, all: number, role: RoleName, state: 'silent' | 'not ready' | 'full'): string {
-  if (count === 0) return '';
-  return `${String(count)} of ${String(all)} ${role}s ${count === 1 ? 'is' : 'are'} ${state}`;
 }

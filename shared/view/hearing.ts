@@ -41,7 +41,11 @@ export function areLearnersApart(members: readonly Member[]): boolean {
     othersOf(said).every((other) => misses(id, other.id) || misses(other.id, id)),
   );
   const silent = members.filter(
-    ({ place, said, absent }) => place.role === 'learner' && typeof said === 'string' && absent !== 'not asked',
+    ({ place, id, said, absent }) =>
+      place.role === 'learner' &&
+      typeof said === 'string' &&
+      absent !== 'not asked' &&
+      learners.every((each) => misses(each.id, id)),
   );
   const all = Math.max(learners.length, ...learners.map(({ said }) => 1 + othersOf(said).length - silent.length));
   const holders = members.map(({ said }) =>

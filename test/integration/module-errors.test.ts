@@ -40,6 +40,7 @@ function run(afterwards: string): { status: number | null; stdout: string } {
     import { Lifecycle } from ${built('shared/platform/lifecycle.js')};
     import { assert } from ${built('shared/base/assert.js')};
     import { connect } from ${built('shared/client/index.js')};
+    import { tracked } from ${built('shared/platform/lookups.js')};
     import { loadMachines } from ${built('services/learner/own-machines.js')};
     const log = { error: () => writeSync(1, 'survived\\n'), fatal: () => writeSync(1, 'ended\\n') };
     const lifecycle = new Lifecycle({ log, graceMs: 1, leave: () => undefined });
@@ -75,4 +76,12 @@ test('a learner ends although a module’s listener for the exit throws', () => 
   const listens = 'process.on("exit", () => { throw new Error("no stats"); }); setTimeout(() => undefined, 200_000);';
   const outcome = run(`${listens} setImmediate(() => lifecycle.die("a write failed"))`);
   expect(outcome).toMatchObject({ status: 1, stdout: expect.stringMatching(/ended\n$/) as unknown });
+});
+
+test.each([
+  ['by a signal if it fails', 'lifecycle.die("a write failed")', { signal: 'SIGKILL' }],
+  ['with its code if it is refused', 'lifecycle.refuse("a wrong setting")', { status: 78 }],
+])('while a lookup hangs, a learner ends %s', (_, end, outcome) => {
+  const later = 'const now = performance.now(); performance.now = () => now + 2_000;';
+  expect(run(`tracked(new Promise(() => undefined)); ${later} ${end}`)).toMatchObject(outcome);
 });

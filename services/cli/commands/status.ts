@@ -102,12 +102,13 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   const rows = logRows(members).slice(0, logsMax);
   const isCut = rows.length === logsMax;
   const unseen = stoppedUnseen(rows, members);
-  const { canDecide, summary } = decidingOf(members, context.endpoints.notFound);
+  const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
+  const isUnsound = canDecide === false || code === 'CLUSTERS DIFFER' || code === 'QUORUMS DIFFER';
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
   else {
     const sheet = new Sheet(context.io);
     // Logs still show their leaders while nothing can be chosen.
-    if (canDecide === false) sheet.say(summary);
+    if (isUnsound) sheet.say(summary);
     if (unseen !== undefined) sheet.say(unseen);
     else if (rows.length === 0) sheet.say(noLogs(undefined, members, canDecide));
     if (rows.length > 0) {
@@ -122,7 +123,7 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
     if (typeof said === 'string' && spare === undefined)
       context.io.err(showLine(`without ${place.role} ${String(place.id)}: ${said}`));
   // A script must not take an outage for an empty cluster.
-  return rows.length === 0 && canDecide === false ? EXIT.refused : OK;
+  return rows.length === 0 && isUnsound ? EXIT.refused : OK;
 }
 
 function noLogs(wanted: string | undefined, members: readonly Member[], canDecide: boolean | null): string {

@@ -166,11 +166,12 @@ export class StoreClient {
 
   /**
    * Does something with a connection. Where nobody answers, and the work may be repeated, the next address has its turn, each one once.
-   * Unlike `persist`, it sets no time limit and rejects with the last error as it is, or with an earlier answer if the last address is down: for downloads, and for callers that retry by themselves.
+   * Unlike `persist`, it sets no time limit and rejects with the last error, or with an earlier answer if the last address is down: for downloads, and for callers that retry by themselves.
    */
   async using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
     let hasLoggedInAgain = false;
     let answered: ClientError | undefined;
+    let outcome: Outcome = 'none';
     for (let tries = 1; ;) {
       try {
         return await run(await this.connection());
@@ -181,11 +182,12 @@ export class StoreClient {
           this.#token = undefined;
           continue;
         }
+        if (error.outcome === 'unknown') outcome = 'unknown';
         const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
         const isElsewhere = isUnsent || (repeatable && (error.silent || error.code === 'UNAVAILABLE'));
         if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address))
-          throw error.unreachable ? (answered ?? error) : error;
-        if (!error.unreachable && !error.silent) answered = error;
+          throw (error.unreachable ? (answered ?? error) : error).withOutcome(outcome);
+        if (!error.silent && this.#connections.get(error.address)?.isUp === true) answered = error;
       }
     }
   }

@@ -7,6 +7,7 @@ import dns from 'node:dns';
 import type { LookupAddress } from 'node:dns';
 import { isIP } from 'node:net';
 import { Metadata, experimental, status } from '@grpc/grpc-js';
+import { tracked } from '../lookups.ts';
 
 const SCHEME = 'synod-name';
 /** An answer is kept for as long as it took, up to this: the channel that gets it may be renewed before it has connected. Milliseconds. */
@@ -42,7 +43,7 @@ export function lookUp(name: string): Promise<Addresses> {
 }
 
 function ask(name: string): Promise<Addresses> {
-  return dns.promises.lookup(name, { all: true }).catch(() => []);
+  return tracked(dns.promises.lookup(name, { all: true })).catch(() => []);
 }
 
 async function askInTurn(name: string): Promise<Addresses> {

@@ -97,3 +97,9 @@ test.each(['before', 'after'])('the answer of a learner is the cause, %s a dead 
   const read = client.call(ClusterService.memberList, { linearizable: true }, { repeatable: true });
   await expect(read).rejects.toMatchObject({ message: 'request timed out', unreachable: false });
 });
+
+test('a repeatable write that one learner may have taken has an unknown outcome, although the next is down', async () => {
+  const late = { code: status.DEADLINE_EXCEEDED, details: '' };
+  const client = clientOf([await learner(true, false, late), deadAddress()]);
+  await expect(client.call(KVService.put, PUT, { repeatable: true })).rejects.toMatchObject({ outcome: 'unknown' });
+});

@@ -160,6 +160,8 @@ test('a proposer with another quorum system does not hide that the acceptors are
     decidingOf(cluster({ says: { p1, a1: { speaks }, a2: { speaks } } }));
   expect(verdictWith(false)).toMatchObject({ code: 'QUORUMS DIFFER', canDecide: false });
   expect(verdictWith(true)).toMatchObject({ code: 'QUORUMS DIFFER', canDecide: null });
+  // No proposer agrees with the acceptors.
+  expect(decidingOf(cluster({ says: { p1, p2: p1 } })).canDecide).toBe(false);
 });
 
 test('a healthy cluster has no trouble', () => {
