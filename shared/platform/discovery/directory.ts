@@ -3,7 +3,7 @@
  * move, and are forgotten only after long, because DNS may be silent or late, and proves nothing about who is alive.
  */
 import { isIPv6 } from 'node:net';
-import { messageOf } from '../../base/errors.ts';
+import { SynodError, messageOf } from '../../base/errors.ts';
 import { everyMs } from '../../node/every.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
@@ -23,7 +23,7 @@ export interface Directory {
   readonly members: ReadonlyMap<number, string>;
   /** Whoever is not on the list never will be. */
   readonly isFixed: boolean;
-  /** The list is fixed, or DNS was asked, whatever it said. */
+  /** The list is fixed, or DNS has answered once, if only that there is nobody. */
   readonly isAsked: boolean;
   /** Nobody else is to be expected: the list is fixed, or DNS answered for as long as a member is remembered. */
   readonly isSettled: boolean;
@@ -42,7 +42,10 @@ export interface Named {
   readonly addresses: readonly string[];
 }
 
-/** Asks DNS. Rejects when it gives no answer, or names nobody. */
+/** DNS was silent, or has failed. So nothing is known, not even that there is nobody. */
+export class NoAnswer extends SynodError {}
+
+/** Asks DNS. Rejects when it gives no answer (`NoAnswer`), or names nobody. */
 export interface MemberLookup {
   find(name: DnsName): Promise<readonly Named[]>;
 }
@@ -148,10 +151,11 @@ export class DnsDirectory implements Directory {
     try {
       const found = await this.#options.lookup.find(this.#name);
       this.#hear(found);
+      this.#isAsked = true;
     } catch (error) {
       this.#setTrouble(messageOf(error));
+      if (!(error instanceof NoAnswer)) this.#isAsked = true;
     } finally {
-      this.#isAsked = true;
       this.#isLooking = false;
     }
   }

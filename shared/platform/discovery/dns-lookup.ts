@@ -7,7 +7,7 @@ import { readFileSync } from 'node:fs';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { hostPortText } from '../config/values.ts';
 import type { DnsName, HostPort } from '../config/values.ts';
-import { MEMBERS_MAX } from './directory.ts';
+import { MEMBERS_MAX, NoAnswer } from './directory.ts';
 import type { MemberLookup, Named } from './directory.ts';
 
 export interface DnsLookupOptions {
@@ -65,7 +65,7 @@ export class DnsLookup implements MemberLookup {
       } catch (error) {
         if (isAbsent(error)) continue;
         const why = codeOf(error) ?? messageOf(error);
-        throw new SynodError('UNAVAILABLE', `DNS does not say who is ${name}: ${why}`, 'none', error);
+        throw new NoAnswer('UNAVAILABLE', `DNS does not say who is ${name}: ${why}`, 'none', error);
       }
     }
     throw new SynodError('UNAVAILABLE', `DNS has no SRV record of ${names.join(', nor of ')}`);

@@ -3,7 +3,7 @@
  * them go; take turns with a lock; and watch, at one learner or at one after the other. Whatever they are told is written down.
  */
 import { setMaxListeners } from 'node:events';
-import { messageOf } from '../../../shared/base/errors.ts';
+import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import type { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { LeaseService, MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { drawCall, KEYS } from '../../linear/store/calls.ts';
@@ -139,7 +139,7 @@ export class StoreWorkload {
         `watches of the store were not told everything up to revision ${revision}; they are at ${all.map(({ next }) => next).join(', ')}`,
       );
     try {
-      await this.#compare(revision);
+      await this.#compare(revision, signal);
     } catch (error) {
       violation(`the stores of the learners could not be compared: ${messageOf(error)}`);
     }
@@ -318,7 +318,7 @@ export class StoreWorkload {
   }
 
   /** The hashes of some revisions at each learner, the last one among them. */
-  async #compare(last: number): Promise<void> {
+  async #compare(last: number, signal: AbortSignal): Promise<void> {
     const compacted = this.history.operations.flatMap(({ request }) =>
       request.$case === 'compaction' ? Number(request.value.revision) : [],
     );
@@ -327,11 +327,19 @@ export class StoreWorkload {
       const revision = Math.round(first + ((last - first) * at) / COMPARED);
       for (const { member, connection } of this.#learners) {
         const request = { revision: BigInt(revision) };
-        const { hash } = await connection.unary(MaintenanceService.hashKv, request, { timeoutMs: PATIENCE_MS });
+        const hashed = () => connection.unary(MaintenanceService.hashKv, request, { timeoutMs: PATIENCE_MS });
+        // On an overloaded machine a ping can be late, which ends the connection. The last try says why if it lasts.
+        const { hash } =
+          (await within(PATIENCE_MS, signal, () => hashed().catch(ignoreUnavailable))) ?? (await hashed());
         this.history.hashes.push({ learner: member.id, revision, hash });
       }
     }
   }
+}
+
+function ignoreUnavailable(error: unknown): undefined {
+  if (!(error instanceof SynodError) || error.code !== 'UNAVAILABLE') throw error;
+  return undefined;
 }
 
 function rangeIn(told: Told): Extract<StoreResponse, { readonly $case: 'range' }>['value']['kvs'] | undefined {

@@ -4,7 +4,7 @@
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { DnsDirectory, FixedDirectory, memberNumber } from '../../../shared/platform/discovery/directory.ts';
+import { DnsDirectory, FixedDirectory, NoAnswer, memberNumber } from '../../../shared/platform/discovery/directory.ts';
 import type { Named } from '../../../shared/platform/discovery/directory.ts';
 import { fullNames, readSearch } from '../../../shared/platform/discovery/dns-lookup.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -66,6 +66,15 @@ describe('a directory of members that DNS names', () => {
       [2, '10.0.0.2:7301'],
     ]);
     expect(told).toHaveLength(2);
+  });
+
+  test('has asked only once DNS answers, even if that names nobody', async () => {
+    answer = () => Promise.reject(new NoAnswer('UNAVAILABLE', 'ETIMEOUT'));
+    await directory.look();
+    expect(directory.isAsked).toBe(false);
+    answer = nobody;
+    await directory.look();
+    expect(directory.isAsked).toBe(true);
   });
 
   test('asks at once, and again after each interval', async () => {
