@@ -21,6 +21,7 @@ import {
   heardBy,
   maskOf,
   reachedByProposers,
+  withoutPhase1,
 } from './paths.ts';
 import type { Reach } from './paths.ts';
 import { showName } from './text.ts';
@@ -376,6 +377,7 @@ function judge(
     silent,
     proposers.text,
     learners.text,
+    withoutPhase1(members, ids, quorum),
   ]);
 }
 

@@ -87,6 +87,16 @@ export function crossedPairs(
   };
 }
 
+/** With a flexible quorum, a member may have enough acceptors to go on, but too few to be elected or to read. In words; empty if none has. */
+export function withoutPhase1(members: readonly Member[], ids: readonly number[], quorum: QuorumSystem): string {
+  const short = members.flatMap(({ id, said }) => {
+    if (typeof said === 'string' || said.role === 'acceptor') return [];
+    const heard = maskOf(ids, heardBy(said));
+    return quorum.isPhase2(heard) && !quorum.isPhase1(heard) ? `${said.role} ${String(id)}` : [];
+  });
+  return short.length === 0 ? '' : `no phase-1 quorum is heard by ${short.join(', ')}`;
+}
+
 /** Whether a proposer that answers does not hear another one that does. */
 export function areProposersApart(members: readonly Member[]): boolean {
   const proposers = members.flatMap(({ id, said }) =>

@@ -139,6 +139,11 @@ test.each<[string, World, RegExp]>([
     { silent: /l1>a1|l2>a2/, says: { a1: HOLDERS, a2: HOLDERS } },
     /fewer learners than trim.holders/,
   ],
+  [
+    'one learner has no phase-1 quorum',
+    { silent: /a3>l2/, setting: 'sizes:3,1' },
+    /^OK: .*no phase-1 quorum is heard by learner 2$/,
+  ],
   ['one proposer does not hear the other', { silent: /p1>p2/ }, /^OK: .*although not all proposers hear one another/],
   [
     'proposers reach a phase-2 quorum only',

@@ -495,7 +495,7 @@ test('a store whose log does not go on can be deleted, and its revisions are not
   } as unknown as LearnerNode;
   const propose = (_: string, command: Uint8Array) => Promise.reject(new Error(Buffer.from(command).toString()));
   const others = { versionOf: () => 3, requireEverywhere: () => undefined };
-  const machines = new Machines(MACHINES, node, { propose } as unknown as SynodClient, others, silentLog);
+  const machines = new Machines(MACHINES, node, { propose }, others, silentLog);
   const request = { header: undefined, machine: 'stores', command: Buffer.from('{"delete":"a"}') };
   const call = { timeoutMs: 1_000, peer: '' } as unknown as CallContext;
   await expect(machines.execute(request, call)).rejects.toThrow(/"revision":\d{13}/);
