@@ -26,11 +26,14 @@ export function isHeard(hearer: Said, link: Link): boolean {
   return link.connected && ((link.heardMsAgo ?? 0) < silentMs || !isDue(hearer, link));
 }
 
+/** The members of a role that have answered. */
+export function answeringOf(role: RoleName, members: readonly Member[]): { id: number; said: Said }[] {
+  return members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === role ? { id, said } : []));
+}
+
 /** Whether too few learners hear each other for `trim.holders`, or none. They compare nothing unless messages get through both ways. */
 export function areLearnersApart(members: readonly Member[]): boolean {
-  const learners = members.flatMap(({ id, said }) =>
-    typeof said !== 'string' && said.role === 'learner' ? { id, said } : [],
-  );
+  const learners = answeringOf('learner', members);
   const misses = (hearer: number, other: number): boolean =>
     learners.some(({ id, said }) => {
       const link = id === hearer ? linkOf(said, 'learner', other) : undefined;

@@ -2,7 +2,7 @@
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import type { Link } from '../wire/gen/synod/v1/common.ts';
-import { isHeard, linkOf } from './hearing.ts';
+import { answeringOf, isHeard, linkOf } from './hearing.ts';
 import type { Member, Said } from './member.ts';
 
 export interface Reach {
@@ -37,10 +37,6 @@ export function heardBy(said: Said): number[] {
   return acceptorLinks(said).flatMap((link) => (isHeard(said, link) ? [link.id] : []));
 }
 
-function learnersOf(members: readonly Member[]): { id: number; said: Said }[] {
-  return members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === 'learner' ? { id, said } : []));
-}
-
 /** For each proposer that answers. An acceptor is taken to hear it unless it says otherwise. */
 export function reachedByProposers(members: readonly Member[]): Reach[] {
   const misses = (acceptor: number, proposer: number): boolean =>
@@ -49,7 +45,7 @@ export function reachedByProposers(members: readonly Member[]): Reach[] {
       const link = linkOf(said, 'proposer', proposer);
       return link !== undefined && !isHeard(said, link);
     });
-  const deaf = learnersOf(members).flatMap(({ id, said }) => (heardBy(said).length === 0 ? id : []));
+  const deaf = answeringOf('learner', members).flatMap(({ id, said }) => (heardBy(said).length === 0 ? id : []));
   return members.flatMap(({ id, said }) => {
     if (typeof said === 'string' || said.role !== 'proposer') return [];
     const learners = said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
@@ -72,7 +68,7 @@ export function crossedPairs(
   ids: readonly number[],
   quorum: QuorumSystem,
 ): { readonly learners: number[]; readonly proposers: number[]; readonly areAll: boolean } {
-  const learners = learnersOf(members)
+  const learners = answeringOf('learner', members)
     .map(({ id, said }) => ({ id, heard: maskOf(ids, heardBy(said)) }))
     .filter(({ heard }) => quorum.isPhase2(heard));
   const pairs = learners.flatMap(({ id: learner, heard }) =>
@@ -99,9 +95,7 @@ export function withoutPhase1(members: readonly Member[], ids: readonly number[]
 
 /** Whether a proposer that answers does not hear another one that does. */
 export function areProposersApart(members: readonly Member[]): boolean {
-  const proposers = members.flatMap(({ id, said }) =>
-    typeof said !== 'string' && said.role === 'proposer' ? { id, said } : [],
-  );
+  const proposers = answeringOf('proposer', members);
   return proposers.some(({ said }) =>
     proposers.some(({ id }) => {
       const link = linkOf(said, 'proposer', id);

@@ -94,7 +94,7 @@ export class Stores {
       this.#default.start();
       await this.#default.serve(listen).catch((error: unknown) => {
         if (!(error instanceof SynodError)) throw error;
-        // A port that is in use is tried again. Anything else ends the start, and a supervisor should try another: an address may come later.
+        // A port that is in use is tried again. An address that cannot be bound ends this start, but it may come later, so a supervisor should start the learner again.
         if (error.code === 'FAILED_PRECONDITION' || isAddressMissing(error))
           throw new SynodError('UNAVAILABLE', error.message, 'none', error);
       });

@@ -166,7 +166,8 @@ export class StoreClient {
 
   /**
    * Does something with a connection. Where nobody answers, and the work may be repeated, the next address has its turn, each one once.
-   * Unlike `persist`, it sets no time limit and rejects with the last error, or with an earlier answer if the last address is down: for downloads, and for callers that retry by themselves.
+   * Unlike `persist`, it sets no time limit: it is for downloads, and for callers that retry by themselves. It rejects with the last error, or
+   * with an earlier answer if the last address is down. The outcome covers all tries.
    */
   async using<T>(run: (connection: Connection) => Promise<T>, repeatable = false): Promise<T> {
     let hasLoggedInAgain = false;
