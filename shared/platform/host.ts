@@ -240,7 +240,8 @@ export class Host {
   /** Serves the admin pages. Throws SynodError when it cannot listen. */
   async servePages({ checks, status, ...arrival }: RolePages): Promise<void> {
     const { header, log, clock } = this;
-    const found = new Arrival({ ...arrival, role: header.role, id: header.id, clock, log });
+    const reachesAcceptors = (): boolean => checks['acceptors']?.() === true;
+    const found = new Arrival({ ...arrival, reachesAcceptors, role: header.role, id: header.id, clock, log });
     this.#arrival = found;
     const refer = (): void => {
       log.info({ notReady: this.notReady() }, 'clients that came through a balancer are told to connect again');

@@ -6,15 +6,15 @@
  * two would be out of reach. So it asks those that do the same work, and those that dial it, whom they reach, until nothing is missing.
  *
  * Clients are sent to proposers and learners that are ready, so there only the word of others that are ready counts: two that start at
- * once never wait for each other, and one that is needed is ready at once. Nobody is sent to acceptors, so they are patient.
+ * once never wait for each other, and one that is needed waits only for its questions. Nobody is sent to acceptors, so they are patient.
  */
 import { messageOf } from '../../base/errors.ts';
-import type { SynodError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { ROLES } from '../../wire/codec/header.ts';
 import type { Role as RoleName } from '../../wire/codec/header.ts';
 import type { Header, Link, Process, Role } from '../../wire/gen/synod/v1/common.ts';
+import type { ClientError } from '../grpc/call-error.ts';
 
 /** What a member says of itself, as far as it matters here. */
 export interface Said {
@@ -40,6 +40,8 @@ export interface ArrivalOptions {
   readonly reaches: (role: Role, id: number) => boolean | undefined;
   /** Everybody's word counts, ready or not, and one of the others must answer. Default false. */
   readonly isPatient?: boolean;
+  /** Until the member reaches acceptors, its own network may be why the others are silent. */
+  readonly reachesAcceptors: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -93,32 +95,32 @@ export class Arrival {
   }
 
   async #findMissing(): Promise<string | undefined> {
-    const { others, isPatient = false } = this.#options;
+    const { others, reachesAcceptors, isPatient = false } = this.#options;
     const asked = others();
     if (asked === undefined) return 'it is not known yet who the others are';
+    const mayBeCutOff = !reachesAcceptors();
     const answers = await Promise.all(asked.map((other) => this.#ask(other)));
-    const isAlone = asked.length > 0 && answers.every((answer) => answer === undefined);
-    return (
-      answers.flat().find((missing) => missing !== undefined) ??
-      (isPatient && isAlone ? 'none of the others answers' : undefined)
-    );
+    const said = answers.filter((answer) => Array.isArray(answer));
+    if (asked.length === 0 || said.length > 0) return said.flat()[0];
+    return isPatient || (mayBeCutOff && answers.includes('silent')) ? 'none of the others answers' : undefined;
   }
 
-  /** What is missing by the word of another member; undefined when it cannot be reached. */
-  async #ask(other: Asked): Promise<string[] | undefined> {
+  /** What is missing by the word of another member, or why there is no word. */
+  async #ask(other: Asked): Promise<string[] | 'gone' | 'silent'> {
     try {
       const said = await other.status(ANSWER_MS);
       // Somebody else may have the address that the member had.
       const { header } = said;
-      if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return undefined;
+      if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return 'gone';
       return this.#compare(other, said);
     } catch (error) {
-      const { code } = error as Partial<SynodError>;
+      const { code, refused } = error as Partial<ClientError>;
       this.#options.log.debug(
         { [other.role]: other.id, error: messageOf(error) },
         'another member does not say whom it reaches',
       );
-      return code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED' ? undefined : [];
+      if (refused === true) return 'gone';
+      return code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED' ? 'silent' : [];
     }
   }
 
