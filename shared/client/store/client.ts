@@ -10,36 +10,25 @@ import { FOR_VALUES } from '../../platform/grpc/options.ts';
 import type { Method } from '../../platform/grpc/methods.ts';
 import { AuthService, ClusterService, LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
-import { OUTCOME_TRAILER } from '../../wire/status.ts';
-import type { ReceivedStatus } from '../../wire/status.ts';
-import {
-  ClientError,
-  closedError,
-  errorReader,
-  isOtherRole,
-  isStoppedThere,
-  messagesOf,
-  worthRetrying,
-} from '../errors.ts';
+import { ClientError, closedError, isOtherRole, isStoppedThere, messagesOf } from '../errors.ts';
 import { sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
+import { Connections } from './connections.ts';
+import { isLoggedOut, mayPass, readerOf, withHint } from './refusals.ts';
+import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
 
-export interface StorePlace {
+export interface StorePlace extends Advice {
   /** Any of them will do. */
   readonly addresses: readonly string[];
   /** Finds the addresses instead: before the first call, and again whenever all of them have failed. */
   readonly find?: (() => Promise<readonly string[]>) | undefined;
   /** Undefined: no TLS. */
   readonly tls: TlsFiles | undefined;
-  /** What switches TLS on for this store, for errors. Default: the usual setting. */
-  readonly tlsSetting?: string;
   readonly user: { readonly name: string; readonly password: string } | undefined;
-  /** What to do if the store wants a user, for errors. Default: the flags of synodctl. */
-  readonly userAdvice?: string;
   readonly timeoutMs: number;
   /** The name of that setting, for errors. Default `--timeout`. */
   readonly timeoutName?: string;
@@ -78,12 +67,10 @@ export interface StoreCall {
 const CONNECT_MS = 2_000;
 const ATTEMPT_MS = 2_000;
 const DOUBLINGS_MAX = 3;
-/** In which Synod says what etcd's texts cannot. */
-const CAUSE_TRAILER = 'synod-cause';
 
 export class StoreClient {
   readonly #place: StorePlace;
-  readonly #connections = new Map<string, Connection>();
+  readonly #connections = new Connections((address) => this.#open(address), realClock);
   #addresses: readonly string[];
   /** The search for addresses that is under way. It may take longer than the attempt that began it. */
   #finding: Promise<readonly string[]> | undefined;
@@ -124,9 +111,10 @@ export class StoreClient {
     return this.#answered.size > 0;
   }
 
-  /** For a watch that hears nothing: whether it should go on at another address. */
+  /** For a watch that hears nothing: whether it should go on over another connection. */
   async shouldLeave(connection: Connection): Promise<boolean> {
-    return this.#addresses.length > 1 && (await this.#silence.check(connection));
+    const hasOther = this.#addresses.length > 1 || this.#connections.isSpare(connection);
+    return hasOther && (await this.#silence.check(connection));
   }
 
   /** Whether calls go to another address by now. */
@@ -174,8 +162,10 @@ export class StoreClient {
     let answered: ClientError | undefined;
     let outcome: Outcome = 'none';
     for (let tries = 1; ;) {
+      let connection: Connection | undefined;
       try {
-        return await run(await this.connection());
+        connection = await this.connection();
+        return await run(connection);
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (isLoggedOut(error) && !hasLoggedInAgain && this.#place.user !== undefined) {
@@ -184,6 +174,7 @@ export class StoreClient {
           continue;
         }
         if (error.outcome === 'unknown') outcome = 'unknown';
+        this.#turnAfter(error, connection);
         const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
         const isElsewhere = isUnsent || (repeatable && (error.silent || error.code === 'UNAVAILABLE'));
         if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address))
@@ -235,8 +226,9 @@ export class StoreClient {
       const usualMs = (this.#place.attemptMs ?? ATTEMPT_MS) * 2 ** Math.min(Math.floor(late / size), DOUBLINGS_MAX);
       const limit = (ms = how.attemptMs ?? usualMs): number => Math.max(1, Math.min(ms, end - performance.now()));
       let [address, isSent] = [this.#addresses[this.#at], false];
+      let connection: Connection | undefined;
       try {
-        const connection = await this.#reach(limit(), signal);
+        connection = await this.#reach(limit(), signal);
         address = connection.address;
         // A learner that is cut off would keep the only attempt until its time is up. A read finds that out first.
         if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(address))
@@ -254,8 +246,9 @@ export class StoreClient {
         if (!(error instanceof ClientError)) throw error;
         if (isSent && effect !== 'none' && error.outcome === 'unknown') outcome = 'unknown';
         if (signal.aborted) throw givenUp(signal, outcome);
-        if (!this.recover(error, address) || (effect === 'once' && outcome === 'unknown'))
-          throw error.withOutcome(outcome);
+        const mayGoOn = this.recover(error, address);
+        this.#turnAfter(error, connection);
+        if (!mayGoOn || (effect === 'once' && outcome === 'unknown')) throw error.withOutcome(outcome);
         [late, refused] = [late + Number(error.silent), error.refused ? refused + 1 : 0];
         const isHasty = this.closed.aborted || (this.#place.failFast === true && end < Infinity);
         if (isHasty && refused >= size) throw error.withOutcome(outcome);
@@ -315,6 +308,12 @@ export class StoreClient {
     return true;
   }
 
+  /** If the only address is that of a balancer, a learner that serves may be behind another connection. */
+  #turnAfter(error: ClientError, connection = this.#connections.get(error.address)): void {
+    const isAway = error.silent || (error.code === 'UNAVAILABLE' && !isStoppedThere(error));
+    if (this.#addresses.length === 1 && isAway && connection !== undefined) this.#connections.turnFrom(connection);
+  }
+
   /** Calls that fail together renew once: the new connection does not stand yet. */
   #leave(address: string): void {
     const connection = this.#connections.get(address);
@@ -329,7 +328,7 @@ export class StoreClient {
 
   /** A connection that stands, logged in. */
   async connection(): Promise<Connection> {
-    const { tls, find, timeoutMs } = this.#place;
+    const { find, timeoutMs } = this.#place;
     if (this.#addresses.length === 0 && find !== undefined) {
       this.#finding ??= find().finally(() => (this.#finding = undefined));
       [this.#addresses, this.#at] = [await this.#finding, 0];
@@ -338,15 +337,7 @@ export class StoreClient {
     const address = addresses[this.#at];
     if (this.#ended.signal.aborted) throw closedError('none');
     if (address === undefined) throw new ClientError('FAILED_PRECONDITION', NO_STORE, 'none');
-    const connection =
-      this.#connections.get(address) ??
-      connect(address, {
-        ...FOR_VALUES,
-        fromStatus: readerOf(address, this.#place),
-        secured: securedBy(tls),
-        metadata: () => this.#metadata(),
-      });
-    this.#connections.set(address, connection);
+    const connection = this.#connections.to(address);
     // A name or a port may lead elsewhere with the next connection.
     if (!connection.isUp) this.#verified.delete(address);
     const ms = Math.min(CONNECT_MS, timeoutMs);
@@ -359,6 +350,15 @@ export class StoreClient {
     const mayDiffer = addresses.length > 1 || this.#first !== undefined;
     if (mayDiffer && !this.#verified.has(address)) await this.#requireSame(address, connection);
     return connection;
+  }
+
+  #open(address: string): Connection {
+    return connect(address, {
+      ...FOR_VALUES,
+      fromStatus: readerOf(address, this.#place),
+      secured: securedBy(this.#place.tls),
+      metadata: () => this.#metadata(),
+    });
   }
 
   /** Whether the calls may count as those of this user. Only the store knows for whom a certificate stands. */
@@ -377,7 +377,7 @@ export class StoreClient {
     this.#closed.abort(closedError('none'));
     if (this.#lastWords.size > 0) await Promise.allSettled(this.#lastWords);
     this.#ended.abort(closedError('none'));
-    for (const connection of this.#connections.values()) connection.close();
+    this.#connections.close();
   }
 
   /** Addresses of two stores would be taken for one, and what is meant for the first would change the other. */
@@ -469,54 +469,5 @@ export function isRefusal(error: unknown, refusal: string): boolean {
   return error instanceof ClientError && error.message === refusal;
 }
 
-/** Whether an attempt elsewhere or later may succeed. */
-function mayPass(error: ClientError): boolean {
-  // Of the limits of a store, only this one passes by itself.
-  if (error.code === 'RESOURCE_EXHAUSTED') return error.message.includes('too many requests');
-  return worthRetrying(error) || isStoppedThere(error);
-}
-
-/** Also a client that came before authentication was switched on. */
-function isLoggedOut({ message }: ClientError): boolean {
-  return /^(the store ended the watch: .*)?(invalid auth token|user name is empty|revision of auth store is old)/.test(
-    message,
-  );
-}
-
 const NO_STORE =
   'no store is known: give the option stores, such as ["127.0.0.1:2379"], where learners serve the API of etcd. Or call connect() without any address: it then takes store=HOST:PORT from SYNOD_ENDPOINTS, or finds the local cluster';
-
-/** What grpc-js says of a request that it does not send. */
-const TOO_LARGE = 'Attempted to send message with a size larger than';
-
-/** What to do about some refusals of etcd. */
-const WAYS_OUT: Readonly<Record<string, string>> = {
-  'user name is empty': 'the store has users: give --user NAME:PASSWORD (--to-user for the store that import writes)',
-  'database space exceeded':
-    'the store is full, or the disk of a learner: delete keys and compact, or make room; then let it go on with synodctl kv alarm --off --endpoint HOST:PORT',
-  'required revision has been compacted': 'it cannot be read any more',
-};
-
-/** Errors without etcd's prefixes. etcd names no outcome, but what it refuses has no effect. */
-function readerOf(address: string, { tlsSetting, userAdvice }: StorePlace): (status: ReceivedStatus) => ClientError {
-  const read = errorReader(address, 'store with the API of etcd', tlsSetting);
-  return (status) => {
-    if (status.details.startsWith(TOO_LARGE))
-      return new ClientError('INVALID_ARGUMENT', `the request is too large to be sent: ${status.details}`, 'none');
-    const error = read(status);
-    const [, said] = /^(?:etcdserver: (?:mvcc: )?|(?=election: |mutex: ))(.*)$/.exec(status.details) ?? [];
-    if (said === undefined) return error;
-    const wayOut = (said === 'user name is empty' ? userAdvice : undefined) ?? WAYS_OUT[said];
-    const message = status.get(CAUSE_TRAILER) ?? (wayOut === undefined ? said : `${said}: ${wayOut}`);
-    const isRefusal = status.get(OUTCOME_TRAILER) === undefined && error.code !== 'UNAVAILABLE';
-    return new ClientError(error.code, message, isRefusal ? 'none' : error.outcome, { address, cause: error });
-  };
-}
-
-/** A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. The `read` just before it may have given the reason. */
-function withHint(error: ClientError, read: ClientError | undefined): ClientError {
-  if (!error.silent || read === undefined || read.silent) return error;
-  const { code, message, outcome, address, unreachable } = error;
-  const place = { address, unreachable, silent: true, cause: error };
-  return new ClientError(code, `${message}; just before, a read failed: ${read.message}`, outcome, place);
-}

@@ -67,6 +67,7 @@ export class Connection {
   readonly #options: ConnectOptions;
   #client: Client;
   #isClosed = false;
+  #unaryCalls = 0;
 
   constructor(address: string, options: ConnectOptions) {
     this.address = address;
@@ -93,6 +94,11 @@ export class Connection {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  /** How many calls of `unary` wait for their answers. */
+  get unaryCalls(): number {
+    return this.#unaryCalls;
   }
 
   /** A call would go out now. */
@@ -173,11 +179,13 @@ export class Connection {
         this.#metadata(),
         { deadline: Date.now() + call.timeoutMs },
         (error, value) => {
+          this.#unaryCalls--;
           call.signal?.removeEventListener('abort', onAbort);
           if (error !== null) reject(this.errorOf(error));
           else resolve(value as Res);
         },
       );
+      this.#unaryCalls++;
       if (call.signal?.aborted === true) running.cancel();
       else call.signal?.addEventListener('abort', onAbort, { once: true });
     });

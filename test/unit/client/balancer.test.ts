@@ -1,19 +1,23 @@
 /**
- * Goal: a client whose only address is that of a balancer leaves a learner at which its log is stopped.
+ * Goal: a client whose only address is that of a balancer leaves a learner at which its log is stopped, or that does not serve its store.
  * Method: attempts that are refused as a learner refuses them; each connection stands for one learner.
  */
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { expect, test } from '@jest/globals';
+import { afterEach, describe, expect, test } from '@jest/globals';
 import { lackingError } from '../../../services/learner/reads.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
+import { Connections, TURN_EVERY_MS } from '../../../shared/client/store/connections.ts';
+import { connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
+import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 
 const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'only here' });
 
@@ -57,19 +61,103 @@ test('other refusals, and clients with other addresses, keep their connections (
   expect(await call(STOPPED, 2, true, ['127.0.0.1:1', '127.0.0.1:2'])).toEqual(['FAILED_PRECONDITION', 2]);
 });
 
-test.each([
-  ['connects anew if its log is stopped at this learner', STOPPED.message, false],
-  ['keeps its connection after other refusals (negative control)', 'no quorum', true],
-])("a store's client %s", async (_name, message, isKept) => {
+const cleanups: (() => unknown)[] = [];
+afterEach(async () => {
+  for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
+});
+
+/** An address that takes connections, and answers no call. */
+async function silentAddress(): Promise<string> {
   const server = createServer().listen(0, '127.0.0.1');
+  server.on('stream', (stream) => stream.on('error', () => undefined));
+  cleanups.push(() => server.close());
   await once(server, 'listening');
-  const address = `127.0.0.1:${String((server.address() as AddressInfo).port)}`;
+  return `127.0.0.1:${String((server.address() as AddressInfo).port)}`;
+}
+
+async function storeClient(): Promise<{ client: StoreClient; connection: Connection; address: string }> {
+  const address = await silentAddress();
   const client = new StoreClient({ addresses: [address], tls: undefined, user: undefined, timeoutMs: 600_000 });
-  const connection = await client
-    .persist({ effect: 'none' }, (each) => Promise.resolve({ each }))
-    .then(({ each }) => each);
-  client.recover(new ClientError('UNAVAILABLE', message, 'none'), address);
-  expect(connection.isUp).toBe(isKept);
-  await client.end();
-  server.close();
+  cleanups.push(() => client.end());
+  return { client, connection: await standing(client), address };
+}
+
+async function standing(client: StoreClient): Promise<Connection> {
+  const { each } = await client.persist({ effect: 'none' }, (each) => Promise.resolve({ each }));
+  return each;
+}
+
+describe("a store's client with one address", () => {
+  test('connects anew if its log is stopped at this learner', async () => {
+    const { client, connection, address } = await storeClient();
+    client.recover(new ClientError('UNAVAILABLE', STOPPED.message, 'none'), address);
+    expect(connection.isUp).toBe(false);
+  });
+
+  test.each([
+    ['silence', 'DEADLINE_EXCEEDED', true],
+    ['the word that the learner cannot serve', 'UNAVAILABLE', false],
+  ] as const)(
+    'makes new calls over another connection after %s, and leaves the old one open',
+    async (_, code, silent) => {
+      const { client, connection, address } = await storeClient();
+      const error = new ClientError(code, 'no answer', 'unknown', { address, silent });
+      await expect(client.persist({ effect: 'once' }, () => Promise.reject(error))).rejects.toThrow('no answer');
+      expect(await standing(client)).not.toBe(connection);
+      expect(connection.isUp).toBe(true);
+      await client.end();
+      expect(connection.isClosed).toBe(true);
+    },
+  );
+
+  test('does so after a call that is tried only once, too', async () => {
+    const { client, connection, address } = await storeClient();
+    const late = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { address, silent: true });
+    await expect(client.using(() => Promise.reject(late))).rejects.toThrow('no answer');
+    expect(await standing(client)).not.toBe(connection);
+  });
+
+  test('keeps its connection after other refusals (negative control)', async () => {
+    const { client, connection, address } = await storeClient();
+    const error = new ClientError('RESOURCE_EXHAUSTED', 'too many requests', 'none', { address });
+    await expect(client.using(() => Promise.reject(error))).rejects.toThrow('too many requests');
+    expect(await standing(client)).toBe(connection);
+  });
+});
+
+test('the two connections of an address take turns neither too often nor at the cost of a call that waits', async () => {
+  const [address, clock] = [await silentAddress(), new ManualClock()];
+  const connections = new Connections(connect, clock);
+  cleanups.push(() => connections.close());
+  const afterTurn = async (ms: number): Promise<Connection> => {
+    await connections.to(address).connects(600_000);
+    clock.advance(ms);
+    connections.turnFrom(connections.to(address));
+    return connections.to(address);
+  };
+  const first = connections.to(address);
+  const second = await afterTurn(0);
+  expect(second).not.toBe(first);
+  expect(await afterTurn(TURN_EVERY_MS - 1)).toBe(second);
+
+  const abort = new AbortController();
+  const waiting = first.unary(
+    ClusterService.memberList,
+    { linearizable: true },
+    { timeoutMs: 600_000, signal: abort.signal },
+  );
+  expect(await afterTurn(1)).toBe(second);
+  abort.abort();
+  await expect(waiting).rejects.toMatchObject({ code: 'CANCELLED' });
+
+  // A late failure on the old connection says nothing about the new one.
+  connections.turnFrom(first);
+  expect(connections.to(address)).toBe(second);
+
+  expect(await afterTurn(0)).toBe(first);
+  // It connects anew, so that the balancer chooses again.
+  expect([first.isUp, second.isUp]).toEqual([false, true]);
+  // If the balancer takes no connection, calls go back to the one that stands.
+  connections.turnFrom(first);
+  expect([connections.to(address) === second, second.isUp]).toEqual([true, true]);
 });

@@ -1,0 +1,64 @@
+/** What the errors of a store mean, in words for people, and whether another attempt may help. */
+import { OUTCOME_TRAILER } from '../../wire/status.ts';
+import type { ReceivedStatus } from '../../wire/status.ts';
+import { ClientError, errorReader, isStoppedThere, worthRetrying } from '../errors.ts';
+
+/** How errors name the caller's settings. */
+export interface Advice {
+  /** What switches TLS on for this store. Default: the usual setting. */
+  readonly tlsSetting?: string;
+  /** What to do if the store wants a user. Default: the flags of synodctl. */
+  readonly userAdvice?: string;
+}
+
+/** Whether an attempt elsewhere or later may succeed. */
+export function mayPass(error: ClientError): boolean {
+  // Of the limits of a store, only this one passes by itself.
+  if (error.code === 'RESOURCE_EXHAUSTED') return error.message.includes('too many requests');
+  return worthRetrying(error) || isStoppedThere(error);
+}
+
+/** Also a client that came before authentication was switched on. */
+export function isLoggedOut({ message }: ClientError): boolean {
+  return /^(the store ended the watch: .*)?(invalid auth token|user name is empty|revision of auth store is old)/.test(
+    message,
+  );
+}
+
+/** In which Synod says what etcd's texts cannot. */
+const CAUSE_TRAILER = 'synod-cause';
+
+/** What grpc-js says of a request that it does not send. */
+const TOO_LARGE = 'Attempted to send message with a size larger than';
+
+/** What to do about some refusals of etcd. */
+const WAYS_OUT: Readonly<Record<string, string>> = {
+  'user name is empty': 'the store has users: give --user NAME:PASSWORD (--to-user for the store that import writes)',
+  'database space exceeded':
+    'the store is full, or the disk of a learner: delete keys and compact, or make room; then let it go on with synodctl kv alarm --off --endpoint HOST:PORT',
+  'required revision has been compacted': 'it cannot be read any more',
+};
+
+/** Errors without etcd's prefixes. etcd names no outcome, but what it refuses has no effect. */
+export function readerOf(address: string, { tlsSetting, userAdvice }: Advice): (status: ReceivedStatus) => ClientError {
+  const read = errorReader(address, 'store with the API of etcd', tlsSetting);
+  return (status) => {
+    if (status.details.startsWith(TOO_LARGE))
+      return new ClientError('INVALID_ARGUMENT', `the request is too large to be sent: ${status.details}`, 'none');
+    const error = read(status);
+    const [, said] = /^(?:etcdserver: (?:mvcc: )?|(?=election: |mutex: ))(.*)$/.exec(status.details) ?? [];
+    if (said === undefined) return error;
+    const wayOut = (said === 'user name is empty' ? userAdvice : undefined) ?? WAYS_OUT[said];
+    const message = status.get(CAUSE_TRAILER) ?? (wayOut === undefined ? said : `${said}: ${wayOut}`);
+    const isRefusal = status.get(OUTCOME_TRAILER) === undefined && error.code !== 'UNAVAILABLE';
+    return new ClientError(error.code, message, isRefusal ? 'none' : error.outcome, { address, cause: error });
+  };
+}
+
+/** A learner keeps a write for longer than most callers wait, so it cannot say why the write fails. The `read` just before it may have given the reason. */
+export function withHint(error: ClientError, read: ClientError | undefined): ClientError {
+  if (!error.silent || read === undefined || read.silent) return error;
+  const { code, message, outcome, address, unreachable } = error;
+  const place = { address, unreachable, silent: true, cause: error };
+  return new ClientError(code, `${message}; just before, a read failed: ${read.message}`, outcome, place);
+}
