@@ -51,6 +51,18 @@ const names = (): string[] =>
     .map(({ name }) => name)
     .sort();
 
+test('a learner names itself before it has entered the list, once, and not after it was removed', async () => {
+  const [own, url] = [learner(1), 'http://a:2379'];
+  const listed = (): Member[] => own.withSelf(store.node.view(membersOf), url);
+  const before = listed();
+  expect(before).toMatchObject([{ name: 'learner-1', clientURLs: [url] }]);
+  await own.publish(url);
+  expect(listed()).toEqual(before);
+  await learner(2).publish('http://b:2379');
+  await member('remove', { ID: '1' });
+  expect(listed()).toMatchObject([{ name: 'learner-2' }]);
+});
+
 test('a member that is added is unstarted until a learner on its host takes it over, with its id', async () => {
   const peerURLs = ['http://c:2380'];
   const ID = await add('http://c:2380', true);

@@ -18,7 +18,10 @@ const URL_LENGTH_MAX = 300;
 /** As in etcd: a host and a port, and no path. */
 const PEER_URL = /^(?:http|unix)s?:\/\/[^\s/?#]+:\d+$/;
 
-export function clusterService(store: ServedStore): ServedService {
+/** Makes the answer of `MemberList` from the members in the store. */
+export type Listing = (members: Member[]) => Member[];
+
+export function clusterService(store: ServedStore, listing: Listing = (members) => members): ServedService {
   // As in etcd, these answers name no revision.
   const answer = (rows: ReadableRows): MemberListResponse => ({ header: store.header(0n), members: membersOf(rows) });
   const change = async (call: CallContext, request: Change): Promise<MemberListResponse> => {
@@ -31,7 +34,7 @@ export function clusterService(store: ServedStore): ServedService {
     memberList: ({ linearizable }, call) =>
       store.look(call, !linearizable, (rows, _head, permits) => {
         permits.identify();
-        return answer(rows);
+        return { header: store.header(0n), members: listing(membersOf(rows)) };
       }),
     memberAdd: async ({ peerURLs, isLearner }, call) => {
       // Not 0, which stands for none.

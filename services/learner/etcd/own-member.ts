@@ -29,6 +29,13 @@ export class OwnMember {
     return first?.ID ?? this.#usualId(Math.min(...learners));
   }
 
+  /** The list for clients. This learner is in it before it has entered itself: clients that take their addresses from it must get one. */
+  withSelf(members: Member[], url: string | undefined): Member[] {
+    if (url === undefined || this.#state !== 'new') return members;
+    const isThere = (this.#find(members, this.#learner) ?? addedFor(members, url)) !== undefined;
+    return isThere ? members : [...members, this.#usual(url)];
+  }
+
   /** Brings the list up to date, where clients reach this learner at `url`. One call at a time. */
   async publish(url: string): Promise<void> {
     const { node } = this.#store;
@@ -53,9 +60,12 @@ export class OwnMember {
     }
     const added = addedFor(members, url);
     if (added !== undefined) return { $case: 'memberStart', value: { ...added, name, clientURLs } };
-    if (this.#state === 'removed') return undefined;
-    const ID = this.#usualId(this.#learner);
-    return { $case: 'publish', value: { ID, name, peerURLs: clientURLs, clientURLs, isLearner: false } };
+    return this.#state === 'removed' ? undefined : { $case: 'publish', value: this.#usual(url) };
+  }
+
+  #usual(url: string): Member {
+    const learner = this.#learner;
+    return { ID: this.#usualId(learner), name: nameOf(learner), peerURLs: [url], clientURLs: [url], isLearner: false };
   }
 
   #note(own: Member | undefined): void {

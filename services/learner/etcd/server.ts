@@ -133,12 +133,13 @@ export class StoreServer {
     const store = this.#store;
     const { log } = store.node;
     if (this.#isStopped) throw new SynodError('CANCELLED', 'the learner is stopping');
+    const status = {
+      storeBytes,
+      applied: () => node.store.progress(log)?.next ?? 0,
+      leader: () => this.#own.firstAmong([this.#config.id, ...others()]),
+    };
     this.#server = await host.serveClients(listen, {
-      ...storeServing(store, {
-        storeBytes,
-        applied: () => node.store.progress(log)?.next ?? 0,
-        leader: () => this.#own.firstAmong([this.#config.id, ...others()]),
-      }),
+      ...storeServing(store, status, (members) => this.#own.withSelf(members, this.url)),
       http1: (routes) =>
         gateway(routes, pagesOf(store, host.metrics), (call) => host.membership.admit(call, STORE_RIGHTS)),
       rights: STORE_RIGHTS,

@@ -2,6 +2,7 @@
 import type { ServeOptions } from '../../../shared/platform/grpc/server.ts';
 import { authService } from './auth.ts';
 import { clusterService } from './cluster.ts';
+import type { Listing } from './cluster.ts';
 import { electionService } from './election.ts';
 import { kvService } from './kv.ts';
 import { leaseService } from './lease.ts';
@@ -18,13 +19,14 @@ const DAYS_MS = 10 * 24 * 3_600_000;
 export function storeServing(
   store: ServedStore,
   status: StoreStatus,
+  listing?: Listing,
 ): Pick<ServeOptions, 'services' | 'toStatus' | 'deadlineMs' | 'connectionAgeMsMax'> {
   return {
     services: [
       kvService(store),
       watchService(store),
       leaseService(store),
-      clusterService(store),
+      clusterService(store, listing),
       maintenanceService(store, status),
       authService(store),
       lockService(store),
