@@ -5,6 +5,7 @@ import { contextOf } from '../../services/cli/context.ts';
 import type { Io } from '../../services/cli/io.ts';
 import { findEndpoints } from '../../shared/view/endpoints.ts';
 import type { DnsName } from '../../shared/platform/config/values.ts';
+import { NoAnswer } from '../../shared/platform/discovery/directory.ts';
 import { DnsLookup } from '../../shared/platform/discovery/dns-lookup.ts';
 import { DnsServer } from '../support/dns-server.ts';
 
@@ -93,6 +94,12 @@ describe('a lookup of members', () => {
     await expect(short.find(name({ host: 'x' }))).rejects.toThrow(
       'DNS has no SRV record of _grpc._tcp.x, nor of _grpc._tcp.x.test',
     );
+  });
+
+  test('tells a failure of DNS from the answer that there is nobody', async () => {
+    await expect(lookup().find(name())).rejects.not.toBeInstanceOf(NoAnswer);
+    server.mood = 'failing';
+    await expect(lookup().find(name())).rejects.toBeInstanceOf(NoAnswer);
   });
 
   test('says that DNS does not answer', async () => {
