@@ -7,7 +7,7 @@ import { CLUSTER_HEADER, OUTCOME_TRAILER } from '../wire/status.ts';
 import type { Towards } from './routes.ts';
 
 /**
- * `header` names the cluster once a connection made with `towards` has heard its id. Members of other clusters refuse it then. A call
+ * `header` names the cluster once a connection made with `towards` has got a message from it. Members of other clusters refuse it then. A call
  * that began earlier names none, so its answer is checked here.
  */
 export function withFirstCluster(given: Header, towards: Towards): { header: Header; towards: Towards } {
@@ -31,18 +31,23 @@ export function withFirstCluster(given: Header, towards: Towards): { header: Hea
 
 function checking(header: Header, listener: InterceptingListener, cancel: () => void): InterceptingListener {
   let refusal: StatusObject | undefined;
+  let cluster: string | undefined;
+  const isTaken = (): boolean => {
+    if (refusal === undefined && header.cluster !== '' && cluster !== undefined && cluster !== header.cluster) {
+      refusal = refusalOf(header.cluster, cluster);
+      cancel();
+    }
+    return refusal === undefined;
+  };
   return {
     onReceiveMetadata: (headers) => {
-      const cluster = String(headers.get(CLUSTER_HEADER)[0] ?? header.cluster);
-      if (header.cluster === '') header.cluster = cluster;
-      if (cluster === header.cluster) listener.onReceiveMetadata(headers);
-      else {
-        refusal = refusalOf(header.cluster, cluster);
-        cancel();
-      }
+      cluster = headers.get(CLUSTER_HEADER)[0]?.toString();
+      if (isTaken()) listener.onReceiveMetadata(headers);
     },
     onReceiveMessage: (message: unknown) => {
-      if (refusal === undefined) listener.onReceiveMessage(message);
+      // Headers alone do not count: a member with a mistyped id sends them too, and then fails the call. grpc-js passes null for no answer.
+      if (header.cluster === '' && message !== null) header.cluster = cluster ?? '';
+      if (isTaken()) listener.onReceiveMessage(message);
     },
     onReceiveStatus: (received) => {
       listener.onReceiveStatus(refusal ?? received);

@@ -60,6 +60,16 @@ test('the answer of a learner binds a client too, and a new client is free', asy
   await synod.propose('x', 'v');
 });
 
+test('a call that only fails binds no client', async () => {
+  const { header, towards } = withFirstCluster(clientHeader(), {});
+  const connection = connectTo(b.at('learners', 1), towards);
+  const end = (log: string) => connection.unary(LearnerServiceService.end, { header, log }, { timeoutMs: 120_000 });
+  await expect(end('')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
+  expect(header.cluster).toBe('');
+  await end('x').finally(() => connection.close());
+  expect(header.cluster).toBe('b');
+});
+
 test('of calls that begin before the first answer, only those to one cluster succeed', async () => {
   const header = clientHeader();
   const { towards } = withFirstCluster(header, {});
