@@ -73,6 +73,8 @@ class Subscriber {
   }
 }
 
+const untilReady = (): Promise<void> => until(() => learner.host.notReady().length === 0);
+
 describe('learning', () => {
   test('counts votes, applies in order, and shows each proposal once', async () => {
     cluster.vote('x', 0, [open(), command(0, 1, 'a'), noOp(), command(0, 1, 'a'), command(0, 2, 'b')]);
@@ -328,7 +330,7 @@ describe('a log that holds what cannot be applied', () => {
       expect((await new Promise<Error>((resolve) => table.on('error', resolve).resume())).message).toEqual(why);
       const status = await client.unary(service.status, { header: undefined }, call);
       expect(status).toMatchObject({ trusted: true, stoppedLogs: 1, stopped: [{ log: 'x', slot: 2 }] });
-      expect(status.process?.notReady).toEqual([]);
+      await untilReady();
       if (start === 0) {
         await cluster.stopLearner(1);
         learner = await cluster.startLearner(1);
@@ -354,8 +356,9 @@ describe('for operators', () => {
     expect(logs.logs[0]?.waitsFor).toMatch(/slot 1 has votes of 1 at ballot/);
     const all = await client.unary(service.logs, { header: undefined, log: '', after: '', limit: 1, all: true }, call);
     expect(all).toMatchObject({ logs: [{ log: 'synod.probe-1' }], more: true });
+    await untilReady();
     const status = await client.unary(service.status, { header: undefined }, call);
-    expect(status).toMatchObject({ trusted: true, logs: 2, process: { notReady: [] } });
+    expect(status).toMatchObject({ trusted: true, logs: 2 });
     expect(status.acceptors.map((a) => a.sendsValues)).toEqual([true, false, false]);
     const metrics = await (await getPage(`http://${learner.http}/metrics`)).text();
     expect(metrics).toMatch(/synod_learner_lag_slots\{[^}]*\} 1/);

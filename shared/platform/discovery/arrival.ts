@@ -6,15 +6,15 @@
  * two would be out of reach. So it asks those that do the same work, and those that dial it, whom they reach, until nothing is missing.
  *
  * Clients are sent to proposers and learners that are ready, so there only the word of others that are ready counts: two that start at
- * once never wait for each other, and one that is needed waits only for its questions. Nobody is sent to acceptors, so they are patient.
+ * once never wait for each other, and one that is needed waits only until it reaches acceptors. Nobody is sent to acceptors, so they are patient.
  */
 import { messageOf } from '../../base/errors.ts';
+import type { SynodError } from '../../base/errors.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { ROLES } from '../../wire/codec/header.ts';
 import type { Role as RoleName } from '../../wire/codec/header.ts';
 import type { Header, Link, Process, Role } from '../../wire/gen/synod/v1/common.ts';
-import type { ClientError } from '../grpc/call-error.ts';
 
 /** What a member says of itself, as far as it matters here. */
 export interface Said {
@@ -40,7 +40,7 @@ export interface ArrivalOptions {
   readonly reaches: (role: Role, id: number) => boolean | undefined;
   /** Everybody's word counts, ready or not, and one of the others must answer. Default false. */
   readonly isPatient?: boolean;
-  /** Until the member reaches acceptors, its own network may be why the others are silent. */
+  /** Until the member reaches acceptors, its own network may be why nobody answers. */
   readonly reachesAcceptors: () => boolean;
   readonly clock: Clock;
   readonly log: Log;
@@ -49,11 +49,16 @@ export interface ArrivalOptions {
 /** Between questions, and for an answer. Milliseconds. */
 const ASK_MS = 500;
 const ANSWER_MS = 3_000;
+/** The longest pause of a connection between two attempts, with its jitter. Milliseconds. */
+const BACKOFF_MS_MAX = 1_200;
 
 export class Arrival {
   readonly #options: ArrivalOptions;
   readonly #startedAt: number;
   #missing: string | undefined = 'the others were not asked yet whether they reach this start';
+  /** When it last reached too few acceptors. */
+  #cutOffAt = -Infinity;
+  #isAlone = false;
   #cancel = (): void => undefined;
   #isStopped = false;
 
@@ -84,7 +89,8 @@ export class Arrival {
     this.#missing = await this.#findMissing();
     if (this.#isStopped) return;
     if (this.#missing === undefined) {
-      log.info({}, 'the others reach this start, and it reaches whom they reach');
+      if (this.#isAlone) log.info({}, 'none of the others answers, so this start waits for none of them');
+      else log.info({}, 'the others reach this start, and it reaches whom they reach');
       return;
     }
     if (this.#missing !== before)
@@ -95,32 +101,38 @@ export class Arrival {
   }
 
   async #findMissing(): Promise<string | undefined> {
-    const { others, reachesAcceptors, isPatient = false } = this.#options;
+    const { others, isPatient = false } = this.#options;
     const asked = others();
     if (asked === undefined) return 'it is not known yet who the others are';
-    const mayBeCutOff = !reachesAcceptors();
+    const mayBeCutOff = this.#mayBeCutOff();
     const answers = await Promise.all(asked.map((other) => this.#ask(other)));
-    const said = answers.filter((answer) => Array.isArray(answer));
-    if (asked.length === 0 || said.length > 0) return said.flat()[0];
-    return isPatient || (mayBeCutOff && answers.includes('silent')) ? 'none of the others answers' : undefined;
+    this.#isAlone = asked.length > 0 && answers.every((answer) => answer === undefined);
+    if (this.#isAlone) return isPatient || mayBeCutOff ? 'none of the others answers' : undefined;
+    return answers.flat().find((missing) => missing !== undefined);
   }
 
-  /** What is missing by the word of another member, or why there is no word. */
-  async #ask(other: Asked): Promise<string[] | 'gone' | 'silent'> {
+  /** Also for a while after it reaches acceptors: connections to the others pause for up to as long as they have failed. */
+  #mayBeCutOff(): boolean {
+    const now = this.#options.clock.now();
+    if (!this.#options.reachesAcceptors()) this.#cutOffAt = now;
+    return now - this.#cutOffAt <= Math.min(this.#cutOffAt - this.#startedAt, BACKOFF_MS_MAX);
+  }
+
+  /** What is missing by the word of another member; undefined when it cannot be reached. */
+  async #ask(other: Asked): Promise<string[] | undefined> {
     try {
       const said = await other.status(ANSWER_MS);
       // Somebody else may have the address that the member had.
       const { header } = said;
-      if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return 'gone';
+      if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return undefined;
       return this.#compare(other, said);
     } catch (error) {
-      const { code, refused } = error as Partial<ClientError>;
+      const { code } = error as Partial<SynodError>;
       this.#options.log.debug(
         { [other.role]: other.id, error: messageOf(error) },
         'another member does not say whom it reaches',
       );
-      if (refused === true) return 'gone';
-      return code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED' ? 'silent' : [];
+      return code === 'UNAVAILABLE' || code === 'DEADLINE_EXCEEDED' ? undefined : [];
     }
   }
 

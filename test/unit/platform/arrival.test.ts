@@ -3,9 +3,9 @@
  * where nobody else serves. Method: what the others say is set by the test, and its clock is moved.
  */
 import { beforeEach, describe, expect, test } from '@jest/globals';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { Arrival } from '../../../shared/platform/discovery/arrival.ts';
 import type { Asked, Said } from '../../../shared/platform/discovery/arrival.ts';
-import { ClientError } from '../../../shared/platform/grpc/call-error.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
@@ -19,8 +19,6 @@ let says: Map<string, Said | undefined>;
 /** Whom this member reaches, by role and id. */
 let reached: Map<string, boolean>;
 let reachesAcceptors: boolean;
-/** Whether connections to those that do not answer time out, instead of being refused. */
-let silent: boolean;
 
 const link = (role: Role, id: number, connected = true, heardMsAgo = 0): Link => ({ role, id, connected, heardMsAgo });
 const said = (links: Link[], notReady: string[] = []): Said => ({ process: { notReady }, links });
@@ -29,7 +27,6 @@ beforeEach(() => {
   clock = new ManualClock();
   says = new Map();
   reached = new Map();
-  silent = false;
   reachesAcceptors = true;
 });
 
@@ -44,11 +41,7 @@ function start(role: 'acceptor' | 'proposer' | 'learner', id: number, others = (
     others: () =>
       [...others()].map(([name, answer]): Asked => {
         const [who = '', number] = name.split(' ');
-        const gone = new ClientError('UNAVAILABLE', 'nobody answers there', 'none', {
-          address: '',
-          unreachable: true,
-          silent,
-        });
+        const gone = new SynodError('UNAVAILABLE', 'nobody listens there');
         const status = (): Promise<Said> => (answer === undefined ? Promise.reject(gone) : Promise.resolve(answer));
         return { role: who as Asked['role'], id: Number(number), status };
       }),
@@ -105,28 +98,26 @@ describe('a proposer that started again', () => {
 });
 
 describe('a learner that started again', () => {
-  test('takes the others for gone if they refuse its connections, even before it reaches acceptors', async () => {
+  test.each([
+    [
+      'waits for one that answers then',
+      said([link(ROLE_LEARNER, 2, false)]),
+      expect.stringContaining('does not reach'),
+    ],
+    ['is ready if they stay away', undefined, true],
+  ])('takes nobody for gone until just after it reaches acceptors, and %s', async (_, answer, verdict) => {
     reachesAcceptors = false;
     says.set('proposer 1', undefined);
     const arrival = start('learner', 2);
     await pass();
-    expect(arrival.check()).toBe(true);
-  });
-
-  test('does not take silent others for gone while it reaches nobody itself', async () => {
-    reachesAcceptors = false;
-    silent = true;
-    says.set('proposer 1', undefined);
-    const arrival = start('learner', 2);
-    await pass();
-    expect(arrival.check()).toBe('none of the others answers');
+    for (let look = 0; look < 4; look++) await pass(500);
     reachesAcceptors = true;
-    says.set('proposer 1', said([link(ROLE_LEARNER, 2, false)]));
     await pass(500);
-    expect(arrival.check()).toContain('proposer 1 does not reach this start yet');
-    says.set('proposer 1', undefined);
     await pass(500);
-    expect(arrival.check()).toBe(true);
+    expect(arrival.check()).toBe('none of the others answers');
+    says.set('proposer 1', answer);
+    await pass(500);
+    expect(arrival.check()).toEqual(verdict);
   });
 
   test('is not taken for found because of what was heard of the start before', async () => {
