@@ -300,7 +300,8 @@ export class StoreClient {
       return true;
     }
     if (!mayPass(error)) return false;
-    if (error.silent) this.#connections.get(address ?? '')?.renewIfStuck();
+    const connection = this.#connections.get(address ?? '');
+    if (error.silent || (error.unreachable && connection?.hasFailed === false)) connection?.renewIfStuck();
     // The only address may be that of a balancer, which chooses a learner for each connection.
     if (this.#addresses.length === 1 && isStoppedThere(error)) this.#leave(address ?? '');
     // Calls that fail together must not skip the address that would answer.

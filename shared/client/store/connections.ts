@@ -35,6 +35,7 @@ export class Connections {
   /**
    * Gives new calls another connection, if `failed` is still theirs. It stays open as the spare, because its learner may only be slow, and
    * writes that wait there would end with outcome unknown. For the same reason the spare is not renewed while calls wait on it.
+   * Calls go back to it if the balancer refuses the new connection.
    */
   turnFrom(failed: Connection): void {
     const { address } = failed;
@@ -46,7 +47,7 @@ export class Connections {
       this.#turnedAt = now;
       // Not closed: a caller may hold it between two calls. Its watches break at the next ping, and resume.
       spare?.renew();
-    } else if (spare?.isUp !== true) return;
+    } else if (!failed.hasFailed || spare?.isUp !== true) return;
     this.#used.set(address, spare ?? this.#open(address));
     this.#spares.set(address, failed);
   }

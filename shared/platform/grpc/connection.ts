@@ -20,6 +20,8 @@ import { channelOptions } from './options.ts';
 import type { ChannelTuning } from './options.ts';
 
 const CONNECT_STEPS = 4;
+/** The time that a new connection has for its handshakes, however many calls fail meanwhile. Milliseconds. */
+export const STUCK_MS = 2_000;
 
 /** A connection over TLS. */
 export interface Secured {
@@ -68,6 +70,7 @@ export class Connection {
   #client: Client;
   #isClosed = false;
   #unaryCalls = 0;
+  #openedAt = 0;
 
   constructor(address: string, options: ConnectOptions) {
     this.address = address;
@@ -86,10 +89,9 @@ export class Connection {
     this.#client = this.#open();
   }
 
-  /** The same, unless the connection stands. For connections without streams, after a call that was not answered. */
+  /** The same, unless the connection stands, or is younger than STUCK_MS. For connections without streams, after a call that was not answered. */
   renewIfStuck(): void {
-    if (this.#isClosed) return;
-    if (this.#client.getChannel().getConnectivityState(false) !== connectivityState.READY) this.renew();
+    if (!this.isUp && performance.now() - this.#openedAt >= STUCK_MS) this.renew();
   }
 
   get isClosed(): boolean {
@@ -104,6 +106,11 @@ export class Connection {
   /** A call would go out now. */
   get isUp(): boolean {
     return !this.#isClosed && this.#client.getChannel().getConnectivityState(false) === connectivityState.READY;
+  }
+
+  /** The last attempt to connect has failed. False while the first one is under way. */
+  get hasFailed(): boolean {
+    return this.#client.getChannel().getConnectivityState(false) === connectivityState.TRANSIENT_FAILURE;
   }
 
   /**
@@ -143,6 +150,7 @@ export class Connection {
   }
 
   #open(): Client {
+    this.#openedAt = performance.now();
     const { interceptors = [] } = this.#options;
     const options = channelOptions(this.#options);
     const { secured } = this.#options;

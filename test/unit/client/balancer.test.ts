@@ -18,6 +18,7 @@ import type { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
+import { deadAddress } from './fakes.ts';
 
 const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'only here' });
 
@@ -157,7 +158,27 @@ test('the two connections of an address take turns neither too often nor at the 
   expect(await afterTurn(0)).toBe(first);
   // It connects anew, so that the balancer chooses again.
   expect([first.isUp, second.isUp]).toEqual([false, true]);
-  // If the balancer takes no connection, calls go back to the one that stands.
+  // Calls that fail meanwhile leave it the time to do so.
   connections.turnFrom(first);
-  expect([connections.to(address) === second, second.isUp]).toEqual([true, true]);
+  expect(connections.to(address)).toBe(first);
+});
+
+test('calls go back to the connection that stands if the balancer refuses a new one', async () => {
+  const server = createServer().listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const address = `127.0.0.1:${String((server.address() as AddressInfo).port)}`;
+  const targets = [address, deadAddress()];
+  const open = (): Connection => Object.assign(connect(targets.shift()!), { address });
+  const connections = new Connections(open, new ManualClock());
+  cleanups.push(
+    () => server.close(),
+    () => connections.close(),
+  );
+  const first = connections.to(address);
+  await first.connects(600_000);
+  connections.turnFrom(first);
+  const second = connections.to(address);
+  await second.connects(600_000);
+  connections.turnFrom(second);
+  expect([second === first, connections.to(address) === first, first.isUp]).toEqual([false, true, true]);
 });

@@ -11,7 +11,7 @@ import { credentials } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { securedBy } from '../../../shared/client/tls.ts';
 import { GRACE_MS } from '../../../shared/platform/grpc/guarded-credentials.ts';
-import { connect } from '../../../shared/platform/grpc/connection.ts';
+import { STUCK_MS, connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Connection, ConnectOptions } from '../../../shared/platform/grpc/connection.ts';
 import { AcceptorServiceService } from '../../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
@@ -36,6 +36,19 @@ async function connectTo(server: Server, options?: ConnectOptions): Promise<Conn
 function askStatus(connection: Connection): Promise<unknown> {
   return connection.unary(AcceptorServiceService.status, { header: undefined }, { timeoutMs: 60_000 });
 }
+
+test('calls that fail in quick succession leave a new connection the time for its handshake', async () => {
+  const now = jest.spyOn(performance, 'now').mockReturnValue(0);
+  cleanUps.push(() => now.mockRestore());
+  const connection = await connectTo(createServer());
+  const renew = jest.spyOn(connection, 'renew');
+  const renewalsAt = (ms: number): number => {
+    now.mockReturnValue(ms);
+    connection.renewIfStuck();
+    return renew.mock.calls.length;
+  };
+  expect([1, STUCK_MS - 1, STUCK_MS, STUCK_MS + 1, 2 * STUCK_MS].map(renewalsAt)).toEqual([0, 0, 1, 1, 2]);
+});
 
 /** The sockets that this process dials from now on. */
 function socketsMade(): Socket[] {
