@@ -58,6 +58,9 @@ test('a learner names itself before it has entered the list, once, and not after
   expect(before).toMatchObject([{ name: 'learner-1', clientURLs: [url] }]);
   await own.publish(url);
   expect(listed()).toEqual(before);
+  const ID = BigInt(await add('http://b:2380'));
+  const taken = { ID, name: 'learner-2', clientURLs: ['http://b:2379'] };
+  expect(learner(2).withSelf(listed(), 'http://b:2379')).toContainEqual(expect.objectContaining(taken));
   await learner(2).publish('http://b:2379');
   await member('remove', { ID: '1' });
   expect(listed()).toMatchObject([{ name: 'learner-2' }]);

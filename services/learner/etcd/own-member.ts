@@ -31,9 +31,10 @@ export class OwnMember {
 
   /** The list for clients. This learner is in it before it has entered itself: clients that take their addresses from it must get one. */
   withSelf(members: Member[], url: string | undefined): Member[] {
-    if (url === undefined || this.#state !== 'new') return members;
-    const isThere = (this.#find(members, this.#learner) ?? addedFor(members, url)) !== undefined;
-    return isThere ? members : [...members, this.#usual(url)];
+    if (url === undefined || this.#state !== 'new' || this.#find(members, this.#learner) !== undefined) return members;
+    const [added, own] = [addedFor(members, url), this.#usual(url)];
+    if (added === undefined) return [...members, own];
+    return members.map((each) => (each === added ? { ...added, name: own.name, clientURLs: own.clientURLs } : each));
   }
 
   /** Brings the list up to date, where clients reach this learner at `url`. One call at a time. */
