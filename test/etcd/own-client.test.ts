@@ -4,6 +4,7 @@
  */
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { SynodError } from '../../shared/base/errors.ts';
+import { ClientError } from '../../shared/client/errors.ts';
 import { CompactedError, connect } from '../../shared/client/index.ts';
 import type { ClientOptions, Consumer, Entry, Stream, SynodClient } from '../../shared/client/index.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
@@ -249,6 +250,18 @@ test('a client asks which store it is before it writes on a new connection', asy
   });
   await expect(put).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', outcome: 'none' });
   expect((await synod.store.get('k'))?.text).toBe('old');
+});
+
+test('an answer on the spare connection does not vouch for the new one', async () => {
+  const old = await raw.connection();
+  const late = new ClientError('DEADLINE_EXCEEDED', 'late', 'none', { address: old.address, silent: true });
+  await expect(raw.using(() => Promise.reject(late))).rejects.toThrow('late');
+  const answer = { header: store.served.header() };
+  raw.heard(old, answer);
+  Object.assign(store.served.identity, { cluster: 17n });
+  await expect(raw.connection()).rejects.toThrow('another store answers');
+  raw.heard(old, answer);
+  await expect(raw.connection()).rejects.toThrow('another store answers');
 });
 
 test('a stream of proposals ends by its signal and by disposal', async () => {

@@ -102,7 +102,7 @@ describe('digests', () => {
     // The other log is read as before, and the learner is ready.
     voteMany(100, cluster.acceptors, 'y');
     await expect(client.unary(service.read, { ...request, log: 'y' }, call)).resolves.toMatchObject({ applied: 100 });
-    expect((await getPage(`http://${sound.http}/readyz`)).status).toBe(200);
+    await until(() => sound.host.notReady().length === 0);
     const status = await client.unary(service.status, { header: undefined }, call);
     expect(status).toMatchObject({ trusted: false, stoppedLogs: 1, stopped: [{ log: 'x', slot: 0 }] });
     expect(cluster.refusals).toEqual([]);

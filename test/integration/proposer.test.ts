@@ -465,6 +465,7 @@ describe('for operators', () => {
     const all = { header: undefined, log: '', after: '', limit: 0, all: false, led: false };
     const { logs } = await client.unary(Service.logs, all, { timeoutMs: 60_000 });
     expect(logs).toEqual([expect.objectContaining({ log: 'a', leader })]);
+    await until(() => cluster.proposers.get(leader)?.notReady().length === 0);
     const base = `http://${cluster.proposers.get(leader)?.http ?? ''}`;
     expect((await getPage(`${base}/readyz`)).status).toBe(200);
     const metrics = await (await getPage(`${base}/metrics`)).text();

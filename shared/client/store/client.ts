@@ -86,8 +86,8 @@ export class StoreClient {
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
-  /** The addresses at which the first store has answered on the present connection. */
-  readonly #verified = new Set<string>();
+  /** The connections on which the first store has answered since they last connected. */
+  readonly #verified = new Set<Connection>();
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
   constructor(place: StorePlace) {
@@ -175,6 +175,7 @@ export class StoreClient {
         }
         if (error.outcome === 'unknown') outcome = 'unknown';
         this.#turnAfter(error, connection);
+        this.#renewAfter(error, error.address);
         const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
         const isElsewhere = isUnsent || (repeatable && (error.silent || error.code === 'UNAVAILABLE'));
         if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address))
@@ -239,16 +240,16 @@ export class StoreClient {
           { timeoutMs: effect === 'once' ? limit(Infinity) : limit(), signal },
           outcome,
         );
-        this.heard(address, answer, 'unknown');
+        this.heard(connection, answer, 'unknown');
         this.#answered.add(address);
         return answer;
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (isSent && effect !== 'none' && error.outcome === 'unknown') outcome = 'unknown';
         if (signal.aborted) throw givenUp(signal, outcome);
-        const mayGoOn = this.recover(error, address);
         this.#turnAfter(error, connection);
-        if (!mayGoOn || (effect === 'once' && outcome === 'unknown')) throw error.withOutcome(outcome);
+        if (!this.recover(error, address) || (effect === 'once' && outcome === 'unknown'))
+          throw error.withOutcome(outcome);
         [late, refused] = [late + Number(error.silent), error.refused ? refused + 1 : 0];
         const isHasty = this.closed.aborted || (this.#place.failFast === true && end < Infinity);
         if (isHasty && refused >= size) throw error.withOutcome(outcome);
@@ -300,13 +301,18 @@ export class StoreClient {
       return true;
     }
     if (!mayPass(error)) return false;
-    const connection = this.#connections.get(address ?? '');
-    if (error.silent || (error.unreachable && connection?.hasFailed === false)) connection?.renewIfStuck();
+    this.#renewAfter(error, address ?? '');
     // The only address may be that of a balancer, which chooses a learner for each connection.
     if (this.#addresses.length === 1 && isStoppedThere(error)) this.#leave(address ?? '');
     // Calls that fail together must not skip the address that would answer.
     if (address === this.#addresses[this.#at]) this.skip();
     return true;
+  }
+
+  /** A host that is gone refuses nothing, and TCP would wait for it for minutes. */
+  #renewAfter(error: ClientError, address: string): void {
+    const connection = this.#connections.get(address);
+    if (error.silent || (error.unreachable && connection?.hasFailed === false)) connection?.renewIfStuck();
   }
 
   /** If the only address is that of a balancer, a learner that serves may be behind another connection. */
@@ -340,7 +346,7 @@ export class StoreClient {
     if (address === undefined) throw new ClientError('FAILED_PRECONDITION', NO_STORE, 'none');
     const connection = this.#connections.to(address);
     // A name or a port may lead elsewhere with the next connection.
-    if (!connection.isUp) this.#verified.delete(address);
+    if (!connection.isUp) this.#verified.delete(connection);
     const ms = Math.min(CONNECT_MS, timeoutMs);
     if (!(await connection.connectsOnceFound(ms, timeoutMs))) {
       const why = connection.whyNotConnected(ms);
@@ -349,7 +355,7 @@ export class StoreClient {
     if (connection.isClosed) throw closedError('none');
     this.#token ??= await this.#logIn(connection);
     const mayDiffer = addresses.length > 1 || this.#first !== undefined;
-    if (mayDiffer && !this.#verified.has(address)) await this.#requireSame(address, connection);
+    if (mayDiffer && !this.#verified.has(connection)) await this.#requireSame(connection);
     return connection;
   }
 
@@ -382,8 +388,8 @@ export class StoreClient {
   }
 
   /** Addresses of two stores would be taken for one, and what is meant for the first would change the other. */
-  async #requireSame(address: string, connection: Connection): Promise<void> {
-    const { timeoutMs } = this.#place;
+  async #requireSame(connection: Connection): Promise<void> {
+    const [{ address }, { timeoutMs }] = [connection, this.#place];
     const { header } = await connection
       .unary(ClusterService.memberList, { linearizable: false }, { timeoutMs, signal: this.#ended.signal })
       .catch((error: unknown) => {
@@ -394,17 +400,18 @@ export class StoreClient {
         const { message, unreachable, silent } = error;
         throw new ClientError('UNAVAILABLE', message, 'none', { address, unreachable, silent, cause: error });
       });
-    this.heard(address, { header });
+    this.heard(connection, { header });
   }
 
   /** Takes note of the store that an answer names. Throws FAILED_PRECONDITION if that is not the first one, whose revisions the caller knows. */
-  heard(address: string, answer: unknown, outcome: Outcome = 'none'): void {
+  heard(connection: Connection, answer: unknown, outcome: Outcome = 'none'): void {
+    const { address } = connection;
     const store = (answer as { readonly header?: ResponseHeader }).header?.clusterId;
     if (store === undefined) return;
     const first = (this.#first ??= { address, store });
-    if (store === first.store) return void this.#verified.add(address);
+    if (store === first.store) return void this.#verified.add(connection);
     // The next call tries another address, and asks this one again before it sends anything there.
-    this.#verified.delete(address);
+    this.#verified.delete(connection);
     if (address === this.#addresses[this.#at]) this.skip();
     const why =
       first.address === address

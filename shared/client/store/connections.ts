@@ -34,7 +34,7 @@ export class Connections {
 
   /**
    * Gives new calls another connection, if `failed` is still theirs. It stays open as the spare, because its learner may only be slow, and
-   * writes that wait there would end with outcome unknown. For the same reason the spare is not renewed while calls wait on it.
+   * writes that wait there would end with outcome unknown. For the same reason the spare is not renewed while unary calls wait on it.
    * Calls go back to it if the balancer refuses the new connection.
    */
   turnFrom(failed: Connection): void {
@@ -45,7 +45,7 @@ export class Connections {
       const now = this.#clock.now();
       if ((spare?.unaryCalls ?? 0) > 0 || now - this.#turnedAt < TURN_EVERY_MS) return;
       this.#turnedAt = now;
-      // Not closed: a caller may hold it between two calls. Its watches break at the next ping, and resume.
+      // Not closed: a caller may hold it between two calls. Its streams break by the next ping; watches and renewals resume.
       spare?.renew();
     } else if (!failed.hasFailed || spare?.isUp !== true) return;
     this.#used.set(address, spare ?? this.#open(address));

@@ -127,7 +127,7 @@ export async function* watch(
   try {
     for await (const response of messagesOf<WatchResponse>(stream, connection)) {
       asking.onAnswer();
-      client.heard(connection.address, response);
+      client.heard(connection, response);
       if (response.compactRevision > 0n) throw new CompactedError(Number(response.compactRevision));
       if (response.canceled)
         throw new ClientError('FAILED_PRECONDITION', `the store ended the watch: ${response.cancelReason}`, 'none');

@@ -111,7 +111,7 @@ export class Arrival {
     return answers.flat().find((missing) => missing !== undefined);
   }
 
-  /** Also for a while after it reaches acceptors: connections to the others pause for up to as long as they have failed. */
+  /** Also for a moment after it was last seen without acceptors: connections to the others pause for up to as long as they have failed. */
   #mayBeCutOff(): boolean {
     const now = this.#options.clock.now();
     if (!this.#options.reachesAcceptors()) this.#cutOffAt = now;

@@ -20,8 +20,8 @@ import { channelOptions } from './options.ts';
 import type { ChannelTuning } from './options.ts';
 
 const CONNECT_STEPS = 4;
-/** The time that a new connection has for its handshakes, however many calls fail meanwhile. Milliseconds. */
-export const STUCK_MS = 2_000;
+/** The time that a new connection has for its handshakes, however many calls fail meanwhile: a little less than a usual attempt. Milliseconds. */
+export const STUCK_MS = 1_800;
 
 /** A connection over TLS. */
 export interface Secured {
@@ -80,7 +80,7 @@ export class Connection {
   }
 
   /**
-   * Looks the address up again and connects anew; calls in progress end. grpc-js gives up neither a host that takes no connection, as TCP
+   * Looks the address up again and connects anew; calls in progress end by the next ping. grpc-js gives up neither a host that takes no connection, as TCP
    * does after two minutes, nor a process that took one and never said anything, which may last for ever.
    */
   renew(): void {

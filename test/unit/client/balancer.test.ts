@@ -5,7 +5,7 @@
 import { once } from 'node:events';
 import { createServer } from 'node:http2';
 import type { AddressInfo } from 'node:net';
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { lackingError } from '../../../services/learner/reads.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
@@ -116,6 +116,15 @@ describe("a store's client with one address", () => {
     const late = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { address, silent: true });
     await expect(client.using(() => Promise.reject(late))).rejects.toThrow('no answer');
     expect(await standing(client)).not.toBe(connection);
+  });
+
+  test('gives up a new connection that never comes to stand, also after a call that is tried only once', async () => {
+    const { client, connection, address } = await storeClient();
+    connection.renew();
+    const renewal = jest.spyOn(connection, 'renewIfStuck');
+    jest.spyOn(connection, 'connectsOnceFound').mockResolvedValue(false);
+    await expect(client.using(() => Promise.resolve())).rejects.toThrow(`nobody answers at ${address}`);
+    expect(renewal).toHaveBeenCalled();
   });
 
   test('keeps its connection after other refusals (negative control)', async () => {
