@@ -11,8 +11,8 @@ import type { Clock } from '../../shared/ports/clock.ts';
 /** What goes beyond this is sent with a call for each command, so that proposers need not keep thousands of streams. */
 const STREAMS_MAX = 100;
 
-/** A learner that is cut off waits only this long for a connection, so that the caller has time left for another one. Milliseconds. */
-const CUT_OFF_MS = 2_000;
+/** A learner that is cut off waits only this long for a connection, so that its refusal comes within one attempt of a client. Milliseconds. */
+const CUT_OFF_MS = 1_000;
 const LOOK_MS = 100;
 
 interface Open {

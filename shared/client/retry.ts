@@ -14,6 +14,9 @@ const WAIT_MS_MIN = 10;
 const WAIT_MS_MAX = 500;
 /** Attempts of a read behind a balancer, which may choose the same learner again. */
 const BALANCED_TRIES = 5;
+/** For `reserveAfter`: the most that a refusal is expected to take, and what is added to it. Milliseconds. */
+const REFUSAL_MS_MAX = 1_000;
+const MARGIN_MS = 200;
 
 export interface Attempt {
   readonly connection: Connection;
@@ -95,12 +98,34 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     routes.failed(log, connection, last);
     // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
     const waitMs = tries < routes.size || last.leader !== undefined ? 0 : backoff.next();
-    // A stopped log may go on, so it gets its time. But an attempt that the deadline cuts short would leave the outcome unknown.
-    if (options.isOnce === true && clock.now() + waitMs + WAIT_MS_MAX >= end) throwIfStopped(misses);
-    if (clock.now() + waitMs >= end)
-      throw misses.onlyStrangers?.withOutcome(outcome) ?? timeIsOver(options, tries, reason ?? last, outcome, nobody);
+    if (clock.now() + waitMs + reserveFor(options, misses, tries, last, clock.now() - began) >= end)
+      throw (
+        stoppedFor(options, misses) ??
+        misses.onlyStrangers?.withOutcome(outcome) ??
+        timeIsOver(options, tries, reason ?? last, outcome, nobody)
+      );
     if (waitMs > 0) await sleep(clock, waitMs, signal);
   }
+}
+
+/**
+ * For a write that must not be made twice, after all members have had their turn: the milliseconds that must be left for another attempt.
+ * If the deadline came before one more refusal, the outcome would be unknown.
+ */
+export function reserveAfter(refusal: ClientError, tookMs: number): number {
+  return refusal.silent || refusal.unreachable ? 0 : Math.min(tookMs, REFUSAL_MS_MAX) + MARGIN_MS;
+}
+
+/** The same for any call. A stopped log may go on, so it gets nearly all of its time. */
+function reserveFor(
+  { isOnce, routes }: RetryOptions,
+  misses: Misses,
+  tries: number,
+  last: ClientError,
+  tookMs: number,
+): number {
+  if (isOnce !== true || tries < routes.size) return 0;
+  return misses.stoppedEverywhere === undefined ? reserveAfter(last, tookMs) : WAIT_MS_MAX;
 }
 
 /** Whether an error may name the cause. A member that is down says less than another one that answers, unless `nobody` can be reached. */
@@ -157,9 +182,9 @@ function throwIfGivenUp({ signal, routes }: RetryOptions, outcome: Outcome): voi
 }
 
 /** Each learner says UNAVAILABLE of a command, because another one may take it. */
-function throwIfStopped({ stoppedEverywhere: cause }: Misses): void {
-  if (cause !== undefined)
-    throw new ClientError('FAILED_PRECONDITION', cause.message, 'none', { address: cause.address, cause });
+function stoppedFor({ isOnce }: RetryOptions, { stoppedEverywhere: cause }: Misses): ClientError | undefined {
+  if (isOnce !== true || cause === undefined) return undefined;
+  return new ClientError('FAILED_PRECONDITION', cause.message, 'none', { address: cause.address, cause });
 }
 
 function timeIsOver(

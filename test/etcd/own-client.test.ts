@@ -343,8 +343,8 @@ describe('a lock', () => {
     const change = store.served.change.bind(store.served);
     store.served.change = () => Promise.reject(new SynodError('UNAVAILABLE', 'no leader'));
     const waiting = known.lock('l', HOLD);
-    await expect(fresh.lock('l', HOLD)).rejects.toThrow('given up after 50 ms');
-    await expect(fresh.lock('l', HOLD)).rejects.toThrow('given up after 50 ms');
+    await expect(fresh.lock('l', HOLD)).rejects.toThrow('not done within 50 ms');
+    await expect(fresh.lock('l', HOLD)).rejects.toThrow('not done within 50 ms');
     store.served.change = change;
     expect((await waiting).token).toBeGreaterThan(0);
   });

@@ -11,13 +11,13 @@ import type { Method } from '../../platform/grpc/methods.ts';
 import { AuthService, ClusterService, LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError, isOtherRole, isStoppedThere, messagesOf } from '../errors.ts';
-import { sleep } from '../retry.ts';
+import { reserveAfter, sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
 import { Connections } from './connections.ts';
-import { isLoggedOut, mayPass, readerOf, withHint } from './refusals.ts';
+import { betterReason, isLoggedOut, mayPass, readerOf, withHint } from './refusals.ts';
 import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
 
@@ -226,7 +226,9 @@ export class StoreClient {
       const size = Math.max(1, this.#addresses.length);
       const usualMs = (this.#place.attemptMs ?? ATTEMPT_MS) * 2 ** Math.min(Math.floor(late / size), DOUBLINGS_MAX);
       const limit = (ms = how.attemptMs ?? usualMs): number => Math.max(1, Math.min(ms, end - performance.now()));
+      const [began, isCutShort] = [performance.now(), limit() < Math.min(how.attemptMs ?? usualMs, timeoutMs) / 2];
       let [address, isSent] = [this.#addresses[this.#at], false];
+      let last: ClientError;
       let connection: Connection | undefined;
       try {
         connection = await this.#reach(limit(), signal);
@@ -253,13 +255,12 @@ export class StoreClient {
         [late, refused] = [late + Number(error.silent), error.refused ? refused + 1 : 0];
         const isHasty = this.closed.aborted || (this.#place.failFast === true && end < Infinity);
         if (isHasty && refused >= size) throw error.withOutcome(outcome);
-        // The last attempt is often cut short, and an earlier one had the time to find the cause.
-        // A learner that is down says less than another one that answers.
-        if (reason === undefined || (!error.silent && (!error.refused || refused >= size || reason.silent)))
-          reason = error;
+        last = error;
       }
+      reason = betterReason(reason, last, isCutShort || (last.refused && refused < size));
       const waitMs = tries < size ? 0 : backoff.next();
-      if (performance.now() + waitMs >= end) throw this.#timeIsOver(reason, timeoutMs, outcome);
+      const reserveMs = effect === 'once' && tries >= size ? reserveAfter(last, performance.now() - began) : 0;
+      if (performance.now() + waitMs + reserveMs >= end) throw this.#timeIsOver(reason, timeoutMs, outcome);
       await sleep(realClock, waitMs, signal);
     }
   }
@@ -268,7 +269,7 @@ export class StoreClient {
     const { address, unreachable } = last;
     const limit = `${String(Math.max(0, Math.round(timeoutMs)))} ms (${this.#place.timeoutName ?? '--timeout'})`;
     const code = unreachable ? 'UNAVAILABLE' : 'DEADLINE_EXCEEDED';
-    return new ClientError(code, `${last.message}; given up after ${limit}`, outcome, {
+    return new ClientError(code, `${last.message}; not done within ${limit}`, outcome, {
       address,
       unreachable,
       cause: last,

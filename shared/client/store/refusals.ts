@@ -62,3 +62,12 @@ export function withHint(error: ClientError, read: ClientError | undefined): Cli
   const place = { address, unreachable, silent: true, cause: error };
   return new ClientError(code, `${message}; just before, a read failed: ${read.message}`, outcome, place);
 }
+
+/**
+ * Which of two errors to tell when the time is over. `saysLittle`: the last attempt was cut short, and an earlier one had the time to find the
+ * cause; or its learner is down, and another one answers.
+ */
+export function betterReason(earlier: ClientError | undefined, last: ClientError, saysLittle: boolean): ClientError {
+  if (earlier === undefined) return last;
+  return last.silent || (saysLittle && !earlier.silent) ? earlier : last;
+}

@@ -1,7 +1,8 @@
 /** Goal: the first write to a store does not get lost at a learner that has no quorum. Method: fake learners over real gRPC on loopback. */
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
-import { afterEach, expect, test } from '@jest/globals';
+import { afterEach, expect, jest, test } from '@jest/globals';
+import { ClientError } from '../../../shared/client/errors.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
 import {
   ClusterService,
@@ -103,3 +104,24 @@ test('a repeatable write that one learner may have taken has an unknown outcome,
   const client = clientOf([await learner(true, false, late), deadAddress()]);
   await expect(client.call(KVService.put, PUT, { repeatable: true })).rejects.toMatchObject({ outcome: 'unknown' });
 });
+
+test.each([
+  ['once', 'none'],
+  ['repeatable', 'unknown'],
+] as const)(
+  'a write with the effect %s that is refused slowly tells the reason, and has the outcome %s',
+  async (effect, outcome) => {
+    const client = clientOf([await learner(true)]);
+    await client.connection();
+    let now = 0;
+    const clock = jest.spyOn(performance, 'now').mockImplementation(() => now);
+    cleanups.push(() => clock.mockRestore());
+    const write = client.persist({ effect, timeoutMs: 60_000 }, (_, { timeoutMs }) => {
+      now += Math.min(timeoutMs, 29_500);
+      // The learner's own words about an attempt that was too short.
+      const late = new ClientError('UNAVAILABLE', 'not done in time', 'unknown');
+      return Promise.reject(timeoutMs < 29_500 ? late : new ClientError('UNAVAILABLE', 'no proposer', 'none'));
+    });
+    await expect(write).rejects.toMatchObject({ outcome, message: expect.stringMatching(/^no proposer; /) });
+  },
+);
