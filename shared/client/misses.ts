@@ -8,6 +8,8 @@ import type { Routes } from './routes.ts';
 const DOUBLINGS_MAX = 3;
 
 export class Misses {
+  /** How long the last attempt took that a member answered. Milliseconds. */
+  refusalMs: number | undefined;
   readonly #routes: Routes;
   readonly #otherRoles = new Set<Connection>();
   /** The last error of each address. */
@@ -25,7 +27,8 @@ export class Misses {
     this.#routes = routes;
   }
 
-  add(connection: Connection, error: ClientError): void {
+  add(connection: Connection, error: ClientError, tookMs = 0): void {
+    if (!error.silent && !error.unreachable) this.refusalMs = tookMs;
     this.#last.set(connection.address, error);
     this.#isStopped = isStoppedThere(error);
     this.#busy.delete(connection);

@@ -91,14 +91,14 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     throwIfGivenUp(options, outcome);
     // The sequence number belongs to another value, so this one never took effect, however often it was sent.
     if (last.code === 'ALREADY_EXISTS') throw last;
-    misses.add(connection, last);
+    misses.add(connection, last, clock.now() - began);
     if (!othersMayAnswer(last, misses, options, tries) || (options.isOnce === true && outcome === 'unknown'))
       throw last.withOutcome(outcome);
     if (misses.isNobodyThere(last) && options.failFast) throw last.withOutcome(outcome);
     routes.failed(log, connection, last);
     // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
     const waitMs = tries < routes.size || last.leader !== undefined ? 0 : backoff.next();
-    if (clock.now() + waitMs + reserveFor(options, misses, tries, last, clock.now() - began) >= end)
+    if (clock.now() + waitMs + reserveFor(options, misses, tries) >= end)
       throw (
         stoppedFor(options, misses) ??
         misses.onlyStrangers?.withOutcome(outcome) ??
@@ -109,23 +109,18 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
 }
 
 /**
- * For a write that must not be made twice, after all members have had their turn: the milliseconds that must be left for another attempt.
- * If the deadline came before one more refusal, the outcome would be unknown.
+ * For a write that must not be made twice: the milliseconds that must be left for another attempt, if the last refusal took `refusalMs`. A
+ * deadline that came before one more refusal would make the outcome unknown. Each member has its turn anyway, and the only one has two.
  */
-export function reserveAfter(refusal: ClientError, tookMs: number): number {
-  return refusal.silent || refusal.unreachable ? 0 : Math.min(tookMs, REFUSAL_MS_MAX) + MARGIN_MS;
+export function reserveAfter(refusalMs: number | undefined, tries: number, members: number): number {
+  if (refusalMs === undefined || tries < Math.max(2, members)) return 0;
+  return Math.min(refusalMs, REFUSAL_MS_MAX) + MARGIN_MS;
 }
 
 /** The same for any call. A stopped log may go on, so it gets nearly all of its time. */
-function reserveFor(
-  { isOnce, routes }: RetryOptions,
-  misses: Misses,
-  tries: number,
-  last: ClientError,
-  tookMs: number,
-): number {
-  if (isOnce !== true || tries < routes.size) return 0;
-  return misses.stoppedEverywhere === undefined ? reserveAfter(last, tookMs) : WAIT_MS_MAX;
+function reserveFor({ isOnce, routes }: RetryOptions, misses: Misses, tries: number): number {
+  if (isOnce !== true) return 0;
+  return misses.stoppedEverywhere === undefined ? reserveAfter(misses.refusalMs, tries, routes.size) : WAIT_MS_MAX;
 }
 
 /** Whether an error may name the cause. A member that is down says less than another one that answers, unless `nobody` can be reached. */

@@ -135,7 +135,7 @@ export class Member {
   }
 
   /**
-   * A single call failed. The name is looked up again if the connection is stuck; and now and then if it does and the call was
+   * A single call failed. The name is looked up again if the connection is stuck; and now and then if it stands and the call was
    * refused, because somebody else may have the address that the member had.
    */
   lookAgain(error: unknown): void {

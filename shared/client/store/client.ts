@@ -17,7 +17,7 @@ import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
 import { Connections } from './connections.ts';
-import { betterReason, isLoggedOut, mayPass, readerOf, withHint } from './refusals.ts';
+import { Failures, isLoggedOut, mayPass, readerOf, withHint } from './refusals.ts';
 import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
 
@@ -221,14 +221,15 @@ export class StoreClient {
     const end = performance.now() + timeoutMs;
     const backoff = new Backoff(10, 500, realRandom);
     let outcome: Outcome = 'none';
-    let reason: ClientError | undefined;
-    for (let [tries, late, refused] = [1, 0, 0]; ; tries++) {
+    const failures = new Failures();
+    for (let tries = 1; ; tries++) {
       const size = Math.max(1, this.#addresses.length);
-      const usualMs = (this.#place.attemptMs ?? ATTEMPT_MS) * 2 ** Math.min(Math.floor(late / size), DOUBLINGS_MAX);
+      const usualMs =
+        (this.#place.attemptMs ?? ATTEMPT_MS) * 2 ** Math.min(Math.floor(failures.late / size), DOUBLINGS_MAX);
       const limit = (ms = how.attemptMs ?? usualMs): number => Math.max(1, Math.min(ms, end - performance.now()));
       const [began, isCutShort] = [performance.now(), limit() < Math.min(how.attemptMs ?? usualMs, timeoutMs) / 2];
       let [address, isSent] = [this.#addresses[this.#at], false];
-      let last: ClientError;
+      let reason: ClientError;
       let connection: Connection | undefined;
       try {
         connection = await this.#reach(limit(), signal);
@@ -252,14 +253,13 @@ export class StoreClient {
         this.#turnAfter(error, connection);
         if (!this.recover(error, address) || (effect === 'once' && outcome === 'unknown'))
           throw error.withOutcome(outcome);
-        [late, refused] = [late + Number(error.silent), error.refused ? refused + 1 : 0];
+        reason = failures.add(error, { tookMs: performance.now() - began, isCutShort }, size);
         const isHasty = this.closed.aborted || (this.#place.failFast === true && end < Infinity);
-        if (isHasty && refused >= size) throw error.withOutcome(outcome);
-        last = error;
+        if (isHasty && failures.refused >= size) throw error.withOutcome(outcome);
       }
-      reason = betterReason(reason, last, isCutShort || (last.refused && refused < size));
       const waitMs = tries < size ? 0 : backoff.next();
-      const reserveMs = effect === 'once' && tries >= size ? reserveAfter(last, performance.now() - began) : 0;
+      const reserveMs =
+        effect === 'once' ? reserveAfter(failures.refusalMs, tries, Math.max(size, this.#addresses.length)) : 0;
       if (performance.now() + waitMs + reserveMs >= end) throw this.#timeIsOver(reason, timeoutMs, outcome);
       await sleep(realClock, waitMs, signal);
     }

@@ -63,11 +63,26 @@ export function withHint(error: ClientError, read: ClientError | undefined): Cli
   return new ClientError(code, `${message}; just before, a read failed: ${read.message}`, outcome, place);
 }
 
-/**
- * Which of two errors to tell when the time is over. `saysLittle`: the last attempt was cut short, and an earlier one had the time to find the
- * cause; or its learner is down, and another one answers.
- */
-export function betterReason(earlier: ClientError | undefined, last: ClientError, saysLittle: boolean): ClientError {
-  if (earlier === undefined) return last;
-  return last.silent || (saysLittle && !earlier.silent) ? earlier : last;
+/** What the failed attempts of one call have shown. */
+export class Failures {
+  /** How many were not answered in time. */
+  late = 0;
+  /** How many of the last ones, in a row, had their connection refused. */
+  refused = 0;
+  /** How long the last one took that a learner answered. Milliseconds. */
+  refusalMs: number | undefined;
+  #reason: ClientError | undefined;
+
+  /**
+   * Returns the error to tell if the time is over. An attempt that was cut short says less than an earlier one that had the time to find the
+   * cause. A learner that is down says less than another one that answers.
+   */
+  add(error: ClientError, attempt: { tookMs: number; isCutShort: boolean }, addresses: number): ClientError {
+    this.late += Number(error.silent);
+    this.refused = error.refused ? this.refused + 1 : 0;
+    if (!error.silent && !error.unreachable) this.refusalMs = attempt.tookMs;
+    const saysLittle = attempt.isCutShort || (error.refused && this.refused < addresses);
+    if (this.#reason === undefined || (!error.silent && (!saysLittle || this.#reason.silent))) this.#reason = error;
+    return this.#reason;
+  }
 }

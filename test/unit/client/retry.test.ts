@@ -315,23 +315,31 @@ test.each([3, 4])('the answer of a member is the cause although another one is d
 });
 
 test.each([
-  ['keeps the outcome none, because no attempt is cut short', true, 'none'],
-  ['is tried to the end if it may be repeated (negative control)', false, 'unknown'],
-])('a write that is refused slowly %s', async (_, isOnce, outcome) => {
+  ['keeps the outcome none, because no attempt is cut short', true, [], 'none'],
+  ['does so too if another learner is down', true, ['127.0.0.1:2'], 'none'],
+  ['is tried to the end if it may be repeated (negative control)', false, [], 'unknown'],
+])('a write that is refused slowly %s', async (_, isOnce, down: string[], outcome) => {
   let now = 0;
   const after = (ms: number, run: () => void): (() => void) => {
     now += ms;
     queueMicrotask(run);
     return () => undefined;
   };
-  const routes = new Routes('learner', [ADDRESS], 0);
+  const routes = new Routes('learner', [ADDRESS, ...down], 0);
   const limits = { timeoutMs: 5_000, attemptMs: 2_000, timeoutName: 'timeoutMs', failFast: false };
   const ports = { clock: { now: () => now, after }, random: { next: () => 0.5 }, connect: () => Promise.resolve() };
-  const call = withRetries({ routes, log: 'a', ...limits, ...ports, isOnce }, ({ timeoutMs }) => {
-    now += Math.min(timeoutMs, 1_000);
-    const late = new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { address: ADDRESS, silent: true });
-    return Promise.reject(timeoutMs < 1_000 ? late : new ClientError('UNAVAILABLE', WHY, 'none', { address: ADDRESS }));
-  });
+  const call = withRetries(
+    { routes, log: 'a', ...limits, ...ports, isOnce },
+    ({ connection: { address }, timeoutMs }) => {
+      if (address !== ADDRESS)
+        return Promise.reject(new ClientError('UNAVAILABLE', 'down', 'none', { address, unreachable: true }));
+      now += Math.min(timeoutMs, 1_000);
+      const late = new ClientError('DEADLINE_EXCEEDED', 'late', 'unknown', { address: ADDRESS, silent: true });
+      return Promise.reject(
+        timeoutMs < 1_000 ? late : new ClientError('UNAVAILABLE', WHY, 'none', { address: ADDRESS }),
+      );
+    },
+  );
   await expect(call.finally(() => routes.close())).rejects.toMatchObject({
     outcome,
     message: expect.stringContaining(WHY),
