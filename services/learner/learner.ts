@@ -64,6 +64,8 @@ export const WITHOUT_MODULE = 'other learners may have more of a log';
 const UNUSED_MS = 600_000;
 /** A learner with more missing slots than this is catching up, and not ready. */
 const LAG_SLOTS_MAX = 100_000;
+/** For so long after its start, a learner that hears no quorum lets commands wait for one. Milliseconds. */
+const CONNECTING_MS = 10_000;
 /** A learner whose disk has not completed a write for this long is not ready. Milliseconds. */
 const WRITE_MS_MAX = 5_000;
 /** Part of the time to stop that is reserved for the store. Milliseconds. */
@@ -188,6 +190,7 @@ class LearnerProcess implements RunningLearner {
       { propose: (...all) => this.#commands.call(...all) },
       this.#peers,
       host.log,
+      () => this.#deafness(),
     );
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({
@@ -314,6 +317,13 @@ class LearnerProcess implements RunningLearner {
 
   #hears(): true | string {
     return this.#node.acceptors.hears(this.#node.quorum, (acceptor) => this.#acceptors.trouble(acceptor));
+  }
+
+  /** Why this learner learns nothing, for callers; undefined if it hears a quorum, or may still be connecting. */
+  #deafness(): string | undefined {
+    const hears = this.#hears();
+    if (hears === true || this.host.uptimeMs < CONNECTING_MS) return undefined;
+    return `this learner hears too few acceptors: ${hears}`;
   }
 
   #readiness(): Omit<RolePages, 'status'> {
@@ -505,7 +515,7 @@ class LearnerProcess implements RunningLearner {
         finish: (log, from, to) => {
           this.#finishing.ask(log, from, to);
         },
-        lateBecause: () => this.#data.lateBecause,
+        lateBecause: () => this.#deafness() ?? this.#data.lateBecause,
         note: (note) => {
           this.#counts.note(note);
         },

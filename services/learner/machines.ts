@@ -48,6 +48,8 @@ export class Machines {
   readonly #client: Proposing;
   readonly #log: Log;
   readonly #others: Others;
+  /** Why this learner learns nothing, if so. */
+  readonly #deafness: () => string | undefined;
   /** Logs that reached an end that a quorum named after this start: what is read here never goes back behind an earlier answer. */
   readonly #current = new Set<string>();
   /** Those who waited for the same answer of a quorum go on in the same turn. */
@@ -59,7 +61,9 @@ export class Machines {
     client: Proposing,
     others: Others,
     log: Log,
+    deafness: () => string | undefined = () => undefined,
   ) {
+    this.#deafness = deafness;
     this.#log = log;
     this.#machines = machines;
     this.#node = node;
@@ -83,6 +87,9 @@ export class Machines {
     // Operators must always be able to make room.
     const isOfOperators = machine === retention || machine === stores;
     if (!isOfOperators) requireRoom(this.#node, log);
+    // As above: it would not learn the result.
+    const deafness = isOfOperators ? undefined : this.#deafness();
+    if (deafness !== undefined) throw new SynodError('UNAVAILABLE', deafness);
     // A copy: the request is a view into memory that holds the requests of others, too.
     const checked = ofMachine(request.machine, () =>
       bytesOfMachine(

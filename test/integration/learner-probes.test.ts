@@ -13,7 +13,7 @@ const NOT_NAMED = 'copies: no phase-1 quorum of acceptors has named its logs sin
 let cluster: TestCluster;
 afterEach(() => cluster.end());
 
-test('a learner is not ready while a quorum of acceptors leaves its probes unanswered', async () => {
+test('a learner is not ready, and takes no command, while a quorum of acceptors leaves its probes unanswered', async () => {
   cluster = await TestCluster.start();
   const clock = new ManualClock();
   cluster.clock = clock;
@@ -40,6 +40,14 @@ test('a learner is not ready while a quorum of acceptors leaves its probes unans
   expect(await reasonsWith('1')).toEqual([
     expect.stringMatching(/1 of 3 are heard.*acceptor 3: it is connected, but has not answered the last \d+ probes/),
   ]);
+  // It would not learn the result of a command, so another learner should take it.
+  clock.advance(10_000);
+  const request = { header: undefined, machine: 'counters', command: Buffer.from('{"add":"x"}') };
+  await expect(client.unary(LearnerServiceService.execute, request, { timeoutMs: 300_000 })).rejects.toMatchObject({
+    code: 'UNAVAILABLE',
+    outcome: 'none',
+    message: expect.stringMatching(/^this learner hears too few acceptors/),
+  });
   second!.losesQuestions = false;
   expect(await reasonsWith('1,2')).toEqual([]);
 });
