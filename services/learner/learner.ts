@@ -242,6 +242,7 @@ class LearnerProcess implements RunningLearner {
       services: [this.#service()],
       facing: 'clients',
       cluster: this.#config.cluster,
+      origin: { cluster: this.#config.cluster, known: () => this.#origin(), isSure: () => this.#hears() === true },
       onInvariant: (error) => {
         this.#fatal(error);
       },

@@ -155,6 +155,11 @@ class ProposerProcess implements RunningProposer {
       // Clients and proposers use the same port. Limits for clients would also cut the long streams of proposers.
       facing: 'roles',
       cluster: this.#config.cluster,
+      origin: {
+        cluster: this.#config.cluster,
+        known: () => this.host.header.origin,
+        isSure: () => this.#reachesAcceptors() === true,
+      },
       toStatus: (error) => statusOf(error, error instanceof RefusedError ? error.leader : undefined),
     });
     this.links.start();

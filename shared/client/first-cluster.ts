@@ -4,13 +4,19 @@ import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc
 import { shortened } from '../base/errors.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { CLUSTER_HEADER, OUTCOME_TRAILER } from '../wire/status.ts';
+import { FirstOrigin } from './first-origin.ts';
 import type { Towards } from './routes.ts';
 
 /**
- * `header` names the cluster once a connection made with `towards` has got a message from it. Members of other clusters refuse it then. A call
- * that began earlier names none, so its answer is checked here.
+ * `header` names the cluster once a connection made with the returned `towards` has got a message from it. Members of other clusters refuse it then. A call
+ * that began earlier names none, so its answer is checked here. With or without a given id, these connections also keep to the `FirstOrigin`.
  */
-export function withFirstCluster(given: Header, towards: Towards): { header: Header; towards: Towards } {
+export function withFirstCluster(
+  given: Header,
+  { secured }: Pick<Towards, 'secured'>,
+): { header: Header; towards: Towards } {
+  const origin = new FirstOrigin();
+  const towards = { secured, metadata: origin.headers, interceptors: [origin.interceptor] };
   if (given.cluster !== '') return { header: given, towards };
   const header = { ...given };
   const check: Interceptor = (options, nextCall) => {
@@ -26,7 +32,7 @@ export function withFirstCluster(given: Header, towards: Towards): { header: Hea
       },
     });
   };
-  return { header, towards: { ...towards, interceptors: [check] } };
+  return { header, towards: { ...towards, interceptors: [origin.interceptor, check] } };
 }
 
 function checking(header: Header, listener: InterceptingListener, cancel: () => void): InterceptingListener {

@@ -104,7 +104,7 @@ export interface RolePages extends Pick<ArrivalOptions, 'others' | 'reaches' | '
 /** What a role serves by gRPC. */
 export type RoleServices = Pick<
   ServeOptions,
-  'facing' | 'services' | 'toStatus' | 'onInvariant' | 'onAnswered' | 'cluster'
+  'facing' | 'services' | 'toStatus' | 'onInvariant' | 'onAnswered' | 'cluster' | 'origin'
 >;
 
 /** How a role ends. */
@@ -139,6 +139,7 @@ export class Host {
   #later: Configuration | undefined;
   #checks: Checks = {};
   #arrival: Arrival | undefined;
+  #origin: RoleServices['origin'];
   #referral: Referral | undefined;
   #pages: AdminServer | undefined;
   /** One for each port; the first is for clients. */
@@ -265,6 +266,7 @@ export class Host {
   /** Serves the role's gRPC services and the common ones. Throws SynodError when it cannot listen. */
   async serve({ services, ...role }: RoleServices): Promise<void> {
     const { config, ports } = this.#options;
+    this.#origin = role.origin;
     const common: Omit<ServeOptions, 'address'> = {
       onInvariant: (error) => {
         ports.onFatal('a call broke an invariant', error);
@@ -308,6 +310,7 @@ export class Host {
       streamsMax: config['streams.max'],
       limits: config,
       room: this.#room,
+      origin: this.#origin,
       ...port,
       ...options,
       facing: 'clients',

@@ -12,6 +12,9 @@ export const OUTCOME_TRAILER = 'synod-outcome';
 export const LEADER_TRAILER = 'synod-leader';
 /** The id of a proposer's or learner's cluster: in the headers of its streams, and of answers to calls that have this header too. */
 export const CLUSTER_HEADER = 'synod-cluster';
+/** The cluster's id, a slash, and `Configuration.origin` in hex, which tells clusters with the same id apart. A caller asks for it with `ORIGIN_UNKNOWN`, and names it later. */
+export const ORIGIN_HEADER = 'synod-origin';
+export const ORIGIN_UNKNOWN = '?';
 
 /** The numbers of gRPC's codes. */
 const NUMBERS: Readonly<Record<Code, number>> = {

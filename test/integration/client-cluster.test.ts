@@ -1,16 +1,22 @@
 /**
- * Goal: a client that is given no cluster id stays with the first cluster that answers.
+ * Goal: a client stays with the first cluster that answers, also if another one has the same id.
  * Method: two clusters with real gRPC in one process, and clients with addresses of both.
  */
+import { Metadata } from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import type { SynodError } from '../../shared/base/errors.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { messagesOf } from '../../shared/client/errors.ts';
 import { withFirstCluster } from '../../shared/client/first-cluster.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
 import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
+import { meetOrigin } from '../../shared/platform/grpc/origin.ts';
+import { ORIGIN_HEADER } from '../../shared/wire/status.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { freePorts } from '../support/ports.ts';
 import { TestCluster } from '../support/proposer.ts';
+import { untilKnown } from '../support/refusal.ts';
 
 const REFUSED = {
   code: 'FAILED_PRECONDITION',
@@ -94,4 +100,61 @@ test('a stream that began before the first answer gives nothing of another clust
   header.cluster = 'a';
   const first = messagesOf(stream, connection).next();
   await expect(first.finally(() => connection.close())).rejects.toThrow('for cluster "a", and this is "b"');
+});
+
+const REMADE = { code: 'FAILED_PRECONDITION', message: expect.stringContaining('began with other disks') };
+
+test.each([
+  ['ends the watches and subscriptions of a running client, and refuses its calls, if it is made anew', true],
+  ['serves them again if it only restarts (negative control)', false],
+])('a cluster with the same id %s', async (_, wipes) => {
+  const [cluster, [port]] = await Promise.all([TestCluster.start({ id: 'c' }), freePorts(1)]);
+  const store = `127.0.0.1:${String(port)}`;
+  const places = { proposers: [cluster.addressOf(1)], learners: [cluster.at('learners', 1)], stores: [store] };
+  synod = connect({ ...places, cluster: 'c', timeoutMs: 120_000 });
+  try {
+    await cluster.stopLearner();
+    await cluster.startLearner({ 'etcd.listen': store });
+    await cluster.startProposer(1);
+    await cluster.ready();
+    await synod.propose('x', 'old');
+    await untilKnown(() => synod.store.put('k', 'old'));
+    const readers = [synod.subscribe('x', { from: 0 }), synod.watch('k', { from: 1 })].map((each) =>
+      each[Symbol.asyncIterator](),
+    );
+    await Promise.all(readers.map((each) => each.next()));
+    const nexts = Promise.allSettled(readers.map((each) => each.next()));
+
+    await cluster.killProposer(1);
+    await cluster.restartAllButProposers(wipes, { 'etcd.listen': store });
+    await cluster.startProposer(1);
+    const writes = await Promise.allSettled([synod.propose('x', 'new'), untilKnown(() => synod.store.put('k', 'new'))]);
+    const end = wipes ? { reason: REMADE } : { status: 'fulfilled' };
+    expect([...writes, ...(await nexts)]).toMatchObject([end, end, end, end]);
+  } finally {
+    synod.close();
+    await cluster.end();
+  }
+});
+
+/** What a member with this origin tells a caller that asks, and how it answers one that names `c/own`. */
+function meeting(known: string | undefined, isSure: boolean): unknown[] {
+  const own = { cluster: 'c', known: () => known, isSure: () => isSure };
+  const headers = (value: string): Metadata => Metadata.fromHttp2Headers({ [ORIGIN_HEADER]: value });
+  const told = meetOrigin(headers('?'), own);
+  try {
+    meetOrigin(headers('c/own'), own);
+    return [told, 'served'];
+  } catch (error) {
+    return [told, (error as SynodError).code];
+  }
+}
+
+test('a member without a quorum binds no client and ends the work of none, because its disk may be a leftover', () => {
+  expect(meeting(undefined, false)).toEqual([undefined, 'UNAVAILABLE']);
+  expect(meeting('old', false)).toEqual([undefined, 'UNAVAILABLE']);
+  expect(meeting('own', false)).toEqual([undefined, 'served']);
+  // Control: with a quorum.
+  expect(meeting('own', true)).toEqual(['c/own', 'served']);
+  expect(meeting('new', true)).toEqual(['c/new', 'FAILED_PRECONDITION']);
 });

@@ -140,8 +140,8 @@ export class TestCluster {
     this.acceptors.delete(id);
   }
 
-  /** Stops the acceptors and the learner, and starts them again. `wipes`: on empty disks, as a new cluster with the same id. */
-  async restartAllButProposers(wipes: boolean): Promise<void> {
+  /** Stops the acceptors and the learner, and starts them again. `wipes`: on empty disks, as a new cluster with the same id. `changes`: to the learner's settings. */
+  async restartAllButProposers(wipes: boolean, changes: Record<string, string> = {}): Promise<void> {
     await this.stopLearner();
     const ids = [...this.acceptors.keys()];
     await Promise.all(ids.map((id) => this.stopAcceptor(id)));
@@ -150,7 +150,7 @@ export class TestCluster {
       rmSync(join(this.#folder, 'learner'), { recursive: true });
     }
     await Promise.all(ids.map((id) => this.startAcceptor(id)));
-    await this.startLearner();
+    await this.startLearner(changes);
   }
 
   /** Names of the logs that acceptors know. */

@@ -1,6 +1,6 @@
 /** Calls to a store with the API of etcd, Synod's or etcd's own: at an address that answers, as a user, with errors that say what is wrong. */
 import { setMaxListeners } from 'node:events';
-import { Metadata } from '@grpc/grpc-js';
+import type { Metadata } from '@grpc/grpc-js';
 import { realClock, realRandom } from '../../platform/clock.ts';
 import { Backoff } from '../../platform/grpc/backoff.ts';
 import { securedBy } from '../tls.ts';
@@ -11,6 +11,7 @@ import type { Method } from '../../platform/grpc/methods.ts';
 import { AuthService, ClusterService, LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError, isOtherRole, isStoppedThere, messagesOf } from '../errors.ts';
+import { FirstOrigin } from '../first-origin.ts';
 import { reserveAfter, sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
@@ -83,6 +84,7 @@ export class StoreClient {
   readonly #lastWords = new Set<Promise<boolean>>();
   /** The addresses at which an attempt of `persist` has succeeded. */
   readonly #answered = new Set<string>();
+  readonly #origin = new FirstOrigin();
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
@@ -366,6 +368,7 @@ export class StoreClient {
       fromStatus: readerOf(address, this.#place),
       secured: securedBy(this.#place.tls),
       metadata: () => this.#metadata(),
+      interceptors: [this.#origin.interceptor],
     });
   }
 
@@ -433,7 +436,7 @@ export class StoreClient {
   }
 
   #metadata(): Metadata {
-    const metadata = new Metadata();
+    const metadata = this.#origin.headers();
     if (this.#token !== undefined && this.#token !== '') metadata.set('token', this.#token);
     return metadata;
   }

@@ -22,7 +22,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Caller } from '../../wire/codec/header.ts';
 import { decodedBytesOf } from '../../wire/raw.ts';
 import { isForMembers } from '../../wire/rights.ts';
-import { CLUSTER_HEADER } from '../../wire/status.ts';
+import { CLUSTER_HEADER, ORIGIN_HEADER } from '../../wire/status.ts';
 import type { Status } from '../../wire/status.ts';
 import { realRandom } from '../clock.ts';
 import { Slices } from '../shared-work.ts';
@@ -30,6 +30,8 @@ import { CallContext, sourceOf, StreamContext } from './context.ts';
 import { MemberPlaces } from './member-places.ts';
 import type { MemberLimits } from './member-places.ts';
 import type { BidiHandler, ServerStreamHandler, UnaryHandler } from './methods.ts';
+import { meetOrigin } from './origin.ts';
+import type { OwnOrigin } from './origin.ts';
 import { Places, RequestMemory } from './places.ts';
 import type { Holding } from './places.ts';
 
@@ -70,6 +72,8 @@ export interface GuardOptions {
   readonly streamAgeMsMax: number | undefined;
   /** The id for `CLUSTER_HEADER`. Default: none is sent. */
   readonly cluster?: string;
+  /** For `ORIGIN_HEADER`. Default: none is sent or checked. */
+  readonly origin?: OwnOrigin | undefined;
   readonly log: Log;
   /** Called with a broken invariant. The process must end. Default: it reaches `uncaughtException`. */
   readonly onInvariant: (error: InvariantError) => void;
@@ -88,6 +92,8 @@ interface Admitted {
   /** Undefined for a member, whose place is part of `memory`. */
   readonly place: string | undefined;
   readonly memory: Holding;
+  /** For `ORIGIN_HEADER` in the answer. */
+  readonly origin: string | undefined;
 }
 
 type Decode<Req> = (bytes: Buffer) => Req;
@@ -141,8 +147,8 @@ export class Guard {
       }
       const { caller, place, memory } = admitted;
       // Only on request: an answer without headers of its own is cheaper to send.
-      if (this.#options.cluster !== undefined && call.metadata.get(CLUSTER_HEADER).length > 0)
-        call.sendMetadata(this.#headers());
+      const wantsCluster = this.#options.cluster !== undefined && call.metadata.get(CLUSTER_HEADER).length > 0;
+      if (wantsCluster || admitted.origin !== undefined) call.sendMetadata(this.#headers(admitted));
       const answer = this.#answerOnce(call, callback);
       const context = new CallContext(call, answer.deadline, caller);
       const number = ++this.#lastCall;
@@ -304,7 +310,7 @@ export class Guard {
       this.#options.log.debug({ method: path, error: messageOf(error) }, 'stream ended with an error');
     });
     // Headers at once, so that the caller knows that it is connected before there is anything to say.
-    stream.sendMetadata(this.#headers());
+    stream.sendMetadata(this.#headers(admitted));
     handle(
       () => run(context, admitted),
       (error) => {
@@ -315,9 +321,10 @@ export class Guard {
     );
   }
 
-  #headers(): Metadata {
+  #headers({ origin }: Admitted): Metadata {
     const headers = new Metadata();
     if (this.#options.cluster !== undefined) headers.set(CLUSTER_HEADER, this.#options.cluster);
+    if (origin !== undefined) headers.set(ORIGIN_HEADER, origin);
     return headers;
   }
 
@@ -365,6 +372,7 @@ export class Guard {
     let memory: Holding | undefined;
     try {
       const caller = this.#options.admit?.(call);
+      const origin = this.#options.origin && meetOrigin(call.metadata, this.#options.origin);
       const isMember = isForMembers(call.getPath()) || this.#options.isMember?.(call, caller) === true;
       const place = isMember ? undefined : sourceOf(call, caller);
       memory =
@@ -372,7 +380,7 @@ export class Guard {
       memory.take(bytes);
       memory.take(call.headerBytes ?? 0);
       if (place !== undefined) this.#places[what].take(place);
-      return { caller, place, memory };
+      return { caller, place, memory, origin };
     } catch (error) {
       memory?.giveBack();
       if (error instanceof SynodError) return error;
