@@ -87,7 +87,7 @@ export class Machines {
     // Operators must always be able to make room.
     const isOfOperators = machine === retention || machine === stores;
     if (!isOfOperators) requireRoom(this.#node, log);
-    // As above: it would not learn the result.
+    // The command could take effect, and this learner would not learn its result.
     const deafness = isOfOperators ? undefined : this.#deafness();
     if (deafness !== undefined) throw new SynodError('UNAVAILABLE', deafness);
     // A copy: the request is a view into memory that holds the requests of others, too.

@@ -110,14 +110,14 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
 
 /**
  * For a write that must not be made twice: the milliseconds that must be left for another attempt, if the last refusal took `refusalMs`. A
- * deadline that came before one more refusal would make the outcome unknown. Each member has its turn anyway, and the only one has two.
+ * deadline that came before one more refusal would make the outcome unknown. It is 0 until each member was tried, and a single member twice.
  */
 export function reserveAfter(refusalMs: number | undefined, tries: number, members: number): number {
   if (refusalMs === undefined || tries < Math.max(2, members)) return 0;
   return Math.min(refusalMs, REFUSAL_MS_MAX) + MARGIN_MS;
 }
 
-/** The same for any call. A stopped log may go on, so it gets nearly all of its time. */
+/** The reserve for this call: none if it may be repeated. A stopped log may go on, so it gets nearly all of its time. */
 function reserveFor({ isOnce, routes }: RetryOptions, misses: Misses, tries: number): number {
   if (isOnce !== true) return 0;
   return misses.stoppedEverywhere === undefined ? reserveAfter(misses.refusalMs, tries, routes.size) : WAIT_MS_MAX;

@@ -150,7 +150,7 @@ function meeting(known: string | undefined, isSure: boolean): unknown[] {
   }
 }
 
-test('a member without a quorum binds no client and ends the work of none, because its disk may be a leftover', () => {
+test('a member without a quorum tells no origin, and answers UNAVAILABLE to another one, because its disk may be a leftover', () => {
   expect(meeting(undefined, false)).toEqual([undefined, 'UNAVAILABLE']);
   expect(meeting('old', false)).toEqual([undefined, 'UNAVAILABLE']);
   expect(meeting('own', false)).toEqual([undefined, 'served']);

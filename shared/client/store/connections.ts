@@ -33,7 +33,7 @@ export class Connections {
   }
 
   /**
-   * Gives new calls another connection, if `failed` is still theirs. It stays open as the spare, because its learner may only be slow, and
+   * If new calls still use `failed`, moves them to another connection. `failed` stays open as the spare, because its learner may only be slow, and
    * writes that wait there would end with outcome unknown. For the same reason the spare is not renewed while unary calls wait on it.
    * Calls go back to it if the balancer refuses the new connection.
    */

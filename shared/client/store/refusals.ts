@@ -63,7 +63,7 @@ export function withHint(error: ClientError, read: ClientError | undefined): Cli
   return new ClientError(code, `${message}; just before, a read failed: ${read.message}`, outcome, place);
 }
 
-/** What the failed attempts of one call have shown. */
+/** What the failed attempts of one call to a store have shown. `Misses` does this for calls that use `Routes`. */
 export class Failures {
   /** How many were not answered in time. */
   late = 0;

@@ -6,7 +6,7 @@
  * two would be out of reach. So it asks those that do the same work, and those that dial it, whom they reach, until nothing is missing.
  *
  * Clients are sent to proposers and learners that are ready, so there only the word of others that are ready counts: two that start at
- * once never wait for each other, and one that is needed waits only until it reaches acceptors. Nobody is sent to acceptors, so they are patient.
+ * once never wait for each other, and one that is needed is ready soon after it reaches acceptors. Nobody is sent to acceptors, so they are patient.
  */
 import { messageOf } from '../../base/errors.ts';
 import type { SynodError } from '../../base/errors.ts';
@@ -111,7 +111,7 @@ export class Arrival {
     return answers.flat().find((missing) => missing !== undefined);
   }
 
-  /** Also for a moment after it was last seen without acceptors: connections to the others pause for up to as long as they have failed. */
+  /** True while it reaches too few acceptors, and briefly afterwards, because its connections to the others may still be backing off. */
   #mayBeCutOff(): boolean {
     const now = this.#options.clock.now();
     if (!this.#options.reachesAcceptors()) this.#cutOffAt = now;

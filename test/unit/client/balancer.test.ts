@@ -118,7 +118,7 @@ describe("a store's client with one address", () => {
     expect(await standing(client)).not.toBe(connection);
   });
 
-  test('gives up a new connection that never comes to stand, also after a call that is tried only once', async () => {
+  test('asks to renew a connection that does not connect, also after a call that is tried only once', async () => {
     const { client, connection, address } = await storeClient();
     connection.renew();
     const renewal = jest.spyOn(connection, 'renewIfStuck');
