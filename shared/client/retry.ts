@@ -92,10 +92,11 @@ export async function withRetries<T>(options: RetryOptions, once: (attempt: Atte
     // The sequence number belongs to another value, so this one never took effect, however often it was sent.
     if (last.code === 'ALREADY_EXISTS') throw last;
     misses.add(connection, last, clock.now() - began);
-    if (!othersMayAnswer(last, misses, options, tries) || (options.isOnce === true && outcome === 'unknown'))
+    if (!othersMayAnswer(last, misses, options, tries) || (misses.isNobodyThere(last) && options.failFast))
       throw last.withOutcome(outcome);
-    if (misses.isNobodyThere(last) && options.failFast) throw last.withOutcome(outcome);
-    routes.failed(log, connection, last);
+    // Also if this call cannot be repeated: the next one should go elsewhere.
+    routes.callFailed(log, connection, last);
+    if (options.isOnce === true && outcome === 'unknown') throw last.withOutcome(outcome);
     // Every member is asked once without a delay: usually, the first failure only means that this member is gone.
     const waitMs = tries < routes.size || last.leader !== undefined ? 0 : backoff.next();
     if (clock.now() + waitMs + reserveFor(options, misses, tries) >= end)

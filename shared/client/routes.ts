@@ -9,6 +9,7 @@ import { FOR_VALUES } from '../platform/grpc/options.ts';
 import type { ChannelTuning } from '../platform/grpc/options.ts';
 import type { Clock } from '../ports/clock.ts';
 import { ClientError, errorReader, isStranger, isOtherRole, isLackingThere, isStoppedThere } from './errors.ts';
+import { Link } from './link.ts';
 import { waitWithin } from './waiters.ts';
 
 /** Limit for logs whose leader is cached. A missing entry costs one forwarding. */
@@ -26,6 +27,8 @@ const TO_PROPOSERS: ChannelTuning = { silenceMsMax: DOUBT_MS - 2_000 };
 const LOOK_UP_MS = 2_500;
 
 interface Route {
+  readonly link: Link;
+  /** The one that `link` has in use. */
   readonly connection: Connection;
   /** When it last failed to answer; undefined once it has answered again. */
   doubtedAt: number | undefined;
@@ -82,7 +85,7 @@ export class Routes {
         throw new SynodError('INVALID_ARGUMENT', `${JSON.stringify(address)} is not HOST:PORT of a ${this.#role}`);
     const before = this.#routes;
     this.#routes = addresses.map((address) => this.#named(address) ?? this.#open(address));
-    for (const route of before) if (!this.#routes.includes(route)) route.connection.close();
+    for (const route of before) if (!this.#routes.includes(route)) route.link.close();
     this.#hints.clear();
     this.#current = Math.min(this.#current, Math.max(0, addresses.length - 1));
   }
@@ -90,8 +93,15 @@ export class Routes {
   #open(address: string): Route {
     const fromStatus = errorReader(address, this.#role);
     const tuning = this.#role === 'learner' ? FOR_VALUES : TO_PROPOSERS;
-    const connection = connect(address, { ...tuning, ...this.#towards, fromStatus });
-    return { connection, doubtedAt: undefined, lookedUpAt: this.#clock.now() };
+    const link = new Link(() => connect(address, { ...tuning, ...this.#towards, fromStatus }), this.#clock);
+    return {
+      link,
+      get connection() {
+        return link.connection;
+      },
+      doubtedAt: undefined,
+      lookedUpAt: this.#clock.now(),
+    };
   }
 
   /** Aborted by `close`. Closing a connection does not end the streams on it. */
@@ -176,6 +186,12 @@ export class Routes {
     if (route !== undefined && (this.mayBeBalanced(error) || this.#mayBeGone(route, error))) this.#reconnect(route);
   }
 
+  /** The same after a unary call, which also leaves a learner behind a balancer that is silent or cannot serve. */
+  callFailed(log: string, connection: Connection, error: ClientError): void {
+    this.failed(log, connection, error);
+    if (this.#role === 'learner' && this.size === 1) this.#routes[0]?.link.leaveAfter(error, connection);
+  }
+
   /** The only address may be that of a balancer, or a name with a new host. Then only a new connection finds another proposer. */
   #mayBeGone({ connection }: Route, error: ClientError): boolean {
     return this.#role === 'proposer' && this.#routes.length === 1 && error.silent && connection.isUp;
@@ -187,17 +203,17 @@ export class Routes {
   }
 
   /** Calls that fail on the old connection afterwards find no route of it, so they do not connect once more. */
-  #reconnect({ connection }: Route): void {
+  #reconnect({ link, connection }: Route): void {
     this.#routes = [this.#open(connection.address)];
     // Calls that have just picked it must get out first; then they go on to their end.
     setImmediate(() => {
-      connection.close();
+      link.close();
     });
   }
 
   close(): void {
     this.#closing.abort();
-    for (const { connection } of this.#routes) connection.close();
+    for (const { link } of this.#routes) link.close();
   }
 
   #named(address: string | undefined): Route | undefined {

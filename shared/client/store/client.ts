@@ -10,14 +10,14 @@ import { FOR_VALUES } from '../../platform/grpc/options.ts';
 import type { Method } from '../../platform/grpc/methods.ts';
 import { AuthService, ClusterService, LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
-import { ClientError, closedError, isOtherRole, isStoppedThere, messagesOf } from '../errors.ts';
+import { ClientError, closedError, isOtherRole, messagesOf } from '../errors.ts';
 import { FirstOrigin } from '../first-origin.ts';
+import { Link } from '../link.ts';
 import { reserveAfter, sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
-import { Connections } from './connections.ts';
 import { Failures, isLoggedOut, mayPass, readerOf, withHint } from './refusals.ts';
 import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
@@ -71,7 +71,7 @@ const DOUBLINGS_MAX = 3;
 
 export class StoreClient {
   readonly #place: StorePlace;
-  readonly #connections = new Connections((address) => this.#open(address), realClock);
+  readonly #links = new Map<string, Link>();
   #addresses: readonly string[];
   /** The search for addresses that is under way. It may take longer than the attempt that began it. */
   #finding: Promise<readonly string[]> | undefined;
@@ -88,8 +88,8 @@ export class StoreClient {
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
-  /** The connections on which the first store has answered since they last connected. */
-  readonly #verified = new Set<Connection>();
+  /** For each connection, the check that it leads to the first store, if one has begun since it last connected. */
+  readonly #checks = new Map<Connection, Promise<void>>();
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
   constructor(place: StorePlace) {
@@ -115,8 +115,10 @@ export class StoreClient {
 
   /** For a watch that hears nothing: whether it should go on over another connection. */
   async shouldLeave(connection: Connection): Promise<boolean> {
-    const hasOther = this.#addresses.length > 1 || this.#connections.isSpare(connection);
-    return hasOther && (await this.#silence.check(connection));
+    if (!(await this.#silence.check(connection))) return false;
+    const link = this.#onlyLink(connection);
+    link?.turnFrom(connection);
+    return link?.connection !== connection;
   }
 
   /** Whether calls go to another address by now. */
@@ -176,13 +178,12 @@ export class StoreClient {
           continue;
         }
         if (error.outcome === 'unknown') outcome = 'unknown';
-        this.#turnAfter(error, connection);
-        this.#renewAfter(error, error.address);
+        this.failed(error, connection);
         const isUnsent = error.code === 'UNAVAILABLE' && error.outcome === 'none';
         const isElsewhere = isUnsent || (repeatable && (error.silent || error.code === 'UNAVAILABLE'));
         if (!isElsewhere || tries++ >= this.#addresses.length || !this.recover(error, error.address))
           throw (error.unreachable ? (answered ?? error) : error).withOutcome(outcome);
-        if (!error.silent && this.#connections.get(error.address)?.isUp === true) answered = error;
+        if (!error.silent && this.#links.get(error.address)?.connection.isUp === true) answered = error;
       }
     }
   }
@@ -252,7 +253,7 @@ export class StoreClient {
         if (!(error instanceof ClientError)) throw error;
         if (isSent && effect !== 'none' && error.outcome === 'unknown') outcome = 'unknown';
         if (signal.aborted) throw givenUp(signal, outcome);
-        this.#turnAfter(error, connection);
+        this.failed(error, connection);
         if (!this.recover(error, address) || (effect === 'once' && outcome === 'unknown'))
           throw error.withOutcome(outcome);
         reason = failures.add(error, { tookMs: performance.now() - began, isCutShort }, size);
@@ -297,37 +298,29 @@ export class StoreClient {
     return connection;
   }
 
-  /** Prepares the next attempt after an error at an address. False if no attempt would fare better. */
+  /** Chooses the address for the next attempt after an error at this one. False if no attempt would fare better. */
   recover(error: ClientError, address: string | undefined): boolean {
     if (isLoggedOut(error) && this.#place.user !== undefined) {
       this.#token = undefined;
       return true;
     }
     if (!mayPass(error)) return false;
-    this.#renewAfter(error, address ?? '');
-    // The only address may be that of a balancer, which chooses a learner for each connection.
-    if (this.#addresses.length === 1 && isStoppedThere(error)) this.#leave(address ?? '');
     // Calls that fail together must not skip the address that would answer.
     if (address === this.#addresses[this.#at]) this.skip();
     return true;
   }
 
-  /** A host that is gone refuses nothing, and TCP would wait for it for minutes. */
-  #renewAfter(error: ClientError, address: string): void {
-    const connection = this.#connections.get(address);
-    if (error.silent || (error.unreachable && connection?.hasFailed === false)) connection?.renewIfStuck();
+  /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
+  failed(error: ClientError, connection = this.#links.get(error.address)?.connection): void {
+    if (connection === undefined) return;
+    this.#onlyLink(connection)?.leaveAfter(error, connection);
+    // A host that is gone refuses nothing, and TCP would wait for it for minutes.
+    if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
   }
 
-  /** If the only address is that of a balancer, a learner that serves may be behind another connection. */
-  #turnAfter(error: ClientError, connection = this.#connections.get(error.address)): void {
-    const isAway = error.silent || (error.code === 'UNAVAILABLE' && !isStoppedThere(error));
-    if (this.#addresses.length === 1 && isAway && connection !== undefined) this.#connections.turnFrom(connection);
-  }
-
-  /** Calls that fail together renew once: the new connection does not stand yet. */
-  #leave(address: string): void {
-    const connection = this.#connections.get(address);
-    if (connection?.isUp === true) connection.renew();
+  /** Undefined if there are other addresses to go to. */
+  #onlyLink({ address }: Connection): Link | undefined {
+    return this.#addresses.length === 1 ? this.#links.get(address) : undefined;
   }
 
   /** Asks the next address from now on. */
@@ -347,9 +340,9 @@ export class StoreClient {
     const address = addresses[this.#at];
     if (this.#ended.signal.aborted) throw closedError('none');
     if (address === undefined) throw new ClientError('FAILED_PRECONDITION', NO_STORE, 'none');
-    const connection = this.#connections.to(address);
+    const { connection } = this.#linkTo(address);
     // A name or a port may lead elsewhere with the next connection.
-    if (!connection.isUp) this.#verified.delete(connection);
+    if (!connection.isUp) this.#checks.delete(connection);
     const ms = Math.min(CONNECT_MS, timeoutMs);
     if (!(await connection.connectsOnceFound(ms, timeoutMs))) {
       const why = connection.whyNotConnected(ms);
@@ -358,8 +351,14 @@ export class StoreClient {
     if (connection.isClosed) throw closedError('none');
     this.#token ??= await this.#logIn(connection);
     const mayDiffer = addresses.length > 1 || this.#first !== undefined;
-    if (mayDiffer && !this.#verified.has(connection)) await this.#requireSame(connection);
+    if (mayDiffer) await this.#checkOnce(connection);
     return connection;
+  }
+
+  #linkTo(address: string): Link {
+    const link = this.#links.get(address) ?? new Link(() => this.#open(address), realClock);
+    this.#links.set(address, link);
+    return link;
   }
 
   #open(address: string): Connection {
@@ -388,7 +387,19 @@ export class StoreClient {
     this.#closed.abort(closedError('none'));
     if (this.#lastWords.size > 0) await Promise.allSettled(this.#lastWords);
     this.#ended.abort(closedError('none'));
-    this.#connections.close();
+    for (const link of this.#links.values()) link.close();
+  }
+
+  /** No other answer can stand in for the check: it may have come late, from where the connection led before. */
+  #checkOnce(connection: Connection): Promise<void> {
+    const check: Promise<void> =
+      this.#checks.get(connection) ??
+      this.#requireSame(connection).catch((error: unknown) => {
+        if (this.#checks.get(connection) === check) this.#checks.delete(connection);
+        throw error;
+      });
+    this.#checks.set(connection, check);
+    return check;
   }
 
   /** Addresses of two stores would be taken for one, and what is meant for the first would change the other. */
@@ -413,9 +424,9 @@ export class StoreClient {
     const store = (answer as { readonly header?: ResponseHeader }).header?.clusterId;
     if (store === undefined) return;
     const first = (this.#first ??= { address, store });
-    if (store === first.store) return void this.#verified.add(connection);
+    if (store === first.store) return;
     // The next call tries another address, and asks this one again before it sends anything there.
-    this.#verified.delete(connection);
+    this.#checks.delete(connection);
     if (address === this.#addresses[this.#at]) this.skip();
     const why =
       first.address === address

@@ -2,7 +2,7 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { realClock } from '../../platform/clock.ts';
 import type { Connection } from '../../platform/grpc/connection.ts';
-import { ClientError, CompactedError, messagesOf } from '../errors.ts';
+import { ClientError, CompactedError, isStoppedThere, messagesOf } from '../errors.ts';
 import { sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { Event } from '../../wire/gen-store/etcd/kv.ts';
@@ -106,7 +106,12 @@ export async function* watch(
   span: Span,
   { from, until, signal }: WatchOptions,
 ): AsyncGenerator<WatchResponse, void, undefined> {
-  const connection = await waitWithin({ signal }, (over) => Promise.race([client.connection(), over]));
+  const connection = await waitWithin({ signal }, (over) => Promise.race([client.connection(), over])).catch(
+    (error: unknown) => {
+      if (error instanceof ClientError) client.failed(error);
+      throw error;
+    },
+  );
   const stream: ClientDuplexStream<WatchRequest, WatchResponse> = connection.bidi(WatchService.watch, {
     headers: WITH_LEADER,
   });
@@ -144,14 +149,16 @@ export async function* watch(
     const { address } = connection;
     throw new ClientError('UNAVAILABLE', `${address} ended the watch`, 'none', { address });
   } catch (error) {
-    if (!signal.aborted) throw error;
+    if (signal.aborted) return;
+    if (error instanceof ClientError && isStoppedThere(error)) client.failed(error, connection);
+    throw error;
   } finally {
     signal.removeEventListener('abort', cancel);
     cancel();
   }
 }
 
-/** Asks until `stop` is called. A watch without an end is cancelled if it should go on at another address. */
+/** Asks until `stop` is called. A watch without an end is cancelled if it should go on over another connection. */
 function askForProgress(
   client: StoreClient,
   connection: Connection,

@@ -1,5 +1,5 @@
 /**
- * Goal: a client whose only address is that of a balancer leaves a learner at which its log is stopped, or that does not serve its store.
+ * Goal: a client whose only address is that of a balancer leaves a learner that is silent, cannot serve, or has stopped its log.
  * Method: attempts that are refused as a learner refuses them; each connection stands for one learner.
  */
 import { once } from 'node:events';
@@ -9,10 +9,11 @@ import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { lackingError } from '../../../services/learner/reads.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
+import { Link, TURN_EVERY_MS } from '../../../shared/client/link.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
-import { Connections, TURN_EVERY_MS } from '../../../shared/client/store/connections.ts';
+import { Silence } from '../../../shared/client/store/silence.ts';
 import { connect } from '../../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../../shared/platform/grpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
@@ -21,6 +22,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { deadAddress } from './fakes.ts';
 
 const STOPPED = stoppedError({ log: 'a', slot: 3, reason: 'only here' });
+const SILENCE = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { silent: true });
 
 /** How a call ends whose first `bad` connections refuse it, and how many connections it used. */
 async function call(error: SynodError, bad: number, reads = true, addresses = ['127.0.0.1:1']) {
@@ -88,11 +90,82 @@ async function standing(client: StoreClient): Promise<Connection> {
   return each;
 }
 
+test.each([
+  ['over another connection after silence', 1, SILENCE, true],
+  [
+    'over another connection if its learner has no quorum',
+    1,
+    new ClientError('UNAVAILABLE', 'no quorum', 'none'),
+    true,
+  ],
+  ['over the same one after a limit', 1, new ClientError('RESOURCE_EXHAUSTED', 'too many', 'none'), false],
+  ['over the same one if it has other addresses', 2, SILENCE, false],
+])('a client of logs calls an address %s, and leaves the old one open', async (_, count, error, isOther) => {
+  const routes = new Routes('learner', await Promise.all(Array.from({ length: count }, silentAddress)), 0);
+  cleanups.push(() => routes.close());
+  const first = routes.pick('a');
+  await first.connects(600_000);
+  routes.callFailed('a', first, error);
+  await new Promise(setImmediate);
+  const now = [routes.pick('a'), ...routes.others(routes.pick('a'))];
+  expect([!now.includes(first), first.isUp]).toEqual([isOther, true]);
+  routes.close();
+  expect([first, ...now].filter(({ isClosed }) => !isClosed)).toEqual([]);
+});
+
+test('after a command with outcome unknown, the next one goes to another learner', async () => {
+  const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
+  cleanups.push(() => routes.close());
+  const limits = { timeoutMs: 600_000, attemptMs: 500, timeoutName: 'timeoutMs', failFast: false };
+  const once = jest.fn(() => Promise.reject(SILENCE));
+  const command = withRetries({ routes, log: 'a', ...limits, isOnce: true, connect: async () => {} }, once);
+  await expect(command).rejects.toMatchObject({ outcome: 'unknown' });
+  expect([once.mock.calls.length, routes.pick('a').address]).toEqual([1, '127.0.0.1:2']);
+});
+
 describe("a store's client with one address", () => {
   test('connects anew if its log is stopped at this learner', async () => {
     const { client, connection, address } = await storeClient();
-    client.recover(new ClientError('UNAVAILABLE', STOPPED.message, 'none'), address);
+    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address }));
     expect(connection.isUp).toBe(false);
+  });
+
+  test('keeps the connection in use if that word comes late, on the one that it has left', async () => {
+    const { client, connection } = await storeClient();
+    client.failed(SILENCE, connection);
+    const used = await standing(client);
+    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address: used.address }), connection);
+    expect([used.isUp, (await standing(client)) === used]).toEqual([true, true]);
+  });
+
+  test('leaves a write its connection if that word comes for another call', async () => {
+    const { client, connection, address } = await storeClient();
+    const tuning = { timeoutMs: 600_000, signal: client.closed };
+    connection.unary(ClusterService.memberList, { linearizable: true }, tuning).catch(() => undefined);
+    client.failed(new ClientError('UNAVAILABLE', STOPPED.message, 'none', { address }));
+    expect([connection.isUp, (await standing(client)) === connection]).toEqual([true, false]);
+  });
+
+  test('checks the store behind a new connection, although a late answer of the first store has come meanwhile', async () => {
+    const { client, connection } = await storeClient();
+    const asked = jest.spyOn(connection, 'unary').mockResolvedValue({ header: { clusterId: 2n } });
+    client.heard(connection, { header: { clusterId: 1n } });
+    connection.renew();
+    const next = client.connection();
+    client.heard(connection, { header: { clusterId: 1n } });
+    await expect(next).rejects.toThrow('another store answers');
+    asked.mockResolvedValue({ header: { clusterId: 1n } });
+    await Promise.all([client.connection(), client.connection()]);
+    await client.connection();
+    expect(asked).toHaveBeenCalledTimes(2);
+  });
+
+  test.each([true, false])('moves a watch to another connection if its learner is silent: %s', async (isSilent) => {
+    const { client, connection } = await storeClient();
+    const check = jest.spyOn(Silence.prototype, 'check').mockResolvedValue(isSilent);
+    cleanups.push(() => check.mockRestore());
+    expect(await client.shouldLeave(connection)).toBe(isSilent);
+    expect((await standing(client)) !== connection).toBe(isSilent);
   });
 
   test.each([
@@ -137,15 +210,15 @@ describe("a store's client with one address", () => {
 
 test('the two connections of an address take turns neither too often nor at the cost of a call that waits', async () => {
   const [address, clock] = [await silentAddress(), new ManualClock()];
-  const connections = new Connections(connect, clock);
-  cleanups.push(() => connections.close());
+  const link = new Link(() => connect(address), clock);
+  cleanups.push(() => link.close());
   const afterTurn = async (ms: number): Promise<Connection> => {
-    await connections.to(address).connects(600_000);
+    await link.connection.connects(600_000);
     clock.advance(ms);
-    connections.turnFrom(connections.to(address));
-    return connections.to(address);
+    link.turnFrom(link.connection);
+    return link.connection;
   };
-  const first = connections.to(address);
+  const first = link.connection;
   const second = await afterTurn(0);
   expect(second).not.toBe(first);
   expect(await afterTurn(TURN_EVERY_MS - 1)).toBe(second);
@@ -161,15 +234,15 @@ test('the two connections of an address take turns neither too often nor at the 
   await expect(waiting).rejects.toMatchObject({ code: 'CANCELLED' });
 
   // A late failure on the old connection says nothing about the new one.
-  connections.turnFrom(first);
-  expect(connections.to(address)).toBe(second);
+  link.turnFrom(first);
+  expect(link.connection).toBe(second);
 
   expect(await afterTurn(0)).toBe(first);
   // It connects anew, so that the balancer chooses again.
   expect([first.isUp, second.isUp]).toEqual([false, true]);
   // Calls that fail meanwhile leave it the time to do so.
-  connections.turnFrom(first);
-  expect(connections.to(address)).toBe(first);
+  link.turnFrom(first);
+  expect(link.connection).toBe(first);
 });
 
 test('calls go back to the connection that stands if the balancer refuses a new one', async () => {
@@ -178,16 +251,16 @@ test('calls go back to the connection that stands if the balancer refuses a new 
   const address = `127.0.0.1:${String((server.address() as AddressInfo).port)}`;
   const targets = [address, deadAddress()];
   const open = (): Connection => Object.assign(connect(targets.shift()!), { address });
-  const connections = new Connections(open, new ManualClock());
+  const link = new Link(open, new ManualClock());
   cleanups.push(
     () => server.close(),
-    () => connections.close(),
+    () => link.close(),
   );
-  const first = connections.to(address);
+  const first = link.connection;
   await first.connects(600_000);
-  connections.turnFrom(first);
-  const second = connections.to(address);
+  link.turnFrom(first);
+  const second = link.connection;
   await second.connects(600_000);
-  connections.turnFrom(second);
-  expect([second === first, connections.to(address) === first, first.isUp]).toEqual([false, true, true]);
+  link.turnFrom(second);
+  expect([second === first, link.connection === first, first.isUp]).toEqual([false, true, true]);
 });

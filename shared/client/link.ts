@@ -1,0 +1,64 @@
+/**
+ * A client's connection to one address. The only address of a client may be that of a balancer, which chooses a learner for each
+ * connection. So there can be a spare connection, for when the learner behind the first has vanished or cannot serve.
+ */
+import type { Connection } from '../platform/grpc/connection.ts';
+import type { Clock } from '../ports/clock.ts';
+import { isStoppedThere } from './errors.ts';
+import type { ClientError } from './errors.ts';
+
+/** Callers with short time limits must not make a connection for each call. Milliseconds. */
+export const TURN_EVERY_MS = 1_000;
+
+export class Link {
+  readonly #open: () => Connection;
+  readonly #clock: Pick<Clock, 'now'>;
+  #used: Connection;
+  #spare: Connection | undefined;
+  #turnedAt = -Infinity;
+
+  constructor(open: () => Connection, clock: Pick<Clock, 'now'>) {
+    this.#open = open;
+    this.#clock = clock;
+    this.#used = open();
+  }
+
+  /** The connection for new calls. It connects at the first one. */
+  get connection(): Connection {
+    return this.#used;
+  }
+
+  /**
+   * Lets the balancer choose again if another learner may do better. Errors on the spare say nothing about the connection in use. Not for streams
+   * that break: a turn can break streams, so each turn would cause the next.
+   */
+  leaveAfter(error: ClientError, failed: Connection): void {
+    const isStopped = isStoppedThere(error);
+    if (isStopped && failed === this.#used && failed.isUp && failed.unaryCalls === 0) failed.renew();
+    else if (isStopped || error.silent || error.code === 'UNAVAILABLE') this.turnFrom(failed);
+  }
+
+  /**
+   * If new calls still use `failed`, moves them to another connection. `failed` stays open as the spare, because its learner may only be slow, and
+   * writes that wait there would end with outcome unknown. For the same reason the spare is not renewed while unary calls wait on it.
+   * Calls go back to it if the balancer refuses the new connection.
+   */
+  turnFrom(failed: Connection): void {
+    if (failed !== this.#used || failed.isClosed) return;
+    const spare = this.#spare;
+    if (failed.isUp) {
+      const now = this.#clock.now();
+      if ((spare?.unaryCalls ?? 0) > 0 || now - this.#turnedAt < TURN_EVERY_MS) return;
+      this.#turnedAt = now;
+      // Not closed: a caller may hold it between two calls. Its streams break by the next ping, and their readers resume.
+      spare?.renew();
+    } else if (!failed.hasFailed || spare?.isUp !== true) return;
+    this.#used = spare ?? this.#open();
+    this.#spare = failed;
+  }
+
+  close(): void {
+    this.#used.close();
+    this.#spare?.close();
+  }
+}
