@@ -57,6 +57,16 @@ export class Link {
     this.#spare = failed;
   }
 
+  get isClosed(): boolean {
+    return this.#used.isClosed && this.#spare?.isClosed !== false;
+  }
+
+  /** Closes each connection once its unary calls have ended. */
+  retire(): void {
+    this.#used.retire();
+    this.#spare?.retire();
+  }
+
   close(): void {
     this.#used.close();
     this.#spare?.close();

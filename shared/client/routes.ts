@@ -56,6 +56,8 @@ export class Routes {
   readonly #clock: Pick<Clock, 'now'>;
   readonly #towards: Towards;
   #routes: readonly Route[] = [];
+  /** Replaced, but open for their calls: a command that is cut off would end with outcome unknown. */
+  #retired: readonly Link[] = [];
   readonly #hints = new Map<string, Hint>();
   #current = 0;
   #hasAnswered = false;
@@ -205,15 +207,17 @@ export class Routes {
   /** Calls that fail on the old connection afterwards find no route of it, so they do not connect once more. */
   #reconnect({ link, connection }: Route): void {
     this.#routes = [this.#open(connection.address)];
-    // Calls that have just picked it must get out first; then they go on to their end.
+    this.#retired = [...this.#retired.filter(({ isClosed }) => !isClosed), link];
+    // Calls that have just picked it must get out first.
     setImmediate(() => {
-      link.close();
+      link.retire();
     });
   }
 
   close(): void {
     this.#closing.abort();
     for (const { link } of this.#routes) link.close();
+    for (const link of this.#retired) link.close();
   }
 
   #named(address: string | undefined): Route | undefined {

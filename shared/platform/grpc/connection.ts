@@ -70,6 +70,7 @@ export class Connection {
   #client: Client;
   #isClosed = false;
   #unaryCalls = 0;
+  #isRetired = false;
   #openedAt = 0;
 
   constructor(address: string, options: ConnectOptions) {
@@ -187,7 +188,7 @@ export class Connection {
         this.#metadata(),
         { deadline: Date.now() + call.timeoutMs },
         (error, value) => {
-          this.#unaryCalls--;
+          if (--this.#unaryCalls === 0 && this.#isRetired) this.close();
           call.signal?.removeEventListener('abort', onAbort);
           if (error !== null) reject(this.errorOf(error));
           else resolve(value as Res);
@@ -234,6 +235,12 @@ export class Connection {
         return typeof value === 'string' ? value : undefined;
       },
     });
+  }
+
+  /** Ends the connection once no call of `unary` waits for its answer. */
+  retire(): void {
+    this.#isRetired = true;
+    if (this.#unaryCalls === 0) this.close();
   }
 
   /** Ends the connection; calls in progress end with CANCELLED or UNAVAILABLE. */

@@ -113,6 +113,24 @@ test.each([
   expect([first, ...now].filter(({ isClosed }) => !isClosed)).toEqual([]);
 });
 
+test.each(['they end', 'the client closes'])(
+  'a connection that is left for a stopped log stays open for its other calls until %s',
+  async (until) => {
+    const routes = new Routes('learner', [await silentAddress()], 0);
+    cleanups.push(() => routes.close());
+    const [first, abort] = [routes.pick('a'), new AbortController()];
+    const tuning = { timeoutMs: 600_000, signal: abort.signal };
+    const other = first.unary(ClusterService.memberList, { linearizable: true }, tuning).catch(() => undefined);
+    cleanups.push(() => abort.abort());
+    routes.callFailed('a', first, new ClientError('UNAVAILABLE', STOPPED.message, 'none'));
+    await new Promise(setImmediate);
+    expect([routes.pick('a') === first, first.isClosed]).toEqual([false, false]);
+    if (until === 'they end') await Promise.all([abort.abort(), other]);
+    else routes.close();
+    expect(first.isClosed).toBe(true);
+  },
+);
+
 test('after a command with outcome unknown, the next one goes to another learner', async () => {
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
   cleanups.push(() => routes.close());
