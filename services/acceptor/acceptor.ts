@@ -150,6 +150,7 @@ class AcceptorProcess implements RunningAcceptor {
         return { cluster, configuration: later()?.id ?? configuration };
       },
       later,
+      origin: () => this.#own?.history.at(-1)?.origin,
       onOvertaken: (hello) => this.#own?.heardLearner(hello),
       isAtAddress: (owner) => this.#proposers.isAtAddress(owner),
       core: () => this.core,

@@ -13,6 +13,7 @@ import type { Membership } from '../../shared/node/acceptor/membership.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { AcceptorEvent } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { Returned } from '../../shared/paxos/acceptor/types.ts';
+import { originOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Ended, Head, Tip, ToLearner, Votes } from '../../shared/paxos/messages.ts';
 import type { StreamContext } from '../../shared/platform/grpc/context.ts';
@@ -333,7 +334,10 @@ export class Followers {
   }
 
   #newerThan(hello: FollowHello, { context }: Follower): Configuration | undefined {
-    return newerThan(hello.header, this.#ports, 'learner', context, () => {
+    // In the first configuration a learner names only its roster. While this acceptor is in that one too, `#greet` compares the disks.
+    const roster = this.#ports.later?.() === undefined ? undefined : hello.roster;
+    const origin = hello.header.origin ?? (roster && originOf(roster));
+    return newerThan({ ...hello.header, origin }, this.#ports, 'learner', context, () => {
       // An unconfirmed learner does not count yet. It repeats its hello.
       if (this.#learners.doubt(claimOf(hello, context)) !== undefined) void this.#learners.ask(hello.header.id);
       else this.#ports.onOvertaken?.(hello.header);

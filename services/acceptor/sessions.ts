@@ -8,6 +8,7 @@ import type { Core } from '../../shared/node/acceptor/core.ts';
 import { BALLOT_ZERO, formatBallot, isFast, ownedBy, sameBallot } from '../../shared/paxos/ballot.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { FOREIGN_LEARNER } from '../../shared/paxos/membership/refusals.ts';
 import type { Accept, Accepted, FromAcceptor, Rejected, ToAcceptor } from '../../shared/paxos/messages.ts';
 import type { CallContext, StreamContext } from '../../shared/platform/grpc/context.ts';
 import { StreamWriter } from '../../shared/platform/grpc/stream-writer.ts';
@@ -19,7 +20,7 @@ import {
   encodeSessionNotice,
   encodeSessionWelcome,
 } from '../../shared/wire/codec/acceptor.ts';
-import { checkHeader } from '../../shared/wire/codec/header.ts';
+import { checkHeader, OTHER_ORIGIN } from '../../shared/wire/codec/header.ts';
 import type { Expected, Header } from '../../shared/wire/codec/header.ts';
 import { Echo } from './echo.ts';
 import { isLater, receiveFrames } from './frames.ts';
@@ -33,6 +34,8 @@ export interface StreamPorts {
   readonly core: () => Core;
   /** That configuration; undefined while it is the first. */
   readonly later?: () => Configuration | undefined;
+  /** `Configuration.origin`; undefined before the roster is complete. */
+  readonly origin?: () => string | undefined;
   /** The hello of a confirmed learner names a later one. */
   readonly onOvertaken?: (hello: Header) => void;
   /** Whether this start of a proposer answers at its listed address. Asked only if another start runs. Default: it is not known. */
@@ -239,11 +242,11 @@ export class Sessions {
 
 /**
  * The newest configuration, if the hello of a stream names an earlier one (R17). Throws UNAVAILABLE if it names a later one, of which this
- * acceptor is about to hear, and FAILED_PRECONDITION if its sender would not understand the answer.
+ * acceptor is about to hear, and FAILED_PRECONDITION if its sender would not understand the answer, or has another origin.
  */
 export function newerThan(
   hello: Header | undefined,
-  { expected, later }: Pick<StreamPorts, 'expected' | 'later'>,
+  { expected, later, origin }: Pick<StreamPorts, 'expected' | 'later' | 'origin'>,
   role: Header['role'],
   call: Pick<CallContext, 'caller'>,
   onAhead?: () => void,
@@ -251,6 +254,12 @@ export function newerThan(
   if (hello === undefined) return undefined;
   const newest = later?.();
   const { configurationNumber: number = 1 } = checkHeader(hello, { ...expected, hasChanged: true }, [role], call);
+  // Numbers of another cluster say nothing: its member would wait for ever for this acceptor to catch up.
+  if (hello.origin !== undefined && (origin?.() ?? hello.origin) !== hello.origin)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${role} ${String(hello.id)} ${OTHER_ORIGIN}: its acceptors began with other disks than these${role === 'learner' ? `. ${FOREIGN_LEARNER}` : ''}`,
+    );
   if (newest !== undefined && hello.configurationNumber === undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',

@@ -9,6 +9,7 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { RESERVED_LOG_PREFIX } from '../../shared/base/limits.ts';
 import { everyMs } from '../../shared/node/every.ts';
 import { hasLargeValues } from '../../shared/node/proposer/load.ts';
+import { originOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { formatDisks, sameDisks } from '../../shared/paxos/membership/introduction.ts';
 import type { Disks } from '../../shared/paxos/membership/introduction.ts';
@@ -18,7 +19,7 @@ import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts, MemberStream } from '../../shared/platform/member.ts';
 import { decodeSessionResponse, encodeSessionHello, encodeToAcceptor } from '../../shared/wire/codec/acceptor.ts';
 import { joinFrames } from '../../shared/wire/codec/framing.ts';
-import { writeHeader } from '../../shared/wire/codec/header.ts';
+import { OTHER_ORIGIN, writeHeader } from '../../shared/wire/codec/header.ts';
 import { pulseOf } from '../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -58,7 +59,7 @@ export class AcceptorLinks {
   #stopEmptyFrames: (() => void) | undefined;
   /** The first one that an acceptor told this start. */
   #roster: Disks | undefined;
-  /** Acceptors whose last welcome had another. */
+  /** Acceptors whose last welcome had another, or that have refused this start for it. */
   readonly #foreign = new Set<number>();
 
   /** Addresses by id, in the order of the ids: an acceptor's position is its place in that order. */
@@ -219,19 +220,28 @@ export class AcceptorLinks {
     const why =
       `acceptor ${String(acceptor)} belongs to a cluster with other disks (${formatDisks(roster)}) ` +
       `than this proposer has worked with (${formatDisks(known)})`;
-    if (this.#foreign.add(acceptor).size > this.#links.length / 2)
-      this.#ports.onFatal(`${why}, as do most others. If the cluster was started afresh, start the proposer again`);
+    this.#onForeign(acceptor, why);
     return new SynodError('FAILED_PRECONDITION', why);
   }
 
+  #onForeign(acceptor: number, why: string): void {
+    if (this.#foreign.add(acceptor).size > this.#links.length / 2)
+      this.#ports.onFatal(`${why}, as do most others. If the cluster was started afresh, start the proposer again`);
+  }
+
+  /** It names the origin, because an acceptor of another cluster that is in another configuration sends no welcome, and so no roster. */
+  #hello(): Buffer {
+    const { header } = this.#ports;
+    return encodeSessionHello({ ...header, origin: header.origin ?? (this.#roster && originOf(this.#roster)) });
+  }
+
   #link(id: number, address: string, position: number): AcceptorLink {
-    const { header, log, post, queueBytesMax } = this.#ports;
+    const { log, post, queueBytesMax } = this.#ports;
     const member = new Member('acceptor', id, address, this.#ports);
     const large = new LargeAccepts(queueBytesMax);
-    const hello = encodeSessionHello(header);
     const stream: AcceptorLink['stream'] = member.stream({
       method: raw(AcceptorServiceService.session),
-      hello: () => hello,
+      hello: () => this.#hello(),
       frame: joinFrames,
       bytesOf: (frame: Buffer) => frame.length,
       queueBytesMax,
@@ -243,7 +253,12 @@ export class AcceptorLinks {
         log.info({ acceptor: id, disk: welcome?.disk, start: welcome?.start }, 'an acceptor is connected');
         post({ kind: 'acceptor-up', acceptor: position });
       },
-      onDown: () => {
+      onDown: ({ code, message }) => {
+        if (code === 'FAILED_PRECONDITION' && message.includes(OTHER_ORIGIN))
+          this.#onForeign(
+            id,
+            `acceptor ${String(id)} belongs to a cluster with other disks than this proposer has worked with`,
+          );
         large.clear();
         post({ kind: 'acceptor-down', acceptor: position });
       },

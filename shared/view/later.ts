@@ -1,23 +1,40 @@
 /** What the members' statuses say of a later configuration than the first (R17), and which acceptors have no place in it. */
 import { SynodError } from '../base/errors.ts';
+import { originOf } from '../paxos/membership/configuration.ts';
 import type { Configuration } from '../paxos/membership/configuration.ts';
 import { spareKind } from '../paxos/membership/refusals.ts';
 import { readConfiguration } from '../wire/codec/configuration.ts';
+import { readDisks } from '../wire/codec/introduction.ts';
+import { RosterState } from '../wire/gen/synod/v1/acceptor.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import { believed } from './believed.ts';
 import type { Member, Said } from './member.ts';
 
 /** The newest that a member names which is believed; undefined while that is the first. */
 export function laterOf(members: readonly Member[]): Configuration | undefined {
+  const newest = newestOf(members);
+  return newest !== undefined && 'id' in newest ? newest : undefined;
+}
+
+/** The members that are in a configuration of another cluster with the same id than most are. */
+export function straysOf(members: readonly Member[]): Member[] {
+  const origin = newestOf(members)?.origin;
+  return members.filter(({ said }) => typeof said !== 'string' && (namedBy(said)?.origin ?? origin) !== origin);
+}
+
+/** What a member in the first configuration says of it. */
+type First = Pick<Configuration, 'origin' | 'number'>;
+
+function newestOf(members: readonly Member[]): Configuration | First | undefined {
   const answers = members.flatMap(({ place, said }) =>
     typeof said === 'string' ? [] : { place, said, later: namedBy(said) },
   );
   const named = believed(answers, ({ place: { address, isGuessed = false }, said, later }) => {
     const acceptors = later?.members ?? said.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
     return { address, isGuessed, names: acceptors.map((each) => each.address) };
-  }).flatMap(({ later }) => later ?? []);
+  }).flatMap(({ said, later }): First | never[] => later ?? firstOf(said) ?? []);
   // A disk of an earlier cluster with the same id may know a higher number.
-  const support = ({ origin }: Configuration): number => named.filter((each) => each.origin === origin).length;
+  const support = ({ origin }: First): number => named.filter((each) => each.origin === origin).length;
   return [...named].sort((a, b) => support(b) - support(a) || b.number - a.number)[0];
 }
 
@@ -61,8 +78,20 @@ export function waitingSpares(members: readonly Member[]): Member[] {
 
 function namedBy({ status }: Said): Configuration | undefined {
   const wire = status.process?.configuration;
+  return unlessMalformed(() => wire && readConfiguration(wire));
+}
+
+/** Only acceptors that take part count: one that pauses may have formed a second cluster. */
+function firstOf(said: Said): First | undefined {
+  const roster = said.role === 'acceptor' && said.status.speaks ? said.status.introduction?.roster : undefined;
+  if (roster?.state !== RosterState.ROSTER_STATE_COMPLETE) return undefined;
+  const disks = unlessMalformed(() => readDisks(roster.members, 'roster'));
+  return disks && { origin: originOf(disks), number: 1 };
+}
+
+function unlessMalformed<T>(read: () => T): T | undefined {
   try {
-    return wire === undefined ? undefined : readConfiguration(wire);
+    return read();
   } catch (error) {
     if (error instanceof SynodError) return undefined;
     throw error;

@@ -1,5 +1,7 @@
 /** Goal: a proposer never takes its ballots from one cluster to another with the same id (R5). Method: real gRPC in one process. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
+import { getPage } from '../support/page.ts';
 import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 
@@ -13,6 +15,52 @@ test('proposers that outlive a wipe of all disks end, and say why', async () => 
   await cluster.restartAllButProposers(true);
   await until(() => cluster.fatals.length >= 2);
   for (const said of cluster.fatals) expect(said).toMatch(/^acceptor \d belongs to a cluster with other disks/);
+});
+
+async function changeQuorums(of = cluster): Promise<void> {
+  const addresses = [...of.acceptors.values()].map(({ address }) => address);
+  await new Acceptors({ addresses, timeoutMs: 120_000 }).apply({ quorum: 'sizes:3,2' });
+  await until(() =>
+    [...of.acceptors.values()].every(({ sessions, followers }) => sessions.size === 2 && followers.size === 1),
+  );
+}
+
+test('so do proposers that have followed a change of the acceptors before', async () => {
+  await changeQuorums();
+  await cluster.restartAllButProposers(true);
+  await until(() => cluster.fatals.length >= 2);
+  for (const said of cluster.fatals) expect(said).toMatch(/other disks.*start the proposer again/);
+});
+
+test.each([
+  ['its cluster', true],
+  ['this one', false],
+])(
+  'a learner of another cluster with the same id is told so, also if %s has changed its acceptors',
+  async (_, isItsOwn) => {
+    const other = await TestCluster.startAll();
+    try {
+      await changeQuorums(isItsOwn ? cluster : other);
+      await cluster.stopLearner();
+      const ids = [1, 2, 3];
+      await Promise.all(ids.map((id) => cluster.stopAcceptor(id)));
+      await cluster.startLearner({ acceptors: ids.map((id) => `${String(id)}=${other.at('acceptors', id)}`).join() });
+      const readiness = async (): Promise<string> =>
+        (await getPage(`http://${cluster.learner.http ?? ''}/readyz`)).text();
+      let text = await readiness();
+      while (!/other disks|has not heard/.test(text)) text = await readiness();
+      expect(text).toMatch(/began with other disks.*empty data folder/);
+    } finally {
+      await other.end();
+    }
+  },
+);
+
+test('proposers go on after a change if the acceptors keep their disks (negative control)', async () => {
+  await changeQuorums();
+  await cluster.restartAllButProposers(false);
+  await until(() => [...cluster.acceptors.values()].every(({ sessions }) => sessions.size === 2));
+  expect(cluster.fatals).toEqual([]);
 });
 
 test('one acceptor of another cluster does not count, and ends no proposer', async () => {

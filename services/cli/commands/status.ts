@@ -19,7 +19,7 @@ import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { isHeard } from '../../../shared/view/hearing.ts';
-import { laterOf, numberOf, waitingSpares } from '../../../shared/view/later.ts';
+import { laterOf, numberOf, straysOf, waitingSpares } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
@@ -53,6 +53,8 @@ interface MemberRow {
   readonly notes: readonly string[];
 }
 
+const STRAY = 'it belongs to another cluster with this id, whose acceptors began with other disks';
+
 export async function status(options: StatusOptions, context: Context): Promise<number> {
   const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);
   const members = await gather(context, wantedOf(options, logsMax));
@@ -61,9 +63,16 @@ export async function status(options: StatusOptions, context: Context): Promise<
   // A change needs a cluster that works. In any other, all that a spare says may matter.
   const spares = context.json || canDecide !== true ? [] : waitingSpares(members);
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
-  const rows = members.map((member) =>
-    inConfiguration(memberRow(member, options.all ?? false), member, configuration, spares.includes(member)),
-  );
+  const strays = straysOf(members);
+  const rows = members.map((member) => {
+    const row = inConfiguration(
+      memberRow(member, options.all ?? false),
+      member,
+      configuration,
+      spares.includes(member),
+    );
+    return strays.includes(member) ? { ...row, notes: [STRAY, ...row.notes] } : row;
+  });
   const logs = logRows(members).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');
   if (context.json) context.io.out(JSON.stringify({ canDecide, summary, configuration, members: rows, logs }));

@@ -105,12 +105,13 @@ export function spareKind(text: string): 'lost' | 'unlisted' | undefined {
 
 /** For the learner, which is refused while the acceptor goes on. */
 export function foreignLearner(theirs: Disks, mine: Disks): string {
-  return (
-    `the learner's disk has learned from acceptors with other disks (${formatDisks(theirs)}) than these have (${formatDisks(mine)}). ` +
-    'If it is left over from an earlier cluster with the same id, stop the learner and give it an empty data folder. ' +
-    'If all acceptors have lost their disks instead, it may hold the only copy of the logs: restore from it (synodctl cluster restore).'
-  );
+  return `the learner's disk has learned from acceptors with other disks (${formatDisks(theirs)}) than these have (${formatDisks(mine)}). ${FOREIGN_LEARNER}`;
 }
+
+/** What to do about a learner of another cluster with the same id. */
+export const FOREIGN_LEARNER =
+  'If it is left over from an earlier cluster with the same id, stop the learner and give it an empty data folder. ' +
+  'If all acceptors have lost their disks instead, it may hold the only copy of the logs: restore from it (synodctl cluster restore).';
 
 /** An acceptor cannot tell this cause from the loss of its own disk. After such a loss the learner may hold the only copy of the logs. */
 function leftOverLearner(who: string): string {

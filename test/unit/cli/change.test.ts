@@ -23,13 +23,15 @@ import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
-import { laterOf } from '../../../shared/view/later.ts';
+import { laterOf, straysOf } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
+import { writeDisks } from '../../../shared/wire/codec/introduction.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
+import { RosterState } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { firstOf, memberOf } from '../configurations/support.ts';
+import { firstOf, memberOf, nextOf } from '../configurations/support.ts';
 
 /** A disk such as `3b` is the second one of acceptor 3. */
 function membersOn(disks: string): Configuration['members'] {
@@ -317,4 +319,24 @@ describe('a listener at a free port of a local cluster', () => {
     expect(laterOf([at(1, withFourth), at(4, third)])?.number).toBe(3);
     expect(laterOf([at(4, third)])?.number).toBe(3);
   });
+});
+
+test('status takes no configuration from a member of an earlier cluster with the same id, and names that member', () => {
+  const second = nextOf(firstOf(), [1, 2, 4]);
+  const at = (id: number, role: Said['role'], status: object): Member => ({
+    place: { role, id, address: `${role}-${String(id)}:1`, listening: true },
+    id,
+    said: { role, status: { links: [], ...status } } as unknown as Said,
+  });
+  const proposer = at(4, 'proposer', { process: { configuration: writeConfiguration(second) } });
+  const view = (firstDisk: number, speaks = true): unknown[] => {
+    const disks = new Map([1, 2, 3].map((id) => [id, memberOf(id, firstDisk + id - 1).disk]));
+    const roster = { state: RosterState.ROSTER_STATE_COMPLETE, members: writeDisks(disks) };
+    const members = [...[1, 2, 3].map((id) => at(id, 'acceptor', { speaks, introduction: { roster } })), proposer];
+    return [laterOf(members)?.number, straysOf(members)];
+  };
+  expect(view(7)).toEqual([undefined, [proposer]]);
+  // Acceptors of its own cluster are only behind, and those that pause say nothing.
+  expect(view(1)).toEqual([2, []]);
+  expect(view(7, false)).toEqual([2, []]);
 });
