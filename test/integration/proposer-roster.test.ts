@@ -46,7 +46,7 @@ test.each([
       await Promise.all(ids.map((id) => cluster.stopAcceptor(id)));
       await cluster.startLearner({ acceptors: ids.map((id) => `${String(id)}=${other.at('acceptors', id)}`).join() });
       const readiness = async (): Promise<string> =>
-        (await getPage(`http://${cluster.learner.http ?? ''}/readyz`)).text();
+        (await getPage(`http://${cluster.learner.http}/readyz`)).text();
       let text = await readiness();
       while (!/other disks|has not heard/.test(text)) text = await readiness();
       expect(text).toMatch(/began with other disks.*empty data folder/);

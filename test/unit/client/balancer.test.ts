@@ -125,8 +125,10 @@ test.each(['they end', 'the client closes'])(
     routes.callFailed('a', first, new ClientError('UNAVAILABLE', STOPPED.message, 'none'));
     await new Promise(setImmediate);
     expect([routes.pick('a') === first, first.isClosed]).toEqual([false, false]);
-    if (until === 'they end') await Promise.all([abort.abort(), other]);
-    else routes.close();
+    if (until === 'they end') {
+      abort.abort();
+      await other;
+    } else routes.close();
     expect(first.isClosed).toBe(true);
   },
 );
