@@ -87,11 +87,13 @@ export async function openData(
   });
   const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost, {
     // The roster is written again every few seconds.
-    names: /\b(identity\.json|configurations)$/,
-    onMissing: (file) =>
+    names: /\b(identity(\.copy)?\.json|configurations)$/,
+    onMissing: (file, failure) =>
       log?.error(
-        { file },
-        'somebody has removed a file of this acceptor. It goes on, but its next start may be refused. Put the same file back, never an older copy; or replace this acceptor before others restart (synodctl acceptor replace)',
+        { file, error: failure },
+        failure === undefined
+          ? 'somebody has removed a file of this acceptor, and it was written again. Keep other programs out of the data folder'
+          : 'somebody has removed a file of this acceptor, and it cannot be written. The acceptor goes on, but its next start may be refused. Put the same file back, never an older copy; or replace this acceptor before others restart (synodctl acceptor replace)',
       ),
   });
   return {

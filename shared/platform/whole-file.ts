@@ -58,7 +58,7 @@ export function notAFile(path: string): SynodError {
 const DRAFTS_MAX = 100;
 
 /** Writes a file that only its owner reads, in the place of the one that was there. It is on disk when this returns. */
-export function writeWhole(file: string, text: string): void {
+export function writeWhole(file: string, text: string | Uint8Array, draftsMax = DRAFTS_MAX): void {
   // What has this name may be a pipe, or readable by others.
   if (lstatSync(`${file}.tmp`, { throwIfNoEntry: false })?.isDirectory() === true) throw notAFile(`${file}.tmp`);
   for (let tries = 1; ; tries++) {
@@ -69,7 +69,7 @@ export function writeWhole(file: string, text: string): void {
       break;
     } catch (error) {
       // A cleaner of temporary files may have removed it.
-      if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || tries === DRAFTS_MAX) throw error;
+      if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || tries === draftsMax) throw error;
     }
   }
   const folder = openSync(dirname(file), 'r');

@@ -1,5 +1,15 @@
 /** Goal: a process notices that its files are gone. Method: files in a folder of its own. */
-import { copyFileSync, existsSync, mkdtempSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import {
+  copyFileSync,
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  writeFileSync,
+} from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
@@ -92,17 +102,77 @@ describe('the folder of an acceptor', () => {
     expect(looked()).toEqual([expect.stringContaining('0000000000.seg was removed or replaced')]);
   });
 
-  test('is not lost when its file of configurations is removed, but that is said once', async () => {
-    error.mockClear();
-    for (const name of ['configurations', 'identity.json']) await writeSmallFile(data.disk, name, Uint8Array.of(1));
-    await data.disk.remove('identity.json');
-    expect([looked(), error.mock.calls]).toEqual([[], []]);
-    rmSync(path('configurations'));
-    expect([looked(), looked(), error.mock.calls]).toEqual([
-      [],
-      [],
-      [[{ file: path('configurations') }, expect.any(String)]],
-    ]);
+  describe('with a small file that somebody removes', () => {
+    const write = (name: string, byte = 1): Promise<void> => writeSmallFile(data.disk, name, Uint8Array.of(byte));
+    const lookedOften = (): string[] => [looked(), looked(), looked()].flat();
+    const said = (): unknown[] => error.mock.calls.map(([, text]) => text);
+    beforeEach(() => {
+      error.mockClear();
+    });
+
+    test.each(['configurations', 'identity.json', 'identity.copy.json'])(
+      'gets the latest %s back each time, and says so',
+      async (name) => {
+        for (const byte of [1, 2]) {
+          await write(name, byte);
+          const bytes = readFileSync(path(name));
+          rmSync(path(name));
+          expect([lookedOften(), readFileSync(path(name))]).toEqual([[], bytes]);
+        }
+        expect(said()).toEqual([expect.stringContaining('written again'), expect.stringContaining('written again')]);
+      },
+    );
+
+    test('gets back one that it has only read', async () => {
+      writeFileSync(path('configurations'), 'found');
+      await (await data.disk.open('configurations', 'read')).close();
+      rmSync(path('configurations'));
+      expect([lookedOften(), readFileSync(path('configurations'), 'utf8')]).toEqual([[], 'found']);
+    });
+
+    test('does not get back one that it has removed itself', async () => {
+      await write('configurations');
+      await data.disk.remove('configurations');
+      expect([lookedOften(), existsSync(path('configurations')), said()]).toEqual([[], false, []]);
+    });
+
+    test('does not get the old one back while a new one takes its name', async () => {
+      await write('configurations');
+      writeFileSync(path('draft'), 'new');
+      const renaming = data.disk.rename('draft', 'configurations');
+      // The rename runs in another thread, and this one has not heard of its end.
+      while (existsSync(path('draft')));
+      rmSync(path('configurations'));
+      expect([lookedOften(), existsSync(path('configurations'))]).toEqual([[], false]);
+      await renaming;
+      expect([lookedOften(), readFileSync(path('configurations'), 'utf8')]).toEqual([[], 'new']);
+    });
+
+    test.each(['removed', 'replaced by a copy'])('gets nothing back if a segment is %s next', async (how) => {
+      await write('configurations');
+      rmSync(path('configurations'));
+      expect(looked()).toEqual([]);
+      if (how === 'removed') rmSync(path('0000000000.seg'));
+      else replace('0000000000.seg');
+      expect([lookedOften().length > 0, existsSync(path('configurations'))]).toEqual([true, false]);
+    });
+
+    test('gets nothing back if it has no segment that shows whose folder it is', async () => {
+      const spare = await openData(join(folder, 'spare'), undefined, { error });
+      await writeSmallFile(spare.disk, 'configurations', Uint8Array.of(1));
+      const removed = join(folder, 'spare', 'configurations');
+      rmSync(removed);
+      lookedOften();
+      await spare.release();
+      expect([existsSync(removed), said()]).toEqual([false, [expect.stringContaining('Put the same file back')]]);
+    });
+
+    test('goes on if it cannot be written, and says so once', async () => {
+      await write('configurations');
+      mkdirSync(path('configurations.tmp'));
+      rmSync(path('configurations'));
+      expect([lookedOften(), said()]).toEqual([[], [expect.stringContaining('Put the same file back')]]);
+    });
   });
 
   test('is lost when it is taken away as a whole', async () => {
