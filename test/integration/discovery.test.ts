@@ -1,10 +1,13 @@
 /** Goal: what DNS says of members is read as it is meant. Method: the lookup that ships asks a DNS server on loopback. */
 import { Resolver } from 'node:dns/promises';
+import { createServer } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { contextOf } from '../../services/cli/context.ts';
 import type { Io } from '../../services/cli/io.ts';
 import { findEndpoints } from '../../shared/view/endpoints.ts';
 import type { DnsName } from '../../shared/platform/config/values.ts';
+import { listens } from '../../shared/platform/discovery/directory-of.ts';
 import { NoAnswer } from '../../shared/platform/discovery/directory.ts';
 import { DnsLookup } from '../../shared/platform/discovery/dns-lookup.ts';
 import { DnsServer } from '../support/dns-server.ts';
@@ -30,6 +33,15 @@ const lookup = (): DnsLookup => new DnsLookup({ server: server.at });
 const members = (...list: [string, string][]): void => {
   server.set(SERVICE, new Map(list));
 };
+
+test('an address listens only while a server is there', async () => {
+  const member = createServer();
+  await new Promise<void>((resolve) => member.listen(0, '127.0.0.1', resolve));
+  const address = `127.0.0.1:${String((member.address() as AddressInfo).port)}`;
+  expect(await listens(address)).toBe(true);
+  await new Promise((resolve) => member.close(resolve));
+  expect(await listens(address)).toBe(false);
+});
 
 describe('a lookup of members', () => {
   test('finds the hosts and ports of SRV records, with the addresses of each', async () => {

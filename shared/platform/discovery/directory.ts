@@ -54,6 +54,8 @@ export interface DiscoveryOptions {
   readonly intervalMs: number;
   readonly forgetMs: number;
   readonly lookup: MemberLookup;
+  /** Whether something takes connections at `host:port`. Never rejects. */
+  readonly listens: (address: string) => Promise<boolean>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -83,6 +85,8 @@ interface Member {
   address: string;
   /** Answers of DNS, one after the other, that did not name it. */
   missed: number;
+  /** Other names have its number, and none has listened yet. */
+  isGuess: boolean;
 }
 
 /** Members of a role at most: every one costs connections, and what DNS says is not ours to bound. */
@@ -150,7 +154,7 @@ export class DnsDirectory implements Directory {
     this.#isLooking = true;
     try {
       const found = await this.#options.lookup.find(this.#name);
-      this.#hear(found);
+      this.#hear(found, await this.#silentRivals(found));
       this.#isAsked = true;
     } catch (error) {
       this.#setTrouble(messageOf(error));
@@ -160,9 +164,24 @@ export class DnsDirectory implements Directory {
     }
   }
 
-  #hear(found: readonly Named[]): void {
+  /** The names at which nothing listens, among those that share a number whose member is not settled yet. */
+  async #silentRivals(found: readonly Named[]): Promise<ReadonlySet<string>> {
+    const open = found.flatMap((each) => {
+      const id = memberNumber(each.target);
+      return id === undefined || this.#known.get(id)?.isGuess === false ? [] : { ...each, id };
+    });
+    const rivals = open.filter(({ id, target }) => open.some((other) => other.id === id && other.target !== target));
+    const silent = await Promise.all(
+      rivals.map(async ({ target, addresses: [address] }) =>
+        address !== undefined && (await this.#options.listens(address)) ? [] : [target],
+      ),
+    );
+    return new Set(silent.flat());
+  }
+
+  #hear(found: readonly Named[], silent: ReadonlySet<string>): void {
     if (this.#isStopped) return;
-    const named = this.#byId(found);
+    const named = this.#byId(found, silent);
     if (named.size === 0) {
       this.#setTrouble('no name that DNS gives ends in a member’s number');
       return;
@@ -173,7 +192,8 @@ export class DnsDirectory implements Directory {
     // Somebody is there whom nobody can reach yet: that is no proof of who else there is.
     if (trouble === undefined) this.#answers++;
     for (const [id, member] of this.#known) {
-      if (named.has(id)) member.missed = 0;
+      const target = named.get(id)?.target;
+      if (target !== undefined) Object.assign(member, { missed: 0, isGuess: silent.has(target) });
       else if (++member.missed >= this.#missedMax && !this.#watcher.answers(id)) this.#forget(id, member);
     }
   }
@@ -185,7 +205,7 @@ export class DnsDirectory implements Directory {
     if (address === undefined || (before !== undefined && addresses.includes(before.address))) return;
     if (before === undefined && this.#known.size >= MEMBERS_MAX) return;
     const old = before?.address;
-    if (before === undefined) this.#known.set(id, { target, address, missed: 0 });
+    if (before === undefined) this.#known.set(id, { target, address, missed: 0, isGuess: false });
     else Object.assign(before, { target, address });
     this.#options.log.info(
       { [this.#role]: id, address, name: target, before: old },
@@ -212,12 +232,15 @@ export class DnsDirectory implements Directory {
     this.#watcher.onMember(id, undefined);
   }
 
-  #byId(found: readonly Named[]): Map<number, Named> {
+  #byId(found: readonly Named[], silent: ReadonlySet<string>): Map<number, Named> {
     const named = new Map<number, Named>();
     // Of two names with one number, a new one must not displace the member that is known.
     const known = new Set([...this.#known.values()].map(({ target }) => target));
     const isNew = ({ target }: Named): number => Number(!known.has(target));
-    const sorted = [...found].sort((a, b) => isNew(a) - isNew(b) || (a.target < b.target ? -1 : 1));
+    const isSilent = ({ target }: Named): number => Number(silent.has(target));
+    const sorted = [...found].sort(
+      (a, b) => isSilent(a) - isSilent(b) || isNew(a) - isNew(b) || (a.target < b.target ? -1 : 1),
+    );
     for (const each of sorted) {
       const id = memberNumber(each.target);
       const first = id === undefined ? undefined : named.get(id);

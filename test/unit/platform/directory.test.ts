@@ -20,18 +20,20 @@ let told: [number, string | undefined][];
 let lines: string[];
 let said: [string, object][];
 let living: Set<number>;
+let listening: Set<string>;
 let directory: DnsDirectory;
 
 beforeEach(() => {
   clock = new ManualClock();
-  [told, lines, said, living] = [[], [], [], new Set()];
+  [told, lines, said, living, listening] = [[], [], [], new Set(), new Set()];
   const line = (fields: object, text: string): void => {
     lines.push(text);
     said.push([text, fields]);
   };
   const log = { debug: line, info: line, warn: line, error: line, fatal: line };
   const lookup = { find: async () => answer() };
-  const options = { intervalMs: INTERVAL, forgetMs: MISSED * INTERVAL, lookup, clock, log };
+  const listens = (address: string): Promise<boolean> => Promise.resolve(listening.has(address));
+  const options = { intervalMs: INTERVAL, forgetMs: MISSED * INTERVAL, lookup, listens, clock, log };
   directory = new DnsDirectory(NAME, 'learner', options);
 });
 
@@ -209,10 +211,25 @@ describe('a directory of members that DNS names', () => {
   test('keeps a known member when another name with its number appears, also if it moves', async () => {
     await watch();
     await look(member(1, '10.0.0.1'));
+    listening.add('10.0.0.6:1');
     for (const ip of ['10.0.0.1', '10.0.0.2']) {
       await look({ target: 'another-1.x', addresses: ['10.0.0.6:1'] }, member(1, ip));
       expect([...directory.members]).toEqual([[1, `${ip}:7301`]]);
     }
+  });
+
+  test.each<[string, string[][], string]>([
+    ['the only one that listens', [['b:1']], 'b:1'],
+    ['the first by name if both listen', [['a:1', 'b:1']], 'a:1'],
+    ['the one that listens first, if neither did at the start', [[], [], ['b:1']], 'b:1'],
+    ['no other once one has listened', [['b:1'], [], ['a:1'], ['a:1', 'b:1']], 'b:1'],
+  ])('takes of two new names with one number %s', async (_, turns, taken) => {
+    await watch();
+    for (const addresses of turns) {
+      listening = new Set(addresses);
+      await look({ target: 'b-1.x', addresses: ['b:1'] }, { target: 'a-1.x', addresses: ['a:1'] });
+    }
+    expect([[...directory.members], told.at(-1)]).toEqual([[[1, taken]], [1, taken]]);
   });
 
   test('leaves out names without a number, and the second of two with one number, and says so once', async () => {
