@@ -42,6 +42,8 @@ import type { TimedDisk } from './timed-disk.ts';
 
 /** How often connections to acceptors of earlier configurations are looked for. Milliseconds. */
 const UNUSED_MS = 60_000;
+/** Other acceptors answer a call every second, but those of early versions only an introduction every 10 s. */
+const UNHEARD_MS = 15_000;
 /** How often the free space of the disk is looked at. Milliseconds. */
 const SPACE_MS = 1_000;
 /** Milliseconds of a stop for messages already received, and for reporting the journal's end to the other acceptors. */
@@ -476,7 +478,7 @@ class AcceptorProcess implements RunningAcceptor {
   }
 
   #links(): Link[] {
-    const links = this.#others().map((peer) => peer.link(peer.heardMsAgo !== undefined));
+    const links = this.#others().map((peer) => peer.link((peer.heardMsAgo ?? Infinity) < UNHEARD_MS));
     const now = this.#host.clock.now();
     const heard = (at: number) => ({ connected: true, heardMsAgo: Math.max(0, Math.round(now - at)) });
     for (const { proposer, peer, queuedBytes, heardAt } of this.sessions.status())

@@ -11,6 +11,7 @@ import { openData } from '../../services/acceptor/acceptor.ts';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
 import type { AcceptorConfig } from '../../services/acceptor/config.ts';
 import { loadConfig } from '../../shared/platform/config/load.ts';
+import { realClock } from '../../shared/platform/clock.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
 import { AcceptorServiceService as Service } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
@@ -86,6 +87,24 @@ describe('a new cluster', () => {
     expect(metrics).toMatch(/synod_acceptor_promises_total\{[^}]*purpose="lead"[^}]*\} 1/);
     expect(metrics).toMatch(/synod_acceptor_fsync_seconds_count\{[^}]*\} [1-9]/);
   });
+});
+
+test('an acceptor says in its status that it can no longer call another one, and when it can again', async () => {
+  const [one, two] = (await cluster(2)) as [AcceptorConfig, AcceptorConfig];
+  let skippedMs = 0;
+  const first = await start(one, undefined, { ...realClock, now: () => realClock.now() + skippedMs });
+  const second = await start(two);
+  const connection = to(first.acceptor);
+  const hears = async (): Promise<boolean | undefined> =>
+    (await connection.unary(Service.status, { header: undefined }, { timeoutMs: 60_000 })).links[0]?.connected;
+  await until(() => speaks(first) && speaks(second), SPEAKS_MS);
+  expect(await hears()).toBe(true);
+  await second.acceptor.stop(100);
+  // An answer that was on its way may still arrive after the first skip.
+  for (let skips = 0; skips < 3 && (await hears()) === true; skips++) skippedMs += 15_000;
+  expect(await hears()).toBe(false);
+  await start(two, second.disk);
+  while ((await hears()) === false);
 });
 
 describe('a disk that is not what it was', () => {
