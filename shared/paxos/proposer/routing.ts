@@ -162,12 +162,18 @@ export class Routing {
 
   /** The peer did not propose it, and may have named a leader. */
   #onReturned({ proposal, peer }: Outgoing, leads: number | undefined): void {
-    const { candidacy } = this.#leaders.of(proposal.log);
+    const { log } = proposal;
+    // A peer names this proposer only if it has moved the log here. Until the move has failed, it sends every proposal back.
+    const isSuccessor = leads === this.#ctx.self.proposer;
+    if (isSuccessor && this.#ctx.isDraining) return refuse(this.#ctx, proposal, 'UNAVAILABLE', SHUTTING_DOWN);
+    const { candidacy } = this.#leaders.of(log);
     const named = leads === peer ? undefined : leads;
     candidacy.follow(named);
     if (named !== undefined && !this.#election.isAlive(named)) candidacy.onLeaderUnreachable();
     candidacy.waitAtLeast(backoffMs(this.#ctx, leads === undefined ? 2 : 0));
     this.#leaders.enqueue(proposal);
+    // The hand-over may have been lost.
+    if (isSuccessor && !candidacy.isEager && !this.#isLed(log)) this.onTakeOver(peer, { kind: 'take-over', log });
   }
 
   /** A peer hands over a log that it led. */

@@ -674,6 +674,24 @@ describe('moving a log', () => {
     expect(rig.take('prepare')).not.toEqual([]);
   });
 
+  test('a successor that has missed the hand-over campaigns when its proposal comes back', () => {
+    const rig = two();
+    rig.propose('x', { log: HERS });
+    rig.peer(2, refusedBy(firstForward(rig), { leader: 1 }));
+    expect(rig.take('prepare')).not.toEqual([]);
+  });
+
+  test('a successor that is shutting down refuses the proposal that comes back, so that its client goes elsewhere', () => {
+    const rig = two();
+    const token = rig.propose('x', { log: HERS });
+    const forward = firstForward(rig);
+    rig.step({ kind: 'drain' });
+    rig.peer(2, { kind: 'take-over', log: HERS });
+    rig.peer(2, refusedBy(forward, { leader: 1 }));
+    expect(rig.answerTo(token)).toMatchObject({ code: 'UNAVAILABLE', outcome: 'none' });
+    expect(rig.take('prepare')).toEqual([]);
+  });
+
   test('a proposal that a third proposer forwards goes on to the successor', () => {
     const rig = new ProposerRig(owner(1), [2, 3]);
     rig.hear(2);
