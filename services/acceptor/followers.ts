@@ -335,7 +335,8 @@ export class Followers {
 
   #newerThan(hello: FollowHello, { context }: Follower): Configuration | undefined {
     // In the first configuration a learner names only its roster. While this acceptor is in that one too, `#greet` compares the disks.
-    const roster = this.#ports.later?.() === undefined ? undefined : hello.roster;
+    const isBehind = (hello.header.configurationNumber ?? 1) === 1 && this.#ports.later?.() !== undefined;
+    const roster = isBehind ? hello.roster : undefined;
     const origin = hello.header.origin ?? (roster && originOf(roster));
     return newerThan({ ...hello.header, origin }, this.#ports, 'learner', context, () => {
       // An unconfirmed learner does not count yet. It repeats its hello.

@@ -106,7 +106,12 @@ export class ListedLearners {
     // Connections of their own: learners may not run yet, and a failure would delay the next call.
     const members = [...directory.members].map(([id, at]) => new Member('learner', id, at, this.#host));
     const ms = Math.max(1, end - clock.now());
-    const told = await Promise.all(members.map((member) => configurationOf(member.asked(), ms, this.#tellOnce)));
+    const told = await Promise.all(
+      members.map(async (member): Promise<LearnersSay> => {
+        const one = await configurationOf(member.asked(), ms, this.#tellOnce);
+        return typeof one === 'string' ? one : { ...one, learner: member.id };
+      }),
+    );
     for (const member of members) member.close();
     const said = saidTogether(told, holders, directory.isFixed);
     if (said === 'silent' && end - clock.now() < this.#laterMs / 2)

@@ -3,22 +3,22 @@ import { InterceptingCall, Metadata, status } from '@grpc/grpc-js';
 import type { InterceptingListener, Interceptor, StatusObject } from '@grpc/grpc-js';
 import { shortened } from '../base/errors.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
-import { CLUSTER_HEADER, OUTCOME_TRAILER } from '../wire/status.ts';
+import { CLUSTER_HEADER, ORIGIN_HEADER, OUTCOME_TRAILER } from '../wire/status.ts';
 import { FirstOrigin } from './first-origin.ts';
 import type { Towards } from './routes.ts';
 
 /**
- * `header` names the cluster once a connection made with the returned `towards` has got a message from it. Members of other clusters refuse it then. A call
+ * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or a stream with its origin. Members of other clusters refuse it then. A call
  * that began earlier names none, so its answer is checked here. With or without a given id, these connections also keep to the `FirstOrigin`.
  */
 export function withFirstCluster(
   given: Header,
   { secured }: Pick<Towards, 'secured'>,
 ): { header: Header; towards: Towards } {
-  const origin = new FirstOrigin();
-  const towards = { secured, metadata: origin.headers, interceptors: [origin.interceptor] };
-  if (given.cluster !== '') return { header: given, towards };
   const header = { ...given };
+  const origin = new FirstOrigin(() => header.cluster);
+  const towards = { secured, metadata: origin.headers, interceptors: [origin.interceptor] };
+  if (given.cluster !== '') return { header, towards };
   const check: Interceptor = (options, nextCall) => {
     const call = nextCall(options);
     if (header.cluster !== '') return new InterceptingCall(call);
@@ -28,14 +28,19 @@ export function withFirstCluster(
     return new InterceptingCall(call, {
       start: (headers, listener, next) => {
         headers.set(CLUSTER_HEADER, '?');
-        next(headers, checking(header, listener, cancel));
+        next(headers, checking(header, listener, cancel, options.method_definition.responseStream));
       },
     });
   };
   return { header, towards: { ...towards, interceptors: [origin.interceptor, check] } };
 }
 
-function checking(header: Header, listener: InterceptingListener, cancel: () => void): InterceptingListener {
+function checking(
+  header: Header,
+  listener: InterceptingListener,
+  cancel: () => void,
+  isStream: boolean,
+): InterceptingListener {
   let refusal: StatusObject | undefined;
   let cluster: string | undefined;
   const isTaken = (): boolean => {
@@ -48,10 +53,12 @@ function checking(header: Header, listener: InterceptingListener, cancel: () => 
   return {
     onReceiveMetadata: (headers) => {
       cluster = headers.get(CLUSTER_HEADER)[0]?.toString();
+      // A stream may stay idle. Only a member that works with a quorum tells its origin, so its id is not mistyped.
+      if (header.cluster === '' && isStream && headers.get(ORIGIN_HEADER).length > 0) header.cluster = cluster ?? '';
       if (isTaken()) listener.onReceiveMetadata(headers);
     },
     onReceiveMessage: (message: unknown) => {
-      // Headers alone do not count: a member with a mistyped id sends them too, and then fails the call. grpc-js passes null for no answer.
+      // Other headers do not count: a member with a mistyped id sends them too, and then fails the call. grpc-js passes null for no answer.
       if (header.cluster === '' && message !== null) header.cluster = cluster ?? '';
       if (isTaken()) listener.onReceiveMessage(message);
     },

@@ -3,9 +3,18 @@ import { InterceptingCall, Metadata } from '@grpc/grpc-js';
 import type { Interceptor } from '@grpc/grpc-js';
 import { ORIGIN_HEADER, ORIGIN_UNKNOWN } from '../wire/status.ts';
 
-/** Asks for the origin until one has come with a message, and names it from then on. etcd and earlier versions ignore both. */
+/**
+ * Asks for the origin until one has come with a message, or with the headers of a stream, which may stay idle. It names it from then on. etcd and
+ * earlier versions ignore both.
+ */
 export class FirstOrigin {
+  readonly #cluster: () => string;
   #origin = ORIGIN_UNKNOWN;
+
+  /** `cluster`: the id that the client names; empty while it names none. */
+  constructor(cluster = (): string => '') {
+    this.#cluster = cluster;
+  }
 
   /** The headers for a call. */
   readonly headers = (): Metadata => {
@@ -22,14 +31,21 @@ export class FirstOrigin {
         next(headers, {
           onReceiveMetadata: (received, pass) => {
             told = received.get(ORIGIN_HEADER)[0]?.toString();
+            if (options.method_definition.responseStream) this.#take(told);
             pass(received);
           },
           onReceiveMessage: (message: unknown, pass) => {
-            if (message !== null && this.#origin === ORIGIN_UNKNOWN) this.#origin = told ?? ORIGIN_UNKNOWN;
+            if (message !== null) this.#take(told);
             pass(message);
           },
         });
       },
     });
   };
+
+  #take(told: string | undefined): void {
+    if (this.#origin !== ORIGIN_UNKNOWN || told === undefined) return;
+    const cluster = this.#cluster();
+    if (cluster === '' || told.startsWith(`${cluster}/`)) this.#origin = told;
+  }
 }

@@ -54,7 +54,11 @@ export function watchDisk(
       const copy = keptAs(target, path);
       // From here on, the old content must not come back.
       kept.delete(target);
-      await disk.rename(from, to);
+      await disk.rename(from, to).catch((error: unknown) => {
+        const old = keptAs(target);
+        if (old?.bytes !== undefined) kept.set(target, old);
+        throw error;
+      });
       inodes.delete(path);
       inodes.set(target, inode);
       if (copy !== undefined) kept.set(target, copy);

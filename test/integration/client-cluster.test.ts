@@ -76,6 +76,30 @@ test('a call that only fails binds no client', async () => {
   expect(header.cluster).toBe('b');
 });
 
+test('a subscription to an idle log binds its client, although it gets no message', async () => {
+  await b.ready();
+  const { header, towards } = withFirstCluster(clientHeader(), {});
+  const named = withFirstCluster(clientHeader('a'), {});
+  for (const [each, from] of [
+    [towards, header],
+    [named.towards, named.header],
+  ] as const) {
+    const connection = connectTo(b.at('learners', 1), each);
+    const stream = connection.serverStream(LearnerServiceService.subscribe, {
+      header: from,
+      log: 'idle',
+      from: 0,
+      all: false,
+    });
+    await new Promise((resolve) => stream.on('error', resolve).on('metadata', resolve));
+    stream.cancel();
+    connection.close();
+  }
+  const origins = [towards, named.towards].map((each) => each.metadata?.().get(ORIGIN_HEADER)[0]);
+  // The client of another cluster must not keep this one's origin.
+  expect([header.cluster, ...origins]).toEqual(['b', expect.stringMatching(/^b\//), '?']);
+});
+
 test('of calls that begin before the first answer, only those to one cluster succeed', async () => {
   const header = clientHeader();
   const { towards } = withFirstCluster(header, {});

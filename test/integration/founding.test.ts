@@ -54,8 +54,8 @@ function statusWith(later?: Configuration): LearnerServiceStatusResponse {
 test('a learner that knows a later configuration keeps empty acceptors from forming a cluster', async () => {
   const [one] = await empty(() => statusWith(nextOf(firstOf(), [1, 2, 3])));
   const { configurations } = one!.acceptor;
-  await until(() => configurations.silentBecause?.includes('a learner knows') !== false);
-  expect(configurations.silentBecause).toContain('a learner knows configuration 2');
+  await until(() => configurations.silentBecause?.includes('has named') !== false);
+  expect(configurations.silentBecause).toMatch(/learner 1 has named configuration 2 .*start all acceptors again/);
 });
 
 test('a learner that does not answer keeps them waiting, and they form a cluster once it has', async () => {

@@ -1,9 +1,12 @@
 /** Goal: a proposer never takes its ballots from one cluster to another with the same id (R5). Method: real gRPC in one process. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { connect } from '../../shared/platform/grpc/connection.ts';
 import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
 import { getPage } from '../support/page.ts';
-import { TestCluster } from '../support/proposer.ts';
+import { CLUSTER, TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
+import { follow } from './acceptor-support.ts';
 
 let cluster: TestCluster;
 beforeEach(async () => {
@@ -23,6 +26,15 @@ async function changeQuorums(of = cluster): Promise<void> {
   await until(() =>
     [...of.acceptors.values()].every(({ sessions, followers }) => sessions.size === 2 && followers.size === 1),
   );
+}
+
+/** Unlike a change of quorums, it leads to another roster. */
+async function replaceThird(): Promise<Configuration> {
+  await cluster.stopAcceptor(3, true);
+  await cluster.startAcceptor(3);
+  await until(() => cluster.acceptors.get(3)?.configurations.history.length === 1);
+  const addresses = [...cluster.acceptors.values()].map(({ address }) => address);
+  return new Acceptors({ addresses, timeoutMs: 120_000 }).apply({ replace: [{ acceptor: 3 }] });
 }
 
 test('so do proposers that have followed a change of the acceptors before', async () => {
@@ -45,8 +57,7 @@ test.each([
       const ids = [1, 2, 3];
       await Promise.all(ids.map((id) => cluster.stopAcceptor(id)));
       await cluster.startLearner({ acceptors: ids.map((id) => `${String(id)}=${other.at('acceptors', id)}`).join() });
-      const readiness = async (): Promise<string> =>
-        (await getPage(`http://${cluster.learner.http}/readyz`)).text();
+      const readiness = async (): Promise<string> => (await getPage(`http://${cluster.learner.http}/readyz`)).text();
       let text = await readiness();
       while (!/other disks|has not heard/.test(text)) text = await readiness();
       expect(text).toMatch(/began with other disks.*empty data folder/);
@@ -55,6 +66,26 @@ test.each([
     }
   },
 );
+
+test('a learner in a later configuration that names its roster and no origin is welcome', async () => {
+  const { id: configuration, members } = await replaceThird();
+  const roster = new Map(members.map(({ acceptor, disk }) => [acceptor, disk]));
+  const header = {
+    cluster: CLUSTER,
+    configuration,
+    configurationNumber: 2,
+    role: 'learner',
+    id: 2,
+    incarnation: undefined,
+  } as const;
+  await until(() => cluster.acceptors.get(1)?.sessions.size === 2);
+  const connection = connect(cluster.at('acceptors', 1));
+  const { welcomes, errors, stop } = follow(connection, { header, roster });
+  await until(() => welcomes.length + errors.length > 0);
+  expect(errors).toEqual([]);
+  stop();
+  connection.close();
+});
 
 test('proposers go on after a change if the acceptors keep their disks (negative control)', async () => {
   await changeQuorums();

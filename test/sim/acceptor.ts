@@ -323,7 +323,12 @@ export class SimAcceptor extends SimNode {
       },
       peer: (id) => this.#peer(caller, id),
       // Only a learner that answers in time keeps empty acceptors from forming a cluster. Here one always does.
-      askLearners: () => Promise.resolve(world.learners.find(({ named }) => named !== undefined)?.named ?? 'first'),
+      askLearners: () => {
+        const [told] = world.learners.flatMap(({ id, named }) =>
+          named === undefined ? [] : { ...named, learner: id },
+        );
+        return Promise.resolve(told ?? 'first');
+      },
       onChanged: ({ number }) => {
         if (this.lives(start)) this.#endStreams(number);
       },

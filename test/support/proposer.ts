@@ -135,8 +135,9 @@ export class TestCluster {
     this.acceptors.set(id, acceptor);
   }
 
-  async stopAcceptor(id: number): Promise<void> {
+  async stopAcceptor(id: number, wipes = false): Promise<void> {
     await this.acceptors.get(id)?.stop(0);
+    if (wipes) this.#disks.delete(id);
     this.acceptors.delete(id);
   }
 

@@ -53,7 +53,8 @@ interface MemberRow {
   readonly notes: readonly string[];
 }
 
-const STRAY = 'it belongs to another cluster with this id, whose acceptors began with other disks';
+const STRAY =
+  'it is not of the same cluster as most members that answer: the id is the same, but the acceptors began with other disks';
 
 export async function status(options: StatusOptions, context: Context): Promise<number> {
   const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);

@@ -117,8 +117,11 @@ export class StoreClient {
   async shouldLeave(connection: Connection): Promise<boolean> {
     if (!(await this.#silence.check(connection))) return false;
     const link = this.#onlyLink(connection);
-    link?.turnFrom(connection);
-    return link?.connection !== connection;
+    if (link === undefined) return true;
+    link.turnFrom(connection);
+    // Without a balancer, the new connection leads to the same learner. The watch then waits for it where it is.
+    const other = link.connection;
+    return other !== connection && (await other.connects(CONNECT_MS)) && other.isUp;
   }
 
   /** Whether calls go to another address by now. */

@@ -10,7 +10,9 @@ import type { Clock } from '../../ports/clock.ts';
 import type { Contacts } from './contacts.ts';
 
 /** The newest configuration that a learner names; `first`: none knows a later one, or none is listed; `silent`: too few answer. */
-export type LearnersSay = Configuration | 'first' | 'silent';
+export type LearnersSay = Remembered | 'first' | 'silent';
+
+type Remembered = Configuration & { readonly learner: number };
 
 /**
  * What the listed learners say together. A learner with an empty disk knows no later configuration either, so `holders` (`trim.holders`)
@@ -37,7 +39,7 @@ export class Founding {
   #asked: Promise<void> | undefined;
   #askAt = -Infinity;
   /** It holds for this start, also when the learner is gone. */
-  #remembered: Configuration | undefined;
+  #remembered: Remembered | undefined;
   #isSilent = false;
 
   constructor(contacts: Pick<Contacts, 'ask'>, ports: FoundingPorts) {
@@ -51,7 +53,7 @@ export class Founding {
     if (this.#ports.clock.now() >= this.#askAt) this.#asked = this.#ask();
     await this.#asked;
     if (this.#remembered !== undefined)
-      throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(this.#remembered));
+      throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(this.#remembered, this.#remembered.learner));
     if (this.#isSilent) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);
     return answer;
   }

@@ -168,10 +168,11 @@ export function withoutQuorum({ number, change }: Configuration, silent: readonl
   );
 }
 
-export function rememberedByLearner(known: Configuration): string {
+export function rememberedByLearner(known: Configuration, learner: number): string {
   return (
-    `its disk is empty like this one, but a learner knows configuration ${String(known.number)} of this cluster, ` +
-    `so no new cluster is formed. Its acceptors are ${placesOf(known)}. ${WAY_OUT}`
+    `its disk is empty like this one, but learner ${String(learner)} has named configuration ${String(known.number)} of this cluster, ` +
+    `so no new cluster is formed. Its acceptors are ${placesOf(known)}. ${WAY_OUT} ` +
+    "If that learner's disk is only left over from an earlier cluster with the same id, give it an empty data folder, and then start all acceptors again."
   );
 }
 

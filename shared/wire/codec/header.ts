@@ -108,7 +108,7 @@ export interface Expected {
    * promises, votes and reads, which belong to one configuration (R17).
    */
   readonly hasChanged?: boolean;
-  /** Undefined while no acceptor was heard; and at acceptors, which compare rosters. */
+  /** Undefined while no acceptor was heard; and at acceptors, which check only the hellos of streams. */
   readonly origin?: string | undefined;
 }
 

@@ -399,7 +399,7 @@ describe('15: a cluster without memory', () => {
     await cluster.complete(second);
     // The members would tell them sooner or later; here they are too late.
     cluster.network = ({ from, to }, send) => (from > 3 && to <= 3 ? refuse() : send());
-    cluster.learners = () => Promise.resolve(learners === 'know' ? second : learners);
+    cluster.learners = () => Promise.resolve(learners === 'know' ? { ...second, learner: 1 } : learners);
     for (const id of [1, 2, 3, ...gone]) cluster.stop(id);
     for (const id of [1, 2, 3]) await cluster.start(id);
     await cluster.run(2_000);
@@ -417,7 +417,7 @@ describe('15: a cluster without memory', () => {
     cluster.learners = () => Promise.resolve('silent');
     await cluster.run(3_000);
     expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
-    expect(cluster.own(1).silentBecause).toMatch(/a learner knows configuration 2 .*synodctl cluster restore/);
+    expect(cluster.own(1).silentBecause).toMatch(/learner 1 has named configuration 2 .*synodctl cluster restore/);
   });
 
   test('they build no roster before enough learners have answered', async () => {

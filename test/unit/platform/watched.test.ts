@@ -148,6 +148,14 @@ describe('the folder of an acceptor', () => {
       expect([lookedOften(), readFileSync(path('configurations'), 'utf8')]).toEqual([[], 'new']);
     });
 
+    test('still gets the old one back after a new one has failed to take its name', async () => {
+      await write('configurations');
+      await expect(data.disk.rename('missing', 'configurations')).rejects.toThrow('ENOENT');
+      rmSync(path('configurations'));
+      lookedOften();
+      expect(existsSync(path('configurations'))).toBe(true);
+    });
+
     test.each(['removed', 'replaced by a copy'])('gets nothing back if a segment is %s next', async (how) => {
       await write('configurations');
       rmSync(path('configurations'));

@@ -134,7 +134,7 @@ export interface Header {
     | undefined;
   /**
    * Tells clusters with the same id apart: `Configuration.origin`, 16 bytes. Proposers and learners refuse a caller with another one
-   * than their own. Absent: the sender has heard no acceptor yet, or does not name it; it is then not checked.
+   * than their own, and acceptors the hello of a stream. Absent: the sender has heard no acceptor yet, or does not name it; it is then not checked.
    */
   origin?: Uint8Array | undefined;
 }
