@@ -1,5 +1,5 @@
 /** What is wrong with a log at a learner, for the learner and for people. */
-import { SynodError } from '../base/errors.ts';
+import { messageOf, SynodError } from '../base/errors.ts';
 import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../machine/machines.ts';
 import type { Stopped } from './types.ts';
 
@@ -30,6 +30,18 @@ export class Damage extends Error {
 /** A command needs more memory than this learner has for one. Its log stops, although nothing is wrong with it. */
 export class TooLarge extends Error {
   override readonly name = 'TooLarge';
+}
+
+/** A command has changed rows, and its log's progress cannot say so. Saved alone, they would get the command twice: so the store has failed. */
+export class HalfApplied extends SynodError {
+  constructor(log: string, cause: unknown) {
+    super(
+      'INTERNAL',
+      `a command of log "${log}" was applied only in part, so nothing more is saved: ${messageOf(cause)}`,
+      'unknown',
+      cause,
+    );
+  }
 }
 
 /** The rows of all logs may be damaged, not only single values. The store has failed, and its owner must end the process. */

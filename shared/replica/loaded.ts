@@ -15,6 +15,7 @@ import { LogState } from './log-state.ts';
 import { MachineState } from './machine-state.ts';
 import type { StoredBatch } from './record.ts';
 import { keys } from './rows.ts';
+import type { Change } from './rows.ts';
 
 export interface LoadedLogsOptions {
   readonly rows: RowBuffer;
@@ -256,9 +257,14 @@ function readDigest(rows: RowBuffer, { name, number, next }: LogEntry, k: number
 
 /** Updates the session rows. Every change of a session counts as a use, so only sessions used since the last time need to be written. */
 export function saveSessions(rows: RowBuffer, entry: LogEntry, state: LogState): void {
-  for (const client of state.expired) rows.put(keys.session(entry.number, client), undefined);
+  // What can fail comes first: sessions that are saved without their progress look like damage.
+  const changes: Change[] = [...state.expired].map((client) => ({
+    key: keys.session(entry.number, client),
+    value: undefined,
+  }));
   for (const client of state.sessions.usedSince(state.saved))
-    rows.put(keys.session(entry.number, client), state.sessions.exportSession(client));
+    changes.push({ key: keys.session(entry.number, client), value: state.sessions.exportSession(client) });
+  for (const { key, value } of changes) rows.put(key, value);
   state.expired.clear();
   state.saved = state.next;
   entry.saved = state.saved;

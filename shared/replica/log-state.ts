@@ -6,7 +6,7 @@ import { varintSize } from '../machine/bytes.ts';
 import { decodeEntry } from '../machine/entry.ts';
 import type { Command, Entry } from '../machine/entry.ts';
 import type { Applied, Sessions } from '../machine/sessions.ts';
-import { Damage, StoreDamage, TooLarge } from './damage.ts';
+import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import { DigestChain } from './digest.ts';
 import type { Hash } from './digest.ts';
 import type { MachineState } from './machine-state.ts';
@@ -64,12 +64,22 @@ export class LogState {
   /**
    * Applies a batch up to the first entry that cannot be applied, so that all learners stop a log at the same slot, in the same state.
    * Returns why the log stops there, undefined if all is applied. Yields only while a command of the state machine takes long; what came
-   * before it is reported as applied first. Throws `Damage` if the store cannot be read.
+   * before it is reported as applied first. Throws `Damage` if the store cannot be read, and `HalfApplied`.
    */
   *apply(chosen: ChosenBatch, sink: ApplySink): Generator<void, string | undefined> {
     const { log, first, ballot } = chosen;
     assert(first === this.next, 'R11', () => `log "${log}" goes on at slot ${String(this.next)}, not ${String(first)}`);
     const batch = canonical(chosen.batch);
+    try {
+      return yield* this.#applyEach({ log, first, ballot, batch }, sink);
+    } catch (error) {
+      if (error instanceof Damage || error instanceof StoreDamage || error instanceof HalfApplied) throw error;
+      // Entries cannot cause it: their errors stop the log. But earlier commands of the batch may have changed rows.
+      throw this.machine === undefined ? error : new HalfApplied(log, error);
+    }
+  }
+
+  *#applyEach({ log, first, ballot, batch }: ChosenBatch, sink: ApplySink): Generator<void, string | undefined> {
     let reported = first;
     let exceptions = new Map<number, Applied>();
     const report = (next: number): void => {
@@ -80,6 +90,7 @@ export class LogState {
     };
     let slot = first;
     let at = 0;
+    let halt: string | undefined;
     for (const bytes of batch.values()) {
       const entry = readEntry(log, slot, bytes);
       if (typeof entry === 'string') {
@@ -93,9 +104,10 @@ export class LogState {
           let result = this.machine.step(entry.payload);
           if (result === undefined) report(slot);
           for (; result === undefined; result = this.machine.step(entry.payload)) yield;
-          sink.result(slot, entry, result);
+          halt = handOn(sink, log, slot, entry, result);
         }
       } catch (error) {
+        if (error instanceof HalfApplied) throw error;
         // What was applied before it is applied, also where the store cannot be read on.
         report(slot);
         if (error instanceof Damage || error instanceof StoreDamage) throw error;
@@ -104,11 +116,12 @@ export class LogState {
       if (isUnusual(slot, applied)) exceptions.set(slot - reported, applied);
       at = this.#hash(batch, at, bytes, applied, sink);
       slot++;
+      if (halt !== undefined) break;
     }
     report(slot);
     // Until then the chain holds the bytes of the batch, and a log may get no other for long.
     this.#chain.hashPending();
-    return undefined;
+    return halt;
   }
 
   /** Applies a stored batch to the session table again. The outcomes must be the same as the first time. */
@@ -152,6 +165,17 @@ export class LogState {
     const digest = this.#chain.add(batch.bytes, at, end, outcomeCode(applied));
     if (digest !== undefined) sink?.checkpoint(this.#chain.block, digest);
     return end;
+  }
+}
+
+/** Returns why the log stops behind this command, if it does. Its rows are written, so it counts as applied in any case. */
+function handOn(sink: ApplySink, log: string, slot: number, command: Command, result: Uint8Array): string | undefined {
+  try {
+    sink.result(slot, command, result);
+    return undefined;
+  } catch (error) {
+    const what = `slot ${String(slot)} of log "${log}" is applied, but its result could not be handled: ${messageOf(error)}`;
+    return `${shortened(what, 800)}. Restart the learner, and keep its log file for a bug report`;
   }
 }
 

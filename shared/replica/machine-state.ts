@@ -8,7 +8,7 @@ import { bytesOfMachine, KEY_BYTES_MAX, ROW_VALUE_BYTES_MAX } from '../machine/s
 import type { Passed, ReadableRows, Row, StateMachine, WritableRows } from '../machine/state-machine.ts';
 import type { RowBuffer } from './buffer.ts';
 import { Changes } from './changes.ts';
-import { Damage, StoreDamage, TooLarge } from './damage.ts';
+import { Damage, HalfApplied, StoreDamage, TooLarge } from './damage.ts';
 import type { LogEntry } from './head.ts';
 import { keys, PREFIX_BYTES } from './rows.ts';
 import type { RowSnapshot } from './rows.ts';
@@ -55,7 +55,7 @@ export class MachineState {
 
   /**
    * Applies a command up to its next pause. Call it again, with the same command, until it returns the result. The changes become visible
-   * together, in the last step; if it throws, there are none.
+   * together, in the last step; if it throws anything but `HalfApplied`, there are none.
    */
   step(command: Uint8Array): Uint8Array | undefined {
     const run = this.#run ?? this.#apply(command);
@@ -109,8 +109,12 @@ export class MachineState {
     // Each is let go as the buffer takes it: to hold all of them twice would nearly double the heap that a command needs.
     draft.clear();
     changes.reverse();
-    for (let change = changes.pop(); change !== undefined; change = changes.pop())
-      this.#buffer.put(keys.machine(this.#log, change.key), change.value);
+    try {
+      for (let change = changes.pop(); change !== undefined; change = changes.pop())
+        this.#buffer.put(keys.machine(this.#log, change.key), change.value);
+    } catch (error) {
+      throw new HalfApplied(this.#entry.name, error);
+    }
     return result;
   }
 

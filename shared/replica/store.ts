@@ -6,7 +6,7 @@
  * (R12), so the rest is replayed from the stored batches when a log is loaded, and every replayed outcome must equal the stored one (R11).
  *
  * A problem with one log (an entry that cannot be applied, a gap, a damaged row) stops only that log: nothing more is applied to it, and
- * reading the missing part throws FAILED_PRECONDITION. After a failed write or sync the whole store has failed: all later calls throw the
+ * reading the missing part throws FAILED_PRECONDITION. After a failed write or sync, or `HalfApplied`, the whole store has failed: all later calls throw the
  * same error, and the owner must end the process (R4).
  */
 import { SynodError, messageOf } from '../base/errors.ts';
@@ -20,7 +20,7 @@ import type { MachineOf, ReadableRows } from '../machine/state-machine.ts';
 import { RowBuffer } from './buffer.ts';
 import { CopyIn, openCopyOut, wrongCopyError } from './copies.ts';
 import type { CopyHeader, CopyOut } from './copies.ts';
-import { Damage, endedError, StoreDamage, stoppedError, supersedes } from './damage.ts';
+import { Damage, endedError, HalfApplied, StoreDamage, stoppedError, supersedes } from './damage.ts';
 import type { Hash } from './digest.ts';
 import { checkAtRest, checkKeys, checkLog } from './disk-check.ts';
 import { Dropping } from './dropping.ts';
@@ -634,7 +634,7 @@ export class LearnerStore {
   }
 
   #stopBy(entry: LogEntry, error: unknown): Stopped {
-    if (error instanceof StoreDamage) this.#saver.fail(error);
+    if (error instanceof StoreDamage || error instanceof HalfApplied) this.#saver.fail(error);
     const damage = error instanceof Damage ? error : new Damage(entry.name, `cannot be read: ${messageOf(error)}`);
     return this.#stop(entry, damage.message, damage.slot, true);
   }

@@ -4,7 +4,7 @@
  */
 import { readFileSync, writeFileSync } from 'node:fs';
 import { fileURLToPath } from 'node:url';
-import { describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { Batch } from '../../../shared/base/batch.ts';
 import { briefCopy } from '../../../shared/base/bytes.ts';
 import { Prng } from '../../support/prng.ts';
@@ -16,6 +16,10 @@ import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/m
 import { retention } from '../../../shared/machine/retention.ts';
 import { stores } from '../../../shared/machine/stores.ts';
 import { lastUsed } from '../../../services/learner/machines.ts';
+import { RowBuffer } from '../../../shared/replica/buffer.ts';
+import { KINDS } from '../../../shared/replica/rows.ts';
+import { Sessions } from '../../../shared/machine/sessions.ts';
+import { atOnce } from '../../../shared/store/steps.ts';
 import { endedError } from '../../../shared/replica/damage.ts';
 import { Results } from '../../../shared/node/learner/results.ts';
 import { storeLog } from '../../../shared/store/log.ts';
@@ -629,5 +633,65 @@ describe('the counters', () => {
       more: true,
     });
     expect(ask(store, { list: '', after: 'b', limit: 2 })).toMatchObject({ more: false });
+  });
+});
+
+describe('an error between the rows of a command and the progress of its log', () => {
+  const entries = logOf([add('a'), add('a'), add('b')]);
+  const from = (slot: number): ChosenBatch[] => batchesOf('counters', entries, () => 9, slot);
+  const fail = (): never => {
+    throw new RangeError('no memory');
+  };
+  afterEach(() => void jest.restoreAllMocks());
+
+  /** After a restart, the rest of the log gives what it gives without any error. */
+  async function expectSoundAfterRestart(store: LearnerStore, disk: MemoryDisk): Promise<void> {
+    jest.restoreAllMocks();
+    await store.close();
+    const [again, control] = [await openWith(disk), await openWith(new MemoryDisk())];
+    atOnce(again.check());
+    await applyAll(again, from(again.progress('counters')?.next ?? 0));
+    await applyAll(control, from(0));
+    expect([...again.stopped()]).toEqual([]);
+    expect([everything(again), again.digestAt('counters', 4)]).toEqual([
+      everything(control),
+      control.digestAt('counters', 4),
+    ]);
+  }
+
+  test('stops only that log, behind the command, if it comes from whoever gets the result', async () => {
+    const disk = new MemoryDisk();
+    const store = await openWith(disk);
+    store.onResult = fail;
+    await applyAll(store, from(0));
+    const stopped = [...store.stopped()];
+    await expectSoundAfterRestart(store, disk);
+    expect(stopped).toMatchObject([{ log: 'counters', slot: 2, reason: expect.stringContaining('no memory') }]);
+  });
+
+  test.each(['machine', 'batch', 'state'] as const)(
+    'saves nothing more if a %s row cannot be written',
+    async (kind) => {
+      const disk = new MemoryDisk();
+      const store = await openWith(disk);
+      const onFailed = (store.onFailed = jest.fn());
+      const put = Reflect.get(RowBuffer.prototype, 'put');
+      jest.spyOn(RowBuffer.prototype, 'put').mockImplementation(function (this: RowBuffer, key, value) {
+        if (key[0] === KINDS[kind]) fail();
+        put.call(this, key, value);
+      });
+      atOnce(store.apply(from(0)[0]!));
+      await expectSoundAfterRestart(store, disk);
+      expect(onFailed.mock.calls).toMatchObject([[{ message: expect.stringContaining('no memory') }]]);
+    },
+  );
+
+  test('leaves no row of a session ahead of that progress', async () => {
+    const disk = new MemoryDisk();
+    const store = await openWith(disk);
+    await applyAll(store, [...from(0), ...batchesOf('x', someLog(20), () => 20)]);
+    jest.spyOn(Sessions.prototype, 'exportSession').mockReturnValueOnce(Uint8Array.of(1)).mockImplementation(fail);
+    expect(() => atOnce(store.saveSessions('x'))).toThrow('no memory');
+    await expectSoundAfterRestart(store, disk);
   });
 });
