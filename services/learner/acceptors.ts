@@ -150,6 +150,9 @@ export class AcceptorStreams {
       queueBytesMax: QUEUE_BYTES,
       read: decodeFollowResponse,
       pulse: pulseOf,
+      onPulse: (value) => {
+        acceptors().pulsed(position, value);
+      },
       welcome: ({ welcome }) => (welcome === undefined ? undefined : { role: 'acceptor', id: welcome.acceptor }),
       onDown: (reason) => {
         acceptors().lost(position, reason.message);

@@ -330,7 +330,10 @@ class LearnerProcess implements RunningLearner {
   #readiness(): Omit<RolePages, 'status'> {
     return {
       checks: {
-        acceptors: () => this.#hears(),
+        acceptors: () => {
+          const hears = this.#hears();
+          return hears === true ? this.#node.acceptors.isHeard(this.#node.quorum) : hears;
+        },
         lag: () => {
           // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
           const others = this.#peers.links.map(({ id }) => id);

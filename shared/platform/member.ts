@@ -213,6 +213,7 @@ export interface MemberStreamOptions<Message, Req, Res, Frame> extends Pick<
   readonly objection?: (frame: Frame) => SynodError | undefined;
   /** The pulse of a frame. A frame that holds nothing else goes no further. */
   readonly pulse?: (frame: Frame) => ReturnType<typeof pulseOf>;
+  readonly onPulse?: (value: number) => void;
   /** The member sent its welcome. `onFrame` gets the same frame next. */
   readonly onUp?: (frame: Frame) => void;
   readonly onFrame?: (frame: Frame) => void;
@@ -298,6 +299,7 @@ export class MemberStream<Message, Req, Res, Frame> {
     }
     const pulse = this.#options.pulse?.(frame);
     if (pulse !== undefined && pulse.value > 0) this.#member.answered(pulse.value / 1_000);
+    if (pulse !== undefined) this.#options.onPulse?.(pulse.value);
     if (pulse?.isAlone === true) return;
     if (from !== undefined && this.#isRight(from, frame)) {
       this.#isWelcome = true;

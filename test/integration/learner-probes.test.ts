@@ -4,6 +4,7 @@
  * Method: real gRPC in one process; acceptors that drop questions; a clock that is moved by hand.
  */
 import { afterEach, expect, test } from '@jest/globals';
+import { encodeEntry } from '../../shared/machine/entry.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { TestCluster } from '../support/learner.ts';
 import { ManualClock } from '../support/manual-clock.ts';
@@ -50,6 +51,34 @@ test('a learner is not ready, and takes no command, while a quorum of acceptors 
   });
   second!.losesQuestions = false;
   expect(await reasonsWith('1,2')).toEqual([]);
+});
+
+test('votes keep a learner ready while answers are late, but not once acceptors say that they do not hear it', async () => {
+  cluster = await TestCluster.start();
+  const clock = new ManualClock();
+  cluster.clock = clock;
+  const learner = await cluster.startLearner();
+  const client = cluster.client(learner);
+  const status = () => client.unary(LearnerServiceService.status, { header: undefined }, { timeoutMs: 300_000 });
+  let slot = 0;
+  /** In each of so many seconds, the learner gets a pulse, and a vote behind it, from every acceptor. */
+  const isDeafAfter = async (seconds: number, pulse: number): Promise<boolean> => {
+    for (const end = slot + seconds; slot < end; slot++) {
+      clock.advance(1_000);
+      for (const acceptor of cluster.acceptors) {
+        acceptor.pulse(pulse);
+        acceptor.vote('x', slot, [encodeEntry({ kind: 'no-op' })]);
+      }
+      while ((learner.store.progress('x')?.next ?? 0) <= slot) await status();
+    }
+    return (await status()).process?.notReady.some((reason) => reason.startsWith('acceptors: ')) === true;
+  };
+  while ((await status()).process?.notReady.includes(NOT_NAMED) === true);
+  for (const acceptor of cluster.acceptors) acceptor.losesQuestions = true;
+  expect(await isDeafAfter(8, 1)).toBe(false);
+  expect(await isDeafAfter(3, 0)).toBe(false);
+  expect(await isDeafAfter(5, 0)).toBe(true);
+  expect(await isDeafAfter(1, 1)).toBe(false);
 });
 
 test('a learner is not ready before a quorum of acceptors has named its logs, however early they welcome it', async () => {

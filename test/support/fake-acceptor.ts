@@ -15,6 +15,7 @@ import type { RunningServer } from '../../shared/platform/grpc/server.ts';
 import { hexOf } from '../../shared/wire/codec/fields.ts';
 import type { Disks } from '../../shared/paxos/membership/introduction.ts';
 import { decodeFollowRequest, encodeFollowWelcome, encodeToLearner } from '../../shared/wire/codec/learner.ts';
+import { encodePulse } from '../../shared/wire/codec/pulse.ts';
 import type { ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw, served } from '../../shared/wire/raw.ts';
@@ -101,6 +102,11 @@ export class FakeAcceptor {
     const message = { kind: 'accept', log, ballot, first, batch: Batch.of(entries), watermark } as const;
     const owner = { proposer: ballot.proposer, incarnation: ballot.incarnation };
     this.#step({ kind: 'proposer', from: 'test', owner, message });
+  }
+
+  /** Sends a pulse to its learners: 0 says that none of theirs comes. */
+  pulse(value: number): void {
+    for (const to of this.#followers.values()) to.write(encodePulse(value));
   }
 
   /** Drops all votes below a slot, as after a trim: learners are told the floor, and fetch nothing below it. */

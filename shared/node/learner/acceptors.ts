@@ -46,6 +46,8 @@ export interface HeardAcceptor {
   heardAt: number;
   /** Probes that were sent since its last frame. */
   unanswered: number;
+  /** Probes that were sent since it said that none arrive; undefined while they do. */
+  unheard: number | undefined;
   /** Until then another acceptor is asked for values, because this one fell behind the rest. */
   slowUntil: number;
 }
@@ -82,6 +84,7 @@ export class Acceptors {
       reason: 'not connected yet',
       heardAt: -Infinity,
       unanswered: 0,
+      unheard: undefined,
       slowUntil: -Infinity,
     }));
   }
@@ -118,6 +121,23 @@ export class Acceptors {
     return `${String(bitCount(this.answering))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
   }
 
+  /**
+   * True unless so many acceptors say that they do not hear this learner that no phase-2 quorum is left. Only their word counts: answers
+   * can be late or dropped behind votes, at all learners at once.
+   */
+  isHeard(quorum: QuorumSystem): true | string {
+    const deaf = this.all.filter(({ unheard = 0 }) => unheard >= UNANSWERED_MAX);
+    if (deaf.length === 0 || quorum.isPhase2(deaf.reduce((set, each) => set & ~(1 << each.position), this.answering)))
+      return true;
+    return `its messages reach no quorum (${quorum.name}); ${deaf.map(({ id }) => `acceptor ${String(id)} does not hear it`).join('; ')}`;
+  }
+
+  /** An acceptor has sent a pulse back, or 0 because none comes. */
+  pulsed(acceptor: number, pulse: number): void {
+    const from = this.all[acceptor];
+    if (from !== undefined) from.unheard = pulse > 0 ? undefined : (from.unheard ?? 0);
+  }
+
   /** What a new stream to an acceptor begins with. */
   hello(acceptor: number): Omit<FollowHello, 'header' | 'learnerDisk'> {
     const { store } = this.#ports;
@@ -148,6 +168,7 @@ export class Acceptors {
     if (from.state !== 'down') this.#ports.log.warn({ acceptor: from.id, reason }, 'an acceptor is not heard any more');
     from.state = 'down';
     from.start = undefined;
+    from.unheard = undefined;
     from.reason = reason;
     this.#ports.onDown(acceptor);
     this.#chooseSource();
@@ -180,6 +201,7 @@ export class Acceptors {
   probe(): void {
     for (const each of this.all) {
       each.unanswered++;
+      if (each.unheard !== undefined) each.unheard++;
       this.send(each.position, PROBE);
     }
   }

@@ -1,4 +1,4 @@
-/** Pulses on the streams to an acceptor (`SessionRequest.pulse`). They only tell people who hears whom. */
+/** Pulses on the streams to an acceptor (`SessionRequest.pulse`). They tell who hears whom. */
 import { SessionRequest } from '../gen/synod/v1/acceptor.ts';
 import { asBuffer } from './fields.ts';
 

@@ -266,7 +266,7 @@ export interface SessionRequest {
   messages: ToAcceptor[];
   /**
    * Any number above 0, about once a second. The acceptor sends it back, so that the sender can tell people the time of a round trip.
-   * No decision depends on pulses, and they may be left out.
+   * Only a learner's readiness depends on pulses, and they may be left out.
    */
   pulse?: number | undefined;
 }
