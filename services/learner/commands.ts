@@ -39,7 +39,7 @@ export class Commands {
   readonly #clock: Clock;
   readonly #open = new Map<string, Open>();
 
-  /** `isCutOff`: whether this learner has had no connection to a proposer for a while. */
+  /** `isCutOff`: whether this learner has reached no proposer for a while. */
   constructor(client: SynodClient, isCutOff: () => boolean, clock: Clock) {
     this.#client = client;
     this.#isCutOff = isCutOff;

@@ -2,7 +2,7 @@
  * Asks proposers to complete slots that have votes but no quorum. Any proposer will do; if one does not answer, the next is asked. It also
  * notices if none can be called.
  */
-import { messageOf } from '../../shared/base/errors.ts';
+import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { Asked } from '../../shared/platform/discovery/arrival.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
 import { Member } from '../../shared/platform/member.ts';
@@ -13,8 +13,13 @@ import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.
 const TIMEOUT_MS = 1_000;
 /** Limit for requests in flight. The machine repeats requests that do not fit (R14). */
 const RUNNING_MAX = 64;
-/** So many looks in a row without a connection mean that the learner is cut off. Looks are counted, not seconds, so a pause of this process does not count. */
+/** So many looks in a row without a proposer mean that the learner is cut off. Looks are counted, not seconds, so a pause of this process does not count. */
 const MISSES_MAX = 10;
+/** Something else may take a connection, so proposers are asked for their status: at every so many looks, and with ample time for a busy one. */
+const ASK_EVERY = 10;
+const ANSWER_MS = 10_000;
+/** How a call ends that reached no proposer. One that refuses this learner tells each command why. */
+const NOT_REACHED = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'UNIMPLEMENTED']);
 
 export class Finishing {
   readonly #directory: Directory;
@@ -22,7 +27,10 @@ export class Finishing {
   readonly #onProposers: (addresses: readonly string[]) => void;
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
+  /** Those whose connection does not count, until they answer again. */
+  readonly #silent = new WeakSet<Member>();
   #at = 0;
+  #looks = 0;
   #misses = 0;
 
   /** `onProposers`: called with the addresses of all proposers when they have changed. */
@@ -61,6 +69,8 @@ export class Finishing {
   /** To be called once a second. Keeps a connection to some proposer, and warns if there is none: clients of etcd hear only of a timeout. */
   look(): void {
     const { log } = this.#ports;
+    if (++this.#looks % ASK_EVERY === 0 || this.#misses > 0)
+      for (const proposer of this.#proposers) if (proposer.connection.isUp) void this.#check(proposer);
     if (this.#isConnected) {
       if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
       this.#misses = 0;
@@ -80,7 +90,26 @@ export class Finishing {
   }
 
   get #isConnected(): boolean {
-    return this.#proposers.some(({ connection }) => connection.isUp);
+    return this.#proposers.some((proposer) => proposer.connection.isUp && !this.#silent.has(proposer));
+  }
+
+  /** Never rejects. */
+  async #check(proposer: Member): Promise<void> {
+    const { clock } = this.#ports;
+    const askedAt = clock.now();
+    try {
+      await proposer.asked().status(ANSWER_MS);
+    } catch (error) {
+      if (error instanceof SynodError && NOT_REACHED.has(error.code)) {
+        // A later question may have been answered meanwhile.
+        if ((proposer.heardMsAgo ?? Infinity) < clock.now() - askedAt) return;
+        this.#silent.add(proposer);
+        proposer.lookAgain(error);
+        return;
+      }
+    }
+    proposer.heard();
+    this.#silent.delete(proposer);
   }
 
   #place(id: number, address: string | undefined): void {

@@ -1,4 +1,6 @@
 /** Goal: a learner that can call no proposer says so. Method: the test makes the looks that a timer would, with real connections on loopback. */
+import { Server, ServerCredentials, status } from '@grpc/grpc-js';
+import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { Commands, forCaller } from '../../../services/learner/commands.ts';
 import { Finishing } from '../../../services/learner/finishing.ts';
@@ -6,10 +8,14 @@ import type { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
+import {
+  ProposerServiceService,
+  ProposerServiceStatusResponse,
+} from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { FakeLog, deadAddress, fakeProposer } from '../client/fakes.ts';
+import { deadAddress } from '../client/fakes.ts';
 
 const toClose: (() => void)[] = [];
 afterEach(() => {
@@ -22,7 +28,14 @@ function learner() {
   const write = (_fields: unknown, message: string): number => lines.push(message);
   const plain = { towards: () => ({}) };
   const log = { ...silentLog, warn: write, info: write };
-  const ports = { log, membership: plain, faults: plain } as unknown as MemberPorts;
+  const header = {
+    cluster: 'ab'.repeat(16),
+    configuration: 'cd'.repeat(8),
+    role: 'learner',
+    id: 1,
+    incarnation: 'ef'.repeat(8),
+  };
+  const ports = { header, clock: new ManualClock(), log, membership: plain, faults: plain } as unknown as MemberPorts;
   let watcher: Watcher | undefined;
   const directory = {
     members: new Map([[1, deadAddress()]]),
@@ -38,6 +51,28 @@ function learner() {
   return { finishing, lines, look, find: (address: string) => watcher!.onMember(2, address) };
 }
 
+/** Takes connections. Its `Status` fails with `code`, unless that is OK. */
+async function listening(code: status): Promise<{ address: string; code: status; asked: number }> {
+  const server = new Server();
+  const fake = { address: '', code, asked: 0 };
+  server.addService(
+    { status: ProposerServiceService.status },
+    {
+      status: (_call: unknown, answer: sendUnaryData<ProposerServiceStatusResponse>) => {
+        fake.asked++;
+        if (fake.code === status.OK) answer(null, ProposerServiceStatusResponse.decode(new Uint8Array(0)));
+        else answer({ code: fake.code, details: 'no' });
+      },
+    },
+  );
+  const port = await new Promise<number>((resolve) => {
+    server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_error, bound) => resolve(bound));
+  });
+  toClose.push(() => server.forceShutdown());
+  fake.address = `127.0.0.1:${String(port)}`;
+  return fake;
+}
+
 test('a learner is cut off after ten looks without a proposer, and warns once', () => {
   const { finishing, lines, look } = learner();
   look(9);
@@ -47,8 +82,7 @@ test('a learner is cut off after ten looks without a proposer, and warns once', 
 });
 
 test('one proposer that answers ends that, without any write', async () => {
-  const proposer = await fakeProposer(new FakeLog());
-  toClose.push(() => proposer.stop());
+  const proposer = await listening(status.OK);
   const { finishing, lines, look, find } = learner();
   look(10);
   find(proposer.address);
@@ -56,6 +90,22 @@ test('one proposer that answers ends that, without any write', async () => {
   await until(() => !finishing.isCutOff);
   look(30);
   expect([finishing.isCutOff, lines.slice(1)]).toEqual([false, ['a proposer can be reached again']]);
+});
+
+test.each([
+  ['a member of another role does not', status.UNIMPLEMENTED, true],
+  ['one behind a cut does not', status.DEADLINE_EXCEEDED, true],
+  ['a proposer that is busy does', status.RESOURCE_EXHAUSTED, false],
+])('a connection counts only if a proposer answers on it: %s', async (_, code, isCutOff) => {
+  const other = await listening(code);
+  const { finishing, lines, look, find } = learner();
+  find(other.address);
+  const lookUntil = (condition: () => boolean): Promise<void> => until(() => (look(1), condition()));
+  await lookUntil(() => other.asked >= 40);
+  expect(finishing.isCutOff).toBe(isCutOff);
+  if (isCutOff) expect(lines.at(-1)).toMatch(/^no proposer can be reached/);
+  other.code = status.OK;
+  await lookUntil(() => !finishing.isCutOff);
 });
 
 test.each([

@@ -192,7 +192,7 @@ export interface LearnerServiceStatusResponse {
    * 1,000 by name.
    */
   stalled: string[];
-  /** It has had no connection to any proposer for ten seconds or more, so writes to stores and state machines fail here. Reads do not. */
+  /** It has reached no proposer for ten seconds or more, so writes to stores and state machines fail here. Reads do not. */
   lacksProposer: boolean;
 }
 
