@@ -26,7 +26,7 @@ export interface Dispute {
   readonly mine: Uint8Array;
   /** The digests of the other learners at that slot, by learner. */
   readonly theirs: Map<number, Uint8Array>;
-  /** How many learners were known when it began. A majority is counted over at least so many, also if DNS lists fewer later. */
+  /** The most learners that were known while it had no majority. A majority is counted over at least so many, also if DNS lists fewer later. */
   readonly learners: number;
 }
 
@@ -68,6 +68,10 @@ export class Agreement {
   setLearners(learners: number, isAll: boolean): void {
     this.#learners = learners;
     this.#isAlone = learners === 1 && isAll;
+    // A majority that was found before more were listed counts again without them: a short listing must not stop a log for good.
+    for (const [log, dispute] of this.#disputes)
+      if (learners > dispute.learners && this.#majorityOf(dispute, dispute.learners) === undefined)
+        this.#disputes.set(log, { ...dispute, learners });
   }
 
   /** There is no other learner, and none is expected. */
@@ -180,13 +184,13 @@ export class Agreement {
   }
 
   /** A dispute may name learners that DNS does not list. */
-  #learnersOf({ learners, theirs }: Dispute): number {
-    return Math.max(this.#learners, learners, theirs.size + 1);
+  #learnersOf({ learners, theirs }: Dispute, known = this.#learners): number {
+    return Math.max(known, learners, theirs.size + 1);
   }
 
   /** The digest that a majority of all learners has, if there is one. */
-  #majorityOf(dispute: Dispute): string | undefined {
-    const majority = Math.floor(this.#learnersOf(dispute) / 2) + 1;
+  #majorityOf(dispute: Dispute, known = this.#learners): string | undefined {
+    const majority = Math.floor(this.#learnersOf(dispute, known) / 2) + 1;
     return [...groupsOf(dispute.mine, dispute.theirs)].find(([, who]) => who.length >= majority)?.[0];
   }
 
@@ -226,7 +230,7 @@ export class Agreement {
 
   /** Takes up a dispute that an earlier start has left open. */
   restore(log: string, dispute: Dispute): void {
-    this.#disputes.set(log, dispute);
+    this.#disputes.set(log, { ...dispute, learners: Math.max(dispute.learners, this.#learners) });
   }
 
   isDisputed(): boolean {

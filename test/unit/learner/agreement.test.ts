@@ -225,6 +225,17 @@ describe('R11, among learners', () => {
     expect(verdictOf(agreement)).toBe('outvoted');
   });
 
+  test('learners that were listed while a dispute was open count for its majority', () => {
+    const agreement = new Agreement(3);
+    agreement.compare(2, 'x', 256, A, B);
+    agreement.setLearners(5, true);
+    agreement.setLearners(3, true);
+    agreement.compare(3, 'x', 256, A, A);
+    expect([verdictOf(agreement), [...agreement.disputes()][0]?.learners]).toEqual(['disputed', 5]);
+    agreement.compare(4, 'x', 256, A, A);
+    expect(verdictOf(agreement)).toBe('upheld');
+  });
+
   test('what a learner said counts no more once it is forgotten', () => {
     const agreement = new Agreement(4);
     for (const learner of [2, 3, 4]) agreement.compare(learner, 'x', 256, A, B);
