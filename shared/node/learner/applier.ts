@@ -155,6 +155,18 @@ export class Applier {
     return [...new Set([...inLongCommand, ...this.#putBack.logs, ...this.#withoutSpace])];
   }
 
+  /** These, and the logs that wait behind them for memory or for room in the queue. What waits only for a save goes on soon. */
+  withoutFetches(): string[] {
+    const heldUp = this.heldUp();
+    if (heldUp.length === 0) return [];
+    const waiting = [...this.#work.keys()].filter((log) => this.#waitsForMemory(log));
+    return [...new Set([...heldUp, ...waiting, ...this.#withoutRoom()])];
+  }
+
+  #withoutRoom(): string[] {
+    return [...(this.isFull ? this.#machine.names() : this.#work.keys())].filter((log) => this.#isFullFor(log));
+  }
+
   /** Frees the memory of all long commands under way. They begin again later, one at a time. Returns where they stand. */
   putBack(why: string): { log: string; slot: number }[] {
     const now = this.#options.clock.now();
@@ -255,8 +267,7 @@ export class Applier {
     this.#lookAtSpace();
     if (this.#machine.behind === 0) return;
     if (this.isFull && this.#machine.seen(RETENTION_LOG) <= this.#applied(RETENTION_LOG)) return;
-    const queued = [...(this.isFull ? this.#machine.names() : this.#work.keys())].filter((log) => this.#isFullFor(log));
-    this.#inbox.post({ kind: 'tick', full: [...queued, ...this.#withoutSpace] });
+    this.#inbox.post({ kind: 'tick', full: [...this.#withoutRoom(), ...this.#withoutSpace] });
   }
 
   /**

@@ -391,9 +391,9 @@ export class LearnerNode {
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
   }
 
-  /** A log that is held up fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
+  /** A log that is held up, or waits behind one, fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */
   #askForFloors(): void {
-    const logs = [...this.machine.status(this.applier.heldUp())].filter(({ applied, head }) => applied <= head);
+    const logs = [...this.machine.status(this.applier.withoutFetches())].filter(({ applied, head }) => applied <= head);
     const from = this.#floorsAsked < logs.length ? this.#floorsAsked : 0;
     this.#floorsAsked = from + FLOORS_AT_ONCE;
     for (const { log, next } of logs.slice(from, this.#floorsAsked))

@@ -225,6 +225,20 @@ describe('long commands of several logs (R14)', () => {
     expect(rowsHeld.most < 1_300).toBe(isBounded);
   });
 
+  test('leave a log that waits behind them without fetches, which is named only while one of them is long', async () => {
+    const { applier, run, pass } = await start(200_000);
+    for (const log of ['x', 'y', 'z']) applier.post(chosen(log, [[2_000, true]]));
+    run(1_500);
+    // Small ones still begin, until they have used up their room as well.
+    for (let log = 0; log < 60; log++) applier.post(chosen(String(log), [[2_000, true]]));
+    run(1_500);
+    applier.post(chosen('a', [[2_000, true]]));
+    run(100);
+    expect(applier.withoutFetches()).toEqual([]);
+    pass(2_000);
+    expect([applier.heldUp().includes('a'), applier.withoutFetches().includes('a')]).toEqual([false, true]);
+  });
+
   test('do not wait for ever behind large ones that never end', async () => {
     const { applier, applyAll } = await start(200_000);
     for (const log of ['x', 'y']) applier.post(chosen(log, [[2_000, true]]));

@@ -428,6 +428,21 @@ test('a learner in a long command asks for the floor, and finds out when accepto
   expect(overtakenAt(2)).toContain(`values of log "${LOG}" that are not applied here: applying slot 1 has taken`);
 });
 
+test('the floor is also asked for of a log that has no room behind a long command, and only then', async () => {
+  const { learners, node, run } = await inEndlessCommand();
+  const send = jest.spyOn(node.acceptors, 'send');
+  const isAsked = async (): Promise<boolean> => {
+    send.mockClear();
+    run(100);
+    await learners.pass(1_000);
+    return send.mock.calls.some(([, sent]) => sent.kind === 'fetch' && sent.log === 'other' && sent.from === sent.to);
+  };
+  reaches(node, 'other', 7);
+  expect(await isAsked()).toBe(false);
+  Object.defineProperty(node.applier, 'queuedBytes', { value: Infinity });
+  expect(await isAsked()).toBe(true);
+});
+
 test('slots behind a long command are not missing, and the command is named as what the log waits for', async () => {
   const { node, run } = await inEndlessCommand();
   node.silence();
