@@ -37,7 +37,7 @@ import { keys, lastNumberIn } from './rows.ts';
 import type { Rows, SpaceLeft } from './rows.ts';
 import { sinkOf } from './sink.ts';
 import { Saver } from './saver.ts';
-import { discard, discardUnused, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
+import { discard, giveUpWithCopies, resumeSweeping, sweep } from './sweeping.ts';
 import { isEndedIn, tombstonesIn } from './tombstones.ts';
 import { CHECKPOINT_SLOTS } from './types.ts';
 import type { ChosenBatch, LogProgress, ReadLimits, Stopped, StoredEntry, StoreIdentity } from './types.ts';
@@ -545,10 +545,9 @@ export class LearnerStore {
     return entry?.stopped === undefined && entry?.isBusy !== true ? entry : undefined;
   }
 
-  /** Gives up the rows of logs whose names are damaged or missing, with pauses. Call it only when no log lacks anything: until then, they may be all that is left. */
-  discardUnnamed(): Generator<void, void> {
-    const used = new Set([...this.#arriving.keys(), ...[...this.#logs.values()].map(({ number }) => number)]);
-    return discardUnused(this.#rows, this.#buffer, { unnamed: this.#unnamed.splice(0), used, last: this.#lastNumber });
+  /** Gives up the rows of logs whose names are damaged. Call it only when no log lacks anything: until then, they may be all that is left. */
+  discardUnnamed(): void {
+    for (const number of this.#unnamed.splice(0)) discard(this.#buffer, number);
   }
 
   /** Removes up to `count` rows, and a few megabytes, that nobody needs any more. Returns false when there are none. Call it again after a save. */

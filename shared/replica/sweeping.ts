@@ -38,32 +38,6 @@ export function discard(rows: RowBuffer, number: number): void {
   for (const { key, value } of discarding(number)) rows.put(key, value);
 }
 
-/** Searches between two pauses. */
-const SEARCHES_AT_ONCE = 2_000;
-
-/**
- * Gives up the rows of `unnamed` logs, and of every number up to `last` that is not `used`: its progress row is lost. It pauses.
- * No number is given twice, so one that is unused now stays so.
- */
-export function* discardUnused(
-  disk: Rows,
-  buffer: RowBuffer,
-  { unnamed, used, last }: { unnamed: readonly number[]; used: ReadonlySet<number>; last: number },
-): Generator<void, void> {
-  for (const number of unnamed) discard(buffer, number);
-  let searches = 0;
-  for (const kind of CONTENT_KINDS)
-    for (let number = 1; number <= last; number++) {
-      if (used.has(number)) continue;
-      if (++searches % SEARCHES_AT_ONCE === 0) yield;
-      const [row] = disk.range(keys.ofLog(kind, number)[0], Uint8Array.of(kind + 1));
-      if (row === undefined) break;
-      // A key that changed on disk may be out of order.
-      number = Math.max(number, logInKey(row.key));
-      if (number <= last && !used.has(number)) discard(buffer, number);
-    }
-}
-
 /**
  * The numbers of discarded logs and of unfinished copies. These have no progress. A mark with a longer key, or for a log with progress, has
  * changed on disk: that log is still needed.

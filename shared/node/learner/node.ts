@@ -135,8 +135,6 @@ export class LearnerNode {
   #maySweep = true;
   /** Ticks in a row at which no log was known to lack anything. */
   #wholeTicks = 0;
-  /** Begins once there were enough of them. */
-  #discarding: Generator<void, void> | undefined;
   /** How many of the logs that are held up have had their turn in `#askForFloors`. */
   #floorsAsked = 0;
   /** Ends the check of the disk that is under way. */
@@ -385,10 +383,11 @@ export class LearnerNode {
    * them, and a restore warns of them.
    */
   #discardUnnamed(): void {
-    if (this.#wholeTicks === WHOLE_TICKS) return void (this.#discarding ??= this.store.discardUnnamed()).next();
+    if (this.#wholeTicks === WHOLE_TICKS) return;
     const isHeard = this.#options.quorum.isPhase1(this.acceptors.connected);
     const isWhole = isHeard && this.stopped.length === 0 && this.lacking().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
+    if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();
   }
 
   /** A log that is held up, or waits behind one, fetches nothing, so it would not hear that acceptors have dropped its values. An empty fetch brings the floor. */

@@ -1,5 +1,5 @@
 /**
- * Goal: the rows of a log whose name is damaged or missing are removed, but never while they may be all that is left of it. Method: a learner without
+ * Goal: the rows of a log whose name is damaged are removed, but never while they may be all that is left of it. Method: a learner without
  * sockets, whose acceptors and clock the test plays.
  */
 import { createHash } from 'node:crypto';
@@ -7,107 +7,76 @@ import { expect, test } from '@jest/globals';
 import { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { KINDS, logInKey } from '../../../shared/replica/rows.ts';
-import { atOnce } from '../../../shared/store/steps.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../../services/embedded/memory-learner-store.ts';
 import { silentLog } from '../../support/silent-log.ts';
-import { batchesOf, IDENTITY, seen, someLog } from '../learner-store/support.ts';
+import { batchesOf, IDENTITY, someLog } from '../learner-store/support.ts';
 
 const ACCEPTORS = [1, 2, 3];
 const nothing = (): void => undefined;
 
-const CASES = [
+test.each([
   ['are removed once the log is here again', { heard: 2, isLearned: true }, [2, 3]],
   ['stay while acceptors have dropped values that are not here', { heard: 2, isLearned: false }, [1, 2]],
   ['stay while too few acceptors say which logs there are', { heard: 0, isLearned: false }, [1, 2]],
-] as const;
-
-test.each((['damaged', 'missing'] as const).flatMap((row) => CASES.map((each) => [row, ...each] as const)))(
-  'the rows of a log whose state row is %s %s',
-  async (row, _, { heard, isLearned }, numbers) => {
-    const [disk, clock] = [new MemoryDisk(), new ManualClock()];
-    const logOf = (log: string) => batchesOf(log, someLog(20), () => 10);
-    await applyAll(await openMemoryStore(disk, { identity: IDENTITY }), [...logOf('x'), ...logOf('y')]);
-    const state = row === 'damaged' ? Buffer.alloc(0) : undefined;
-    disk.damage((key, value) => (key[0] === KINDS.state && logInKey(key) === 1 ? state : value));
-    const store = await openMemoryStore(disk, { identity: IDENTITY });
-    if (isLearned) await applyAll(store, logOf('x'));
-    const node = new LearnerNode(
-      {
-        id: 1,
-        quorum: quorumSystem('majority', ACCEPTORS),
-        acceptors: ACCEPTORS,
-        store,
-        newHash: () => createHash('sha256'),
-        waitingMax: 1,
-        saveMs: 1_000,
-        checkMs: 1e9,
-        queueBytesMax: 1e6,
-        compareMs: 1e9,
+])('the rows of a log whose state row was damaged %s', async (_, { heard, isLearned }, numbers) => {
+  const [disk, clock] = [new MemoryDisk(), new ManualClock()];
+  const logOf = (log: string) => batchesOf(log, someLog(20), () => 10);
+  await applyAll(await openMemoryStore(disk, { identity: IDENTITY }), [...logOf('x'), ...logOf('y')]);
+  disk.damage((key, value) => (key[0] === KINDS.state && logInKey(key) === 1 ? Buffer.alloc(0) : value));
+  const store = await openMemoryStore(disk, { identity: IDENTITY });
+  if (isLearned) await applyAll(store, logOf('x'));
+  const node = new LearnerNode(
+    {
+      id: 1,
+      quorum: quorumSystem('majority', ACCEPTORS),
+      acceptors: ACCEPTORS,
+      store,
+      newHash: () => createHash('sha256'),
+      waitingMax: 1,
+      saveMs: 1_000,
+      checkMs: 1e9,
+      queueBytesMax: 1e6,
+      compareMs: 1e9,
+    },
+    {
+      clock,
+      random: { next: () => 0 },
+      log: silentLog,
+      soon: queueMicrotask,
+      toAcceptor: () => true,
+      toLearner: nothing,
+      learners: () => [],
+      copy: () => {
+        throw new Error('there is no other learner');
       },
-      {
-        clock,
-        random: { next: () => 0 },
-        log: silentLog,
-        soon: queueMicrotask,
-        toAcceptor: () => true,
-        toLearner: nothing,
-        learners: () => [],
-        copy: () => {
-          throw new Error('there is no other learner');
-        },
-        finish: nothing,
-        lateBecause: () => '',
-        note: nothing,
-        onTransaction: nothing,
-        onCopied: nothing,
-        onFatal: (error) => {
-          throw error;
-        },
+      finish: nothing,
+      lateBecause: () => '',
+      note: nothing,
+      onTransaction: nothing,
+      onCopied: nothing,
+      onFatal: (error) => {
+        throw error;
       },
-    );
-    node.start();
-    for (let at = 0; at < heard; at++)
-      node.acceptors.heard(at, {
-        welcome: { acceptor: at + 1, disk: 'ab'.repeat(16), start: 1, draw: 1, position: 0 },
-        position: 0,
-        messages: [{ kind: 'head', log: 'x', highest: 19, watermark: 20, floor: 20 }],
-      });
-    for (let seconds = 0; seconds < 120; seconds++) {
-      await new Promise((resolve) => setImmediate(resolve));
-      clock.advance(1_000);
-    }
-    node.silence();
-    await store.close();
-    const found = new Set<number>();
-    disk.damage((key, value) => {
-      if (key[0] !== KINDS.identity && key[0] !== KINDS.acceptor) found.add(logInKey(key));
-      return value;
+    },
+  );
+  node.start();
+  for (let at = 0; at < heard; at++)
+    node.acceptors.heard(at, {
+      welcome: { acceptor: at + 1, disk: 'ab'.repeat(16), start: 1, draw: 1, position: 0 },
+      position: 0,
+      messages: [{ kind: 'head', log: 'x', highest: 19, watermark: 20, floor: 20 }],
     });
-    expect([...found].sort()).toEqual(numbers);
-  },
-);
-
-test('a copy that is arriving and a log that begins meanwhile keep their rows, although the disk has no progress of them', async () => {
-  const open = () => openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
-  const [from, to] = [await open(), await open()];
-  await applyAll(
-    from,
-    batchesOf('x', someLog(20), () => 10),
-  );
-  const { header, rows } = from.copyOut('x');
-  const copy = to.copyIn(header);
-  await copy.add([...rows]);
-  const search = to.discardUnnamed();
-  search.next();
-  await applyAll(
-    to,
-    batchesOf('y', someLog(20), () => 10),
-  );
-  await copy.finish();
-  copy.close();
-  atOnce(search);
-  while (to.sweep(1_000)) await to.save();
-  atOnce(to.check());
-  expect([seen(to, 'x'), seen(to, 'y'), [...to.stopped()]]).toEqual([seen(from, 'x'), seen(from, 'x'), []]);
+  for (let seconds = 0; seconds < 120; seconds++) {
+    await new Promise((resolve) => setImmediate(resolve));
+    clock.advance(1_000);
+  }
+  node.silence();
+  await store.close();
+  const found = new Set<number>();
+  disk.damage((key, value) => {
+    if (key[0] !== KINDS.identity && key[0] !== KINDS.acceptor) found.add(logInKey(key));
+    return value;
+  });
+  expect([...found].sort()).toEqual(numbers);
 });
