@@ -511,6 +511,7 @@ class LearnerProcess implements RunningLearner {
           this.#peers.send(learner, comparisons);
         },
         learners: () => this.#peers.reachable(),
+        knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
         absentMayHave: (log) => this.#absent?.mayHave(log) === true,
         copy: (learner, question) => ({
           ...openCopy(this.#peers.connectionTo(learner), this.#peers.header, question),

@@ -61,12 +61,12 @@ test('votes keep a learner ready while answers are late, but not once acceptors 
   const client = cluster.client(learner);
   const status = () => client.unary(LearnerServiceService.status, { header: undefined }, { timeoutMs: 300_000 });
   let slot = 0;
-  /** In each of so many seconds, the learner gets a pulse, and a vote behind it, from every acceptor. */
-  const isDeafAfter = async (seconds: number, pulse: number): Promise<boolean> => {
+  /** In each of so many seconds, the learner gets the pulse, if any, and a vote behind it, from every acceptor. */
+  const isDeafAfter = async (seconds: number, pulse?: number): Promise<boolean> => {
     for (const end = slot + seconds; slot < end; slot++) {
       clock.advance(1_000);
       for (const acceptor of cluster.acceptors) {
-        acceptor.pulse(pulse);
+        if (pulse !== undefined) acceptor.pulse(pulse);
         acceptor.vote('x', slot, [encodeEntry({ kind: 'no-op' })]);
       }
       while ((learner.store.progress('x')?.next ?? 0) <= slot) await status();
@@ -76,6 +76,8 @@ test('votes keep a learner ready while answers are late, but not once acceptors 
   while ((await status()).process?.notReady.includes(NOT_NAMED) === true);
   for (const acceptor of cluster.acceptors) acceptor.losesQuestions = true;
   expect(await isDeafAfter(8, 1)).toBe(false);
+  // One pulse 0 comes after any short pause.
+  expect([await isDeafAfter(1, 0), await isDeafAfter(8), await isDeafAfter(1, 1)]).toEqual([false, false, false]);
   expect(await isDeafAfter(3, 0)).toBe(false);
   expect(await isDeafAfter(5, 0)).toBe(true);
   expect(await isDeafAfter(1, 1)).toBe(false);

@@ -46,8 +46,8 @@ export interface HeardAcceptor {
   heardAt: number;
   /** Probes that were sent since its last frame. */
   unanswered: number;
-  /** Probes that were sent since it said that none arrive; undefined while they do. */
-  unheard: number | undefined;
+  /** How often in a row it has said that no probes arrive, and how many were sent since the first time; undefined while they arrive. */
+  unheard: { said: number; probes: number } | undefined;
   /** Until then another acceptor is asked for values, because this one fell behind the rest. */
   slowUntil: number;
 }
@@ -61,6 +61,9 @@ export const PROBE_MS = 1_000;
 const UNANSWERED_MAX = 5;
 /** The questions of reads have ids from 1 on, so none of them takes the answer. */
 export const PROBE = { kind: 'tip?', log: 'synod.probe', id: 0 } as const;
+
+/** An acceptor says so once after any short pause, and its next answer can wait behind votes for seconds. */
+const UNHEARD_SAID_MIN = 3;
 
 export class Acceptors {
   readonly #ports: AcceptorsPorts;
@@ -126,7 +129,9 @@ export class Acceptors {
    * can be late or dropped behind votes, at all learners at once.
    */
   isHeard(quorum: QuorumSystem): true | string {
-    const deaf = this.all.filter(({ unheard = 0 }) => unheard >= UNANSWERED_MAX);
+    const deaf = this.all.filter(
+      ({ unheard }) => unheard !== undefined && unheard.said >= UNHEARD_SAID_MIN && unheard.probes >= UNANSWERED_MAX,
+    );
     if (deaf.length === 0 || quorum.isPhase2(deaf.reduce((set, each) => set & ~(1 << each.position), this.answering)))
       return true;
     return `its messages reach no quorum (${quorum.name}); ${deaf.map(({ id }) => `acceptor ${String(id)} does not hear it`).join('; ')}`;
@@ -135,7 +140,9 @@ export class Acceptors {
   /** An acceptor has sent a pulse back, or 0 because none comes. */
   pulsed(acceptor: number, pulse: number): void {
     const from = this.all[acceptor];
-    if (from !== undefined) from.unheard = pulse > 0 ? undefined : (from.unheard ?? 0);
+    if (from === undefined) return;
+    const { said = 0, probes = 0 } = from.unheard ?? {};
+    from.unheard = pulse > 0 ? undefined : { said: said + 1, probes };
   }
 
   /** What a new stream to an acceptor begins with. */
@@ -201,7 +208,7 @@ export class Acceptors {
   probe(): void {
     for (const each of this.all) {
       each.unanswered++;
-      if (each.unheard !== undefined) each.unheard++;
+      if (each.unheard !== undefined) each.unheard.probes++;
       this.send(each.position, PROBE);
     }
   }

@@ -68,7 +68,7 @@ export class Agreement {
   setLearners(learners: number, isAll: boolean): void {
     this.#learners = learners;
     this.#isAlone = learners === 1 && isAll;
-    // A majority that was found before more were listed counts again without them: a short listing must not stop a log for good.
+    // A majority that was found before more were listed counts again without them, so that a short listing does not undo a decision.
     for (const [log, dispute] of this.#disputes)
       if (learners > dispute.learners && this.#majorityOf(dispute, dispute.learners) === undefined)
         this.#disputes.set(log, { ...dispute, learners });

@@ -74,6 +74,8 @@ export interface LearnerNodePorts {
   readonly learners: () => readonly number[];
   /** Whether a learner that is not known here may have more of a log. Default: all learners are known. */
   readonly absentMayHave?: (log: string) => boolean;
+  /** Whether a quorum of acceptors has named its logs since this start. Default: once it is connected. */
+  readonly knowsAllLogs?: () => boolean;
   readonly copy: (learner: number, question: CopyQuestion) => Copy;
   /** Asks a proposer to complete the slots [from, to) of a log. */
   readonly finish: (log: string, from: number, to: number) => void;
@@ -384,7 +386,7 @@ export class LearnerNode {
    */
   #discardUnnamed(): void {
     if (this.#wholeTicks === WHOLE_TICKS) return;
-    const isHeard = this.#options.quorum.isPhase1(this.acceptors.connected);
+    const isHeard = this.#options.quorum.isPhase1(this.acceptors.connected) && this.#ports.knowsAllLogs?.() !== false;
     const isWhole = isHeard && this.stopped.length === 0 && this.lacking().length === 0;
     this.#wholeTicks = isWhole ? this.#wholeTicks + 1 : 0;
     if (this.#wholeTicks === WHOLE_TICKS) this.store.discardUnnamed();

@@ -6,7 +6,9 @@ import { Commands, forCaller } from '../../../services/learner/commands.ts';
 import { Finishing } from '../../../services/learner/finishing.ts';
 import type { SynodClient } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
+import type { Said } from '../../../shared/platform/discovery/arrival.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
+import { Member } from '../../../shared/platform/member.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
 import {
   ProposerServiceService,
@@ -35,7 +37,8 @@ function learner() {
     id: 1,
     incarnation: 'ef'.repeat(8),
   };
-  const ports = { header, clock: new ManualClock(), log, membership: plain, faults: plain } as unknown as MemberPorts;
+  const clock = new ManualClock();
+  const ports = { header, clock, log, membership: plain, faults: plain } as unknown as MemberPorts;
   let watcher: Watcher | undefined;
   const directory = {
     members: new Map([[1, deadAddress()]]),
@@ -48,7 +51,7 @@ function learner() {
   const look = (times: number): void => {
     for (let done = 0; done < times; done++) finishing.look();
   };
-  return { finishing, lines, look, find: (address: string) => watcher!.onMember(2, address) };
+  return { finishing, lines, clock, look, find: (address: string) => watcher!.onMember(2, address) };
 }
 
 /** Takes connections. Its `Status` fails with `code`, unless that is OK. */
@@ -106,6 +109,29 @@ test.each([
   if (isCutOff) expect(lines.at(-1)).toMatch(/^no proposer can be reached/);
   other.code = status.OK;
   await lookUntil(() => !finishing.isCutOff);
+});
+
+test.each([
+  ['says nothing if a later one was answered', true, false],
+  ['counts otherwise (negative control)', false, true],
+])('a question to a proposer that fails late %s', async (_, isAnswered, isCutOff) => {
+  const { finishing, clock, look, find } = learner();
+  const questions: { resolve: (said: Said) => void; reject: (error: Error) => void }[] = [];
+  const asked = jest.spyOn(Member.prototype, 'asked').mockReturnValue({
+    role: 'proposer',
+    id: 2,
+    status: () => new Promise((resolve, reject) => questions.push({ resolve, reject })),
+  });
+  toClose.push(() => asked.mockRestore());
+  find((await listening(status.OK)).address);
+  await until(() => (look(1), questions.length >= 2));
+  clock.advance(1_000);
+  if (isAnswered) questions[1]!.resolve({} as Said);
+  await new Promise(setImmediate);
+  questions[0]!.reject(new ClientError('DEADLINE_EXCEEDED', 'late', 'none'));
+  await new Promise(setImmediate);
+  look(10);
+  expect(finishing.isCutOff).toBe(isCutOff);
 });
 
 test.each([

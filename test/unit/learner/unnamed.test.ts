@@ -15,11 +15,12 @@ import { batchesOf, IDENTITY, someLog } from '../learner-store/support.ts';
 const ACCEPTORS = [1, 2, 3];
 const nothing = (): void => undefined;
 
-test.each([
+test.each<[string, { heard: number; isLearned: boolean; isNamed?: boolean }, number[]]>([
   ['are removed once the log is here again', { heard: 2, isLearned: true }, [2, 3]],
   ['stay while acceptors have dropped values that are not here', { heard: 2, isLearned: false }, [1, 2]],
   ['stay while too few acceptors say which logs there are', { heard: 0, isLearned: false }, [1, 2]],
-])('the rows of a log whose state row was damaged %s', async (_, { heard, isLearned }, numbers) => {
+  ['stay while acceptors have sent only their welcomes', { heard: 2, isLearned: true, isNamed: false }, [1, 2, 3]],
+])('the rows of a log whose state row was damaged %s', async (_, { heard, isLearned, isNamed = true }, numbers) => {
   const [disk, clock] = [new MemoryDisk(), new ManualClock()];
   const logOf = (log: string) => batchesOf(log, someLog(20), () => 10);
   await applyAll(await openMemoryStore(disk, { identity: IDENTITY }), [...logOf('x'), ...logOf('y')]);
@@ -47,6 +48,7 @@ test.each([
       toAcceptor: () => true,
       toLearner: nothing,
       learners: () => [],
+      knowsAllLogs: () => isNamed,
       copy: () => {
         throw new Error('there is no other learner');
       },
