@@ -195,6 +195,7 @@ class LearnerProcess implements RunningLearner {
     this.#subscriptions = new Subscriptions(this.#node, config['subscribers.max']);
     this.#status = new StatusPages({
       host,
+      origin,
       node: this.#node,
       acceptors: this.#acceptors,
       peers: this.#peers,
@@ -213,6 +214,7 @@ class LearnerProcess implements RunningLearner {
       storeBytes: () => data.bytes,
       others: () => this.#peers.links.flatMap(({ id: other, stream }) => (stream.up ? [other] : [])),
       versionOf: (machine) => this.#peers.versionOf(machine),
+      deafness: () => this.#deafness(),
       virtualTime: ports.virtualTime,
     });
     this.#counts = this.#makeCounts();

@@ -22,6 +22,7 @@ import type { Subscriptions } from './subscriptions.ts';
 
 export interface StatusOptions {
   readonly host: Host;
+  readonly origin: () => string | undefined;
   readonly node: LearnerNode;
   readonly acceptors: AcceptorStreams;
   readonly peers: Peers;
@@ -63,7 +64,7 @@ export class StatusPages {
     const { store, stopped } = node;
     return {
       process: host.process(),
-      header: writeHeader(host.header),
+      header: writeHeader({ ...host.header, origin: this.#options.origin() }),
       disk: bytesOf(store.identity.disk, ID_BYTES, 'disk'),
       trusted: stopped.agrees,
       logs: store.logCount + this.#neverApplied().length,

@@ -397,7 +397,7 @@ export class LearnerLinks {
     link: LearnerLink,
     log: string,
     { slot, readers }: Load,
-    { timeoutMs, signal }: Required<CallTuning>,
+    { timeoutMs, signal }: Required<Omit<CallTuning, 'headers'>>,
   ): Promise<Table | typeof ENDED> {
     const request = { header: writeHeader(this.#ports.header), log, atLeast: slot, valueHashes: true };
     const { connection } = link.member;

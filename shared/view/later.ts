@@ -16,10 +16,12 @@ export function laterOf(members: readonly Member[]): Configuration | undefined {
   return newest !== undefined && 'id' in newest ? newest : undefined;
 }
 
-/** The members that are in a configuration of another cluster with the same id than most are. */
+/** The members of another cluster with the same id than that of most. */
 export function straysOf(members: readonly Member[]): Member[] {
   const origin = newestOf(members)?.origin;
-  return members.filter(({ said }) => typeof said !== 'string' && (namedBy(said)?.origin ?? origin) !== origin);
+  return members.filter(
+    ({ said }) => typeof said !== 'string' && ((namedBy(said) ?? firstOf(said))?.origin ?? origin) !== origin,
+  );
 }
 
 /** What a member in the first configuration says of it. */
@@ -81,9 +83,11 @@ function namedBy({ status }: Said): Configuration | undefined {
   return unlessMalformed(() => wire && readConfiguration(wire));
 }
 
-/** Only acceptors that take part count: one that pauses may have formed a second cluster. */
+/** Of acceptors, only those that take part count: one that pauses may have formed a second cluster. */
 function firstOf(said: Said): First | undefined {
-  const roster = said.role === 'acceptor' && said.status.speaks ? said.status.introduction?.roster : undefined;
+  const { origin } = said.status.header ?? {};
+  if (said.role !== 'acceptor') return origin && { origin: Buffer.from(origin).toString('hex'), number: 1 };
+  const roster = said.status.speaks ? said.status.introduction?.roster : undefined;
   if (roster?.state !== RosterState.ROSTER_STATE_COMPLETE) return undefined;
   const disks = unlessMalformed(() => readDisks(roster.members, 'roster'));
   return disks && { origin: originOf(disks), number: 1 };

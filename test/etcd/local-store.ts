@@ -31,7 +31,11 @@ export class LocalStore {
   static #started = 0;
 
   /** `log`: that of another one, to be a further learner of the same store. */
-  static async start(settings: Partial<StoreSettings> = {}, log = new StoreLog(realClock)): Promise<LocalStore> {
+  static async start(
+    settings: Partial<StoreSettings> = {},
+    log = new StoreLog(realClock),
+    deafness?: () => string | undefined,
+  ): Promise<LocalStore> {
     const learner = await log.join(log.learners.length + 1);
     const { node } = learner;
     node.start();
@@ -40,7 +44,7 @@ export class LocalStore {
       { member: numberOf('member'), cluster: numberOf(`cluster ${++LocalStore.#started}`) },
       { quotaBytes: 2 ** 31, ttlMin: 2, progressMs: 600_000, answerBytesMax: Infinity, ...settings },
     );
-    const status = { storeBytes: () => 0, applied: () => learner.end, leader: () => served.identity.member };
+    const status = { storeBytes: () => 0, applied: () => learner.end, leader: () => served.identity.member, deafness };
     const server = await serve({
       ...storeServing(served, status),
       http1: (routes) => gateway(routes, pagesOf(served, noMetrics), () => undefined),

@@ -13,7 +13,13 @@ import { WATCHES_MAX } from '../../shared/client/store/watching.ts';
 import { streamOf } from '../../shared/client/streams.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
-import { AuthService, KVService, LeaseService, PutRequest } from '../../shared/wire/gen-store/etcd/rpc.ts';
+import {
+  AuthService,
+  ClusterService,
+  KVService,
+  LeaseService,
+  PutRequest,
+} from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { utf8 } from '../support/store.ts';
 import { until } from '../support/until.ts';
 import { LocalStore } from './local-store.ts';
@@ -211,6 +217,20 @@ describe('changes', () => {
     expect(await waiting).toMatchObject([ended, ended, { reason: { message: 'the client is closed' } }]);
     await until(() => store.streams === 0);
   });
+});
+
+test('a learner that hears no quorum refuses the list of members only to a caller that wants a leader', async () => {
+  const deaf = await LocalStore.start({}, undefined, () => 'it hears nobody');
+  const caller = new StoreClient({ addresses: [deaf.address], tls: undefined, user: undefined, timeoutMs: LONG_MS });
+  ends.push(
+    () => deaf.stop(),
+    () => caller.end(),
+  );
+  const connection = await caller.connection();
+  const list = (headers = {}) =>
+    connection.unary(ClusterService.memberList, { linearizable: false }, { timeoutMs: LONG_MS, headers });
+  await list();
+  await expect(list({ hasleader: 'true' })).rejects.toMatchObject({ message: 'it hears nobody', outcome: 'none' });
 });
 
 test('a client that meets another store at its address says so, and sends nothing more there', async () => {

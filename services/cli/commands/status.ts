@@ -41,7 +41,7 @@ interface MemberRow {
   readonly state: 'ready' | 'not ready' | 'down' | 'missing' | 'not asked' | 'spare' | 'no member';
   readonly uptimeMs: number | null;
   readonly version: string | null;
-  /** Its quorum system; null also for a spare, and for a member that has not moved to the last configuration. */
+  /** Its quorum system; null also for a spare, for a member of another cluster, and for a member that has not moved to the last configuration. */
   readonly quorum: string | null;
   readonly logs: number | null;
   /** Logs that a proposer leads. */
@@ -54,7 +54,7 @@ interface MemberRow {
 }
 
 const STRAY =
-  'it is not of the same cluster as most members that answer: the id is the same, but the acceptors began with other disks';
+  'it and other members that answer are of two clusters with one id: their acceptors began with other disks';
 
 export async function status(options: StatusOptions, context: Context): Promise<number> {
   const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);
@@ -72,7 +72,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
       configuration,
       spares.includes(member),
     );
-    return strays.includes(member) ? { ...row, notes: [STRAY, ...row.notes] } : row;
+    return strays.includes(member) ? { ...row, quorum: null, notes: [STRAY, ...row.notes] } : row;
   });
   const logs = logRows(members).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');

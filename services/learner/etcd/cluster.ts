@@ -1,5 +1,6 @@
 /** etcd's Cluster service. The members of a store are the learners that serve it. */
 import { randomBytes } from 'node:crypto';
+import { SynodError } from '../../../shared/base/errors.ts';
 import type { ReadableRows } from '../../../shared/machine/state-machine.ts';
 import type { CallContext } from '../../../shared/platform/grpc/context.ts';
 import { service } from '../../../shared/platform/grpc/methods.ts';
@@ -21,7 +22,11 @@ const PEER_URL = /^(?:http|unix)s?:\/\/[^\s/?#]+:\d+$/;
 /** Makes the answer of `MemberList` from the members in the store. */
 export type Listing = (members: Member[]) => Member[];
 
-export function clusterService(store: ServedStore, listing: Listing = (members) => members): ServedService {
+export function clusterService(
+  store: ServedStore,
+  listing: Listing = (members) => members,
+  deafness?: () => string | undefined,
+): ServedService {
   // As in etcd, these answers name no revision.
   const answer = (rows: ReadableRows): MemberListResponse => ({ header: store.header(0n), members: membersOf(rows) });
   const change = async (call: CallContext, request: Change): Promise<MemberListResponse> => {
@@ -31,11 +36,14 @@ export function clusterService(store: ServedStore, listing: Listing = (members) 
     return store.lookAfterChange(call, answer);
   };
   return service(served(ClusterService), {
-    memberList: ({ linearizable }, call) =>
-      store.look(call, !linearizable, (rows, _head, permits) => {
+    memberList: async ({ linearizable }, call) => {
+      const why = call.metadata('hasleader') === 'true' ? deafness?.() : undefined;
+      if (why !== undefined) throw new SynodError('UNAVAILABLE', why);
+      return store.look(call, !linearizable, (rows, _head, permits) => {
         permits.identify();
         return { header: store.header(0n), members: listing(membersOf(rows)) };
-      }),
+      });
+    },
     memberAdd: async ({ peerURLs, isLearner }, call) => {
       // Not 0, which stands for none.
       const ID = randomBytes(8).readBigUInt64BE() | 1n;

@@ -23,6 +23,8 @@ export interface StoreStatus {
   readonly applied: () => number;
   /** The member that clients take for the leader while the cluster decides. */
   readonly leader: () => bigint;
+  /** Why this learner hears no quorum of acceptors, if so. */
+  readonly deafness?: (() => string | undefined) | undefined;
 }
 
 export function maintenanceService(store: ServedStore, status: StoreStatus): ServedService {

@@ -37,6 +37,8 @@ export interface StorePorts {
   readonly versionOf: (machine: string) => number;
   /** Other learners that answer. */
   readonly others: () => readonly number[];
+  /** Why this learner hears no quorum of acceptors, if so. */
+  readonly deafness?: () => string | undefined;
   /** Leases age only by `StoreNode.advance`. Default: they age in real time. */
   readonly virtualTime?: VirtualTime | undefined;
 }
@@ -135,6 +137,7 @@ export class StoreServer {
     if (this.#isStopped) throw new SynodError('CANCELLED', 'the learner is stopping');
     const status = {
       storeBytes,
+      deafness: this.#ports.deafness,
       applied: () => node.store.progress(log)?.next ?? 0,
       leader: () => this.#own.firstAmong([this.#config.id, ...others()]),
     };

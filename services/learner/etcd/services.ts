@@ -26,7 +26,7 @@ export function storeServing(
       kvService(store),
       watchService(store),
       leaseService(store),
-      clusterService(store, listing),
+      clusterService(store, listing, status.deafness),
       maintenanceService(store, status),
       authService(store),
       lockService(store),

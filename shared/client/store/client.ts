@@ -10,7 +10,7 @@ import { FOR_VALUES } from '../../platform/grpc/options.ts';
 import type { Method } from '../../platform/grpc/methods.ts';
 import { AuthService, ClusterService, LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
-import { ClientError, closedError, isOtherRole, messagesOf } from '../errors.ts';
+import { ClientError, closedError, isOtherCluster, isOtherRole, messagesOf } from '../errors.ts';
 import { FirstOrigin } from '../first-origin.ts';
 import { Link } from '../link.ts';
 import { reserveAfter, sleep } from '../retry.ts';
@@ -18,7 +18,7 @@ import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
-import { Failures, isLoggedOut, mayPass, readerOf, withHint } from './refusals.ts';
+import { Failures, isLoggedOut, mayPass, OtherStore, readerOf, withHint } from './refusals.ts';
 import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
 
@@ -68,6 +68,8 @@ export interface StoreCall {
 const CONNECT_MS = 2_000;
 const ATTEMPT_MS = 2_000;
 const DOUBLINGS_MAX = 3;
+/** With this, a learner that is cut off from the cluster refuses `MemberList`, and ends a watch, which would otherwise hear nothing. */
+export const WITH_LEADER = { hasleader: 'true' };
 
 export class StoreClient {
   readonly #place: StorePlace;
@@ -111,6 +113,11 @@ export class StoreClient {
   /** A call of `persist` has succeeded, so the addresses are right, and later silence is an outage. */
   get hasAnswered(): boolean {
     return this.#answered.size > 0;
+  }
+
+  /** How many addresses it knows now. */
+  get size(): number {
+    return this.#addresses.length;
   }
 
   /** For a watch that hears nothing: whether it should go on over another connection. */
@@ -240,9 +247,11 @@ export class StoreClient {
       try {
         connection = await this.#reach(limit(), signal);
         address = connection.address;
-        // A learner that is cut off would keep the only attempt until its time is up. A read finds that out first.
         if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(address))
-          await connection.unary(ClusterService.memberList, { linearizable: true }, { timeoutMs: limit(), signal });
+          await this.#requireQuorum(connection, tries, {
+            timeoutMs: Math.min(limit(), timeoutMs / (2 * this.#addresses.length)),
+            signal,
+          });
         isSent = true;
         const answer = await attempt(
           connection,
@@ -269,6 +278,15 @@ export class StoreClient {
       if (performance.now() + waitMs + reserveMs >= end) throw this.#timeIsOver(reason, timeoutMs, outcome);
       await sleep(realClock, waitMs, signal);
     }
+  }
+
+  /**
+   * A learner that is cut off would keep the only attempt of a write until its time is up. A linearizable read finds that out first. But it needs a
+   * phase-1 quorum, and a write does not: so once all addresses were tried, the learner's own word that it hears a quorum is enough.
+   */
+  async #requireQuorum(connection: Connection, tries: number, tuning: CallTuning): Promise<void> {
+    const linearizable = tries <= this.#addresses.length;
+    await connection.unary(ClusterService.memberList, { linearizable }, { ...tuning, headers: WITH_LEADER });
   }
 
   #timeIsOver(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
@@ -308,14 +326,14 @@ export class StoreClient {
       return true;
     }
     if (!mayPass(error)) return false;
-    // Calls that fail together must not skip the address that would answer.
-    if (address === this.#addresses[this.#at]) this.skip();
+    this.skip(address ?? '');
     return true;
   }
 
   /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
   failed(error: ClientError, connection = this.#links.get(error.address)?.connection): void {
     if (connection === undefined) return;
+    if (isOtherCluster(error)) this.skip(connection.address);
     this.#onlyLink(connection)?.leaveAfter(error, connection);
     // A host that is gone refuses nothing, and TCP would wait for it for minutes.
     if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
@@ -326,8 +344,9 @@ export class StoreClient {
     return this.#addresses.length === 1 ? this.#links.get(address) : undefined;
   }
 
-  /** Asks the next address from now on. */
-  skip(): void {
+  /** Asks the next address from now on, unless calls have left `from` already: calls that fail together must not skip the one that would answer. */
+  skip(from?: string): void {
+    if (from !== undefined && from !== this.#addresses[this.#at]) return;
     this.#at = (this.#at + 1) % Math.max(1, this.#addresses.length);
     if (this.#at === 0 && this.#place.find !== undefined) this.#addresses = [];
   }
@@ -344,8 +363,6 @@ export class StoreClient {
     if (this.#ended.signal.aborted) throw closedError('none');
     if (address === undefined) throw new ClientError('FAILED_PRECONDITION', NO_STORE, 'none');
     const { connection } = this.#linkTo(address);
-    // A name or a port may lead elsewhere with the next connection.
-    if (!connection.isUp) this.#checks.delete(connection);
     const ms = Math.min(CONNECT_MS, timeoutMs);
     if (!(await connection.connectsOnceFound(ms, timeoutMs))) {
       const why = connection.whyNotConnected(ms);
@@ -395,13 +412,16 @@ export class StoreClient {
 
   /** No other answer can stand in for the check: it may have come late, from where the connection led before. */
   #checkOnce(connection: Connection): Promise<void> {
-    const check: Promise<void> =
-      this.#checks.get(connection) ??
-      this.#requireSame(connection).catch((error: unknown) => {
-        if (this.#checks.get(connection) === check) this.#checks.delete(connection);
-        throw error;
-      });
+    const begun = this.#checks.get(connection);
+    if (begun !== undefined) return begun;
+    const check = this.#requireSame(connection);
+    const forget = (): void => {
+      if (this.#checks.get(connection) === check) this.#checks.delete(connection);
+    };
     this.#checks.set(connection, check);
+    check.catch(forget);
+    // A name or a port may lead elsewhere with the next connection.
+    connection.onceDown(forget);
     return check;
   }
 
@@ -430,12 +450,12 @@ export class StoreClient {
     if (store === first.store) return;
     // The next call tries another address, and asks this one again before it sends anything there.
     this.#checks.delete(connection);
-    if (address === this.#addresses[this.#at]) this.skip();
+    this.skip(address);
     const why =
       first.address === address
         ? `another store answers at ${address} than before, with other revisions and tokens: if the cluster was made anew, connect again`
         : `${first.address} and ${address} are not the same store: name one of them, or connect again if the cluster was made anew`;
-    throw new ClientError('FAILED_PRECONDITION', why, outcome);
+    throw new OtherStore('FAILED_PRECONDITION', why, outcome, { address });
   }
 
   async #logIn(connection: Connection): Promise<string> {

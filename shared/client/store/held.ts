@@ -9,6 +9,7 @@ import type { CallOptions } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
 import { renewOn } from './client.ts';
 import type { Persistence, StoreClient } from './client.ts';
+import { isOtherStore } from './refusals.ts';
 
 /** Renewals in the time that a lease lives. */
 const RENEWALS = 3;
@@ -23,6 +24,9 @@ export class HeldLease {
   readonly #client: StoreClient;
   readonly #lost = new AbortController();
   readonly #ttlMs: number;
+  /** The addresses that have led to another store since the last renewal. */
+  readonly #strangers = new Set<string>();
+  readonly #addresses: number;
   #endsAt = 0;
   #end: NodeJS.Timeout | undefined;
   #released: Promise<void> | undefined;
@@ -31,6 +35,8 @@ export class HeldLease {
 
   private constructor(client: StoreClient, id: bigint, ttlMs: number, askedAt: number) {
     this.#client = client;
+    // A client that is looking for its addresses knows none.
+    this.#addresses = client.size || Infinity;
     this.id = id;
     this.#ttlMs = ttlMs;
     setMaxListeners(0, this.#lost.signal);
@@ -115,17 +121,29 @@ export class HeldLease {
           return renewOn(connection, [this.id], tuning);
         });
         dueAt = askedAt + this.#ttlMs / RENEWALS;
+        this.#strangers.clear();
         if (ttl === 0) this.#hasEnded('the lease has ended, or was revoked');
         else this.#livesUntil(askedAt + 1_000 * ttl);
         if (await this.#isKeyGone(how)) this.#hasEnded('its key was deleted');
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (this.isLost) return;
-        // Whatever one learner refuses, the lease lives until its time is over.
-        this.#client.skip();
-        dueAt = performance.now() + NOTICE * this.#ttlMs;
+        dueAt = performance.now() + this.#pauseAfter(error);
       }
     }
+  }
+
+  /** Whatever one learner refuses, the lease lives until its time is over. But others can take it where all addresses lead to another store. */
+  #pauseAfter(error: ClientError): number {
+    if (!isOtherStore(error)) {
+      this.#client.skip();
+      return NOTICE * this.#ttlMs;
+    }
+    // The client has turned to the next address by itself.
+    if (this.#strangers.has(error.address)) return NOTICE * this.#ttlMs;
+    this.#strangers.add(error.address);
+    if (this.#strangers.size >= this.#addresses) this.#hasEnded(`the lease cannot be renewed (${error.message})`);
+    return 0;
   }
 
   /** False if the store does not tell before the next renewal. */

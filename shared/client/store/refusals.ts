@@ -1,7 +1,7 @@
 /** What the errors of a store mean, in words for people, and whether another attempt may help. */
 import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
-import { ClientError, errorReader, isStoppedThere, worthRetrying } from '../errors.ts';
+import { ClientError, errorReader, isOtherCluster, isStoppedThere, worthRetrying } from '../errors.ts';
 
 /** How errors name the caller's settings. */
 export interface Advice {
@@ -9,6 +9,14 @@ export interface Advice {
   readonly tlsSetting?: string;
   /** What to do if the store wants a user. Default: the flags of synodctl. */
   readonly userAdvice?: string;
+}
+
+/** Another store answers at an address than the first that did. */
+export class OtherStore extends ClientError {}
+
+/** Whether the address leads to another store than the client has used, or to another cluster with the same id. */
+export function isOtherStore(error: ClientError): boolean {
+  return isOtherCluster(error) || error instanceof OtherStore || error.cause instanceof OtherStore;
 }
 
 /** Whether an attempt elsewhere or later may succeed. */

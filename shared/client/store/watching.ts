@@ -2,13 +2,14 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { realClock } from '../../platform/clock.ts';
 import type { Connection } from '../../platform/grpc/connection.ts';
-import { ClientError, CompactedError, isStoppedThere, messagesOf } from '../errors.ts';
+import { ClientError, CompactedError, isOtherCluster, isStoppedThere, messagesOf } from '../errors.ts';
 import { sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { Event } from '../../wire/gen-store/etcd/kv.ts';
 import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { WatchRequest, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { waitWithin } from '../waiters.ts';
+import { WITH_LEADER } from './client.ts';
 import type { StoreClient } from './client.ts';
 import type { Span } from './keys.ts';
 
@@ -28,8 +29,6 @@ const ASK_IDLE_MS = 2_000;
 const DOUBT_MS = 500;
 /** Until a watch that broke begins again. Milliseconds. */
 const AGAIN_MS = 100;
-/** With this, a learner that is cut off from the cluster ends the watch, which would otherwise hear nothing. */
-const WITH_LEADER = { hasleader: 'true' };
 /** Each watch is a stream, and a connection carries 1,024. With all of them taken, renewals and calls would wait for ever (R14). */
 export const WATCHES_MAX = 400;
 const TOO_MANY = `this client has ${String(WATCHES_MAX)} watches open (the limit), and each waiter for a lock has one: watch a prefix instead of many keys, or use a second client`;
@@ -150,7 +149,8 @@ export async function* watch(
     throw new ClientError('UNAVAILABLE', `${address} ended the watch`, 'none', { address });
   } catch (error) {
     if (signal.aborted) return;
-    if (error instanceof ClientError && isStoppedThere(error)) client.failed(error, connection);
+    if (error instanceof ClientError && (isStoppedThere(error) || isOtherCluster(error)))
+      client.failed(error, connection);
     throw error;
   } finally {
     signal.removeEventListener('abort', cancel);

@@ -47,11 +47,10 @@ export interface CallTuning {
   readonly timeoutMs: number;
   /** Cancels the call. */
   readonly signal?: AbortSignal;
-}
-
-interface StreamTuning extends Partial<CallTuning> {
   readonly headers?: Readonly<Record<string, string>>;
 }
+
+type StreamTuning = Partial<CallTuning>;
 
 /** grpc-js reports this as UNIMPLEMENTED, which would mean that nothing was done. But the server has said OK. */
 const NO_ANSWER = 'No message received';
@@ -107,6 +106,12 @@ export class Connection {
   /** A call would go out now. */
   get isUp(): boolean {
     return !this.#isClosed && this.#client.getChannel().getConnectivityState(false) === connectivityState.READY;
+  }
+
+  /** Calls the listener once, when the connection no longer stands: at once if it does not now. */
+  onceDown(listener: () => void): void {
+    if (this.isUp) this.#client.getChannel().watchConnectivityState(connectivityState.READY, Infinity, listener);
+    else listener();
   }
 
   /** The last attempt to connect has failed. False while the first one is under way. */
@@ -185,7 +190,7 @@ export class Connection {
         method.requestSerialize,
         answerDecoder(method),
         request,
-        this.#metadata(),
+        this.#metadata(call.headers),
         { deadline: Date.now() + call.timeoutMs },
         (error, value) => {
           if (--this.#unaryCalls === 0 && this.#isRetired) this.close();

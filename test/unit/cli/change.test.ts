@@ -19,6 +19,7 @@ import {
   planLines,
   progressLines,
 } from '../../../shared/view/configuration/words.ts';
+import { votersOf } from '../../../shared/view/deciding.ts';
 import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
@@ -336,6 +337,12 @@ test('status takes no configuration from a member of an earlier cluster with the
     return [laterOf(members)?.number, straysOf(members)];
   };
   expect(view(7)).toEqual([undefined, [proposer]]);
+  const learner = at(5, 'learner', { header: { origin: Buffer.alloc(16, 1) } });
+  expect(straysOf([learner, { ...learner }, proposer])).toEqual([proposer]);
+  expect(straysOf([learner, proposer, { ...proposer }])).toEqual([learner]);
+  const leftover = at(4, 'acceptor', { speaks: true, process: { configuration: writeConfiguration(second) } });
+  expect(votersOf([leftover]).ids).toEqual([1, 2, 4]);
+  expect(votersOf([learner, { ...learner }, leftover]).ids).toEqual([]);
   // Acceptors of its own cluster are only behind, and those that pause say nothing.
   expect(view(1)).toEqual([2, []]);
   expect(view(7, false)).toEqual([2, []]);

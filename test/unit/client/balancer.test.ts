@@ -180,6 +180,17 @@ describe("a store's client with one address", () => {
     expect(asked).toHaveBeenCalledTimes(2);
   });
 
+  test('checks it also if somebody else has made the new connection', async () => {
+    const { client, connection } = await storeClient();
+    const asked = jest.spyOn(connection, 'unary').mockResolvedValue({ header: { clusterId: 1n } });
+    client.heard(connection, { header: { clusterId: 1n } });
+    await client.connection();
+    connection.renew();
+    await connection.connects(600_000);
+    asked.mockResolvedValue({ header: { clusterId: 2n } });
+    await expect(client.connection()).rejects.toThrow('another store answers');
+  });
+
   test.each([true, false])('moves a watch to another connection if its learner is silent: %s', async (isSilent) => {
     const { client, connection } = await storeClient();
     const check = jest.spyOn(Silence.prototype, 'check').mockResolvedValue(isSilent);

@@ -4,6 +4,7 @@ import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
+import { HeldLease } from '../../../shared/client/store/held.ts';
 import {
   ClusterService,
   KVService,
@@ -16,14 +17,23 @@ import { deadAddress } from './fakes.ts';
 
 const PUT = PutRequest.fromPartial({ key: Buffer.from('a') });
 const NO_QUORUM = { code: status.UNAVAILABLE, details: 'etcdserver: request timed out' };
+const REMADE = {
+  code: status.FAILED_PRECONDITION,
+  details: 'the message is for cluster "a", and this is another one with that id',
+};
 
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** `writes`: whether it has a quorum by the time that a write comes. `refusal`: what a write gets otherwise. */
-async function learner(hasQuorum: boolean, writes = hasQuorum, refusal = NO_QUORUM): Promise<string> {
+/** `writes`: whether it has a quorum by the time that a write comes. `refusal`: what a write gets otherwise. `hears`: whether it hears a phase-2 quorum. */
+async function learner(
+  hasQuorum: boolean,
+  writes = hasQuorum,
+  refusal = NO_QUORUM,
+  hears = hasQuorum,
+): Promise<string> {
   const server = new Server();
   const header = { clusterId: 1n, revision: 2n };
   server.addService(
@@ -32,9 +42,12 @@ async function learner(hasQuorum: boolean, writes = hasQuorum, refusal = NO_QUOR
       put: (_call: unknown, answer: sendUnaryData<PutResponse>) =>
         answer(writes ? null : refusal, PutResponse.fromPartial({ header })),
       memberList: (
-        { request }: ServerUnaryCall<MemberListRequest, unknown>,
+        { request, metadata }: ServerUnaryCall<MemberListRequest, unknown>,
         answer: sendUnaryData<MemberListResponse>,
-      ) => answer(hasQuorum || !request.linearizable ? null : NO_QUORUM, MemberListResponse.fromPartial({ header })),
+      ) => {
+        const isRefused = (request.linearizable && !hasQuorum) || (metadata.get('hasleader').length > 0 && !hears);
+        answer(isRefused ? NO_QUORUM : null, MemberListResponse.fromPartial({ header }));
+      },
     },
   );
   cleanups.push(() => server.forceShutdown());
@@ -69,6 +82,40 @@ test.each(WAYS)(
     await expect(put(clientOf([await learner(false)]))).rejects.toMatchObject({ outcome: 'unknown' });
   },
 );
+
+test('a first write goes on without the phase-1 quorum that reads need, but not at a learner that hears no quorum', async () => {
+  const [deaf, hearing] = [await learner(false), await learner(false, true, NO_QUORUM, true)];
+  expect(await clientOf([deaf, hearing]).ask(KVService.put, PUT, { effect: 'once' })).toMatchObject({
+    header: { revision: 2n },
+  });
+});
+
+test('a client leaves an address that leads to another cluster with the same id', async () => {
+  const client = clientOf([await learner(true, false, REMADE), await learner(true)]);
+  const put = (): Promise<PutResponse> => client.ask(KVService.put, PUT, { effect: 'repeatable' });
+  await expect(put()).rejects.toThrow(REMADE.details);
+  expect(await put()).toMatchObject({ header: { revision: 2n } });
+});
+
+test.each([
+  ['is lost at its next renewal if all addresses lead to another cluster', 2, true],
+  ['is renewed elsewhere if only one does', 1, false],
+])('a lease %s', async (_, strangers, isLost) => {
+  const client = clientOf([await learner(true), await learner(true)]);
+  await client.connection();
+  const refusals = ['a:1', 'b:1']
+    .slice(0, strangers)
+    .map((address) => new ClientError('FAILED_PRECONDITION', REMADE.details, 'none', { address }));
+  const persist = jest.spyOn(client, 'persist').mockResolvedValueOnce({ ID: 1n, TTL: 60n }).mockResolvedValue([60]);
+  for (const refusal of refusals) persist.mockRejectedValueOnce(refusal);
+  jest.spyOn(client, 'lastWord').mockResolvedValue(true);
+  jest.useFakeTimers({ now: 0 });
+  cleanups.push(() => jest.useRealTimers());
+  const lease = await HeldLease.take(client, 60);
+  await jest.advanceTimersByTimeAsync(21_000);
+  expect([lease.isLost, String(lease.lost.reason).includes('another one with that id')]).toEqual([isLost, isLost]);
+  await lease.release();
+});
 
 test.each(['before', 'after'])(
   'a write still goes to the only learner that runs, %s a dead one, if that has no quorum yet',

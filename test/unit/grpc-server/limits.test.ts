@@ -295,6 +295,21 @@ test('a caller whose answers waited is read again, however few may wait', async 
   expect(caller.socket.isPaused()).toBe(false);
 });
 
+test('a server that closes tells a client of grpc-js only after its calls, which the next ping would end', async () => {
+  const { waiting, routes } = methods();
+  const server = new GrpcServer({ routes });
+  const busy = new RawClient(await server.listen('127.0.0.1', 0));
+  busy.send(call(1, '/t/Wait', field('user-agent', 'grpc-node-js/1.14.0')), request(1, hello));
+  await until(() => waiting.length === 1);
+  const closed = server.close(HOUR);
+  waiting[0]?.respond(hello);
+  busy.send(answered(await busy.next(FRAME.ping)));
+  await closed;
+  const types = busy.frames.map(({ type }) => type);
+  expect(types.indexOf(FRAME.goAway)).toBeGreaterThan(types.lastIndexOf(FRAME.headers));
+  expect(types).toContain(FRAME.headers);
+});
+
 test('a server that closes answers the calls under way, and takes no more', async () => {
   const { waiting, routes } = methods();
   const server = new GrpcServer({ routes });
