@@ -88,8 +88,7 @@ export async function openData(
     onLost(message);
   });
   const { disk, unwatch } = watchDisk(folder, path, '.seg', onLost, {
-    // The roster is written again every few seconds.
-    names: /\b(identity(\.copy)?\.json|configurations)$/,
+    names: /\b(identity(\.copy)?\.json|configurations|roster)$/,
     onMissing: (file, failure) =>
       log?.error(
         { file, error: failure },

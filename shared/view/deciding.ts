@@ -11,7 +11,7 @@ import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
 import { areLearnersApart, lacksHolders } from './hearing.ts';
 import { clustersOf, sameIds } from './identities.ts';
-import { laterOf, straysOf, waitingSpares } from './later.ts';
+import { laterOf, waitingSpares, withStraysSilent } from './later.ts';
 import type { Member, Said } from './member.ts';
 import {
   acceptorLinks,
@@ -259,8 +259,7 @@ function mayDecide(all: readonly Member[]): false | null {
 
 /** The acceptors and the quorum system, as the members tell them. */
 function inForce(all: readonly Member[]) {
-  const strays = straysOf(all).filter(({ spare }) => spare === undefined);
-  const members = all.filter((member) => member.spare !== 'unlisted' && !strays.includes(member));
+  const members = withStraysSilent(all).filter(({ spare }) => spare !== 'unlisted');
   const said = members.flatMap((member) => (typeof member.said === 'string' ? [] : [member.said]));
   // R17: members that have not heard of a change yet follow it by themselves.
   const later = laterOf(all);

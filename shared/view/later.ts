@@ -24,6 +24,22 @@ export function straysOf(members: readonly Member[]): Member[] {
   );
 }
 
+/** For counting: a member of another cluster is as good as silent where this one expects a member, and otherwise not there at all. */
+export function withStraysSilent(members: readonly Member[]): readonly Member[] {
+  const strays = straysOf(members).filter(({ spare }) => spare === undefined);
+  const sound = members.flatMap((member) =>
+    strays.includes(member) || typeof member.said === 'string' ? [] : { ...member, said: member.said },
+  );
+  const isExpected = ({ id, place: { role } }: Member): boolean =>
+    !sound.some((each) => each.id === id && each.place.role === role) &&
+    (role !== 'acceptor' ||
+      sound.some(({ said }) => said.status.links.some((link) => link.role === Role.ROLE_ACCEPTOR && link.id === id)));
+  return members.flatMap((member) => {
+    if (!strays.includes(member)) return member;
+    return isExpected(member) ? { ...member, said: 'it is of another cluster' } : [];
+  });
+}
+
 /** What a member in the first configuration says of it. */
 type First = Pick<Configuration, 'origin' | 'number'>;
 

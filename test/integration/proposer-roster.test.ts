@@ -3,6 +3,7 @@ import { afterEach, beforeEach, expect, test } from '@jest/globals';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
+import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { getPage } from '../support/page.ts';
 import { CLUSTER, TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
@@ -85,6 +86,19 @@ test('a learner in a later configuration that names its roster and no origin is 
   expect(errors).toEqual([]);
   stop();
   connection.close();
+});
+
+test('a learner names its origin in its status, as proposers do', async () => {
+  const connection = connect(cluster.at('learners', 1));
+  const { header } = await connection.unary(
+    LearnerServiceService.status,
+    { header: undefined },
+    { timeoutMs: 120_000 },
+  );
+  connection.close();
+  expect(Buffer.from(header?.origin ?? []).toString('hex')).toBe(
+    cluster.acceptors.get(1)?.configurations.history[0]?.origin,
+  );
 });
 
 test('proposers go on after a change if the acceptors keep their disks (negative control)', async () => {

@@ -18,7 +18,8 @@ import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
-import { Failures, isLoggedOut, mayPass, OtherStore, readerOf, withHint } from './refusals.ts';
+import { Checks } from './checks.ts';
+import { Failures, isLoggedOut, isOtherStore, mayPass, OtherStore, readerOf, withHint } from './refusals.ts';
 import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
 
@@ -68,6 +69,8 @@ export interface StoreCall {
 const CONNECT_MS = 2_000;
 const ATTEMPT_MS = 2_000;
 const DOUBLINGS_MAX = 3;
+/** The most time that the reads before a first write get together. Milliseconds. */
+const READS_MS_MAX = 10_000;
 /** With this, a learner that is cut off from the cluster refuses `MemberList`, and ends a watch, which would otherwise hear nothing. */
 export const WITH_LEADER = { hasleader: 'true' };
 
@@ -90,8 +93,8 @@ export class StoreClient {
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
-  /** For each connection, the check that it leads to the first store, if one has begun since it last connected. */
-  readonly #checks = new Map<Connection, Promise<void>>();
+  /** No other answer can stand in for this check: it may have come late, from where the connection led before. */
+  readonly #checks = new Checks((connection) => this.#requireSame(connection));
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
   constructor(place: StorePlace) {
@@ -231,7 +234,7 @@ export class StoreClient {
 
   async #persist<T>(how: Persistence & { readonly signal: AbortSignal }, attempt: Attempt<T>): Promise<T> {
     const { signal, effect, timeoutMs = this.#place.timeoutMs } = how;
-    const end = performance.now() + timeoutMs;
+    const [start, end] = [performance.now(), performance.now() + timeoutMs];
     const backoff = new Backoff(10, 500, realRandom);
     let outcome: Outcome = 'none';
     const failures = new Failures();
@@ -248,10 +251,7 @@ export class StoreClient {
         connection = await this.#reach(limit(), signal);
         address = connection.address;
         if (effect === 'once' && this.#addresses.length > 1 && !this.#answered.has(address))
-          await this.#requireQuorum(connection, tries, {
-            timeoutMs: Math.min(limit(), timeoutMs / (2 * this.#addresses.length)),
-            signal,
-          });
+          await this.#requireQuorum(connection, { began: start, timeoutMs }, { timeoutMs: limit(), signal });
         isSent = true;
         const answer = await attempt(
           connection,
@@ -282,11 +282,21 @@ export class StoreClient {
 
   /**
    * A learner that is cut off would keep the only attempt of a write until its time is up. A linearizable read finds that out first. But it needs a
-   * phase-1 quorum, and a write does not: so once all addresses were tried, the learner's own word that it hears a quorum is enough.
+   * phase-1 quorum, and a write does not. So reads get only a part of the call's time. Then the learner's own word that it hears a quorum is
+   * enough, although it may be some seconds old.
    */
-  async #requireQuorum(connection: Connection, tries: number, tuning: CallTuning): Promise<void> {
-    const linearizable = tries <= this.#addresses.length;
-    await connection.unary(ClusterService.memberList, { linearizable }, { ...tuning, headers: WITH_LEADER });
+  async #requireQuorum(
+    connection: Connection,
+    call: { began: number; timeoutMs: number },
+    tuning: CallTuning,
+  ): Promise<void> {
+    const readsMs = Math.min(call.timeoutMs / 2, READS_MS_MAX);
+    const leftMs = call.began + readsMs - performance.now();
+    const linearizable = leftMs > 0;
+    const timeoutMs = linearizable
+      ? Math.min(tuning.timeoutMs, readsMs / this.#addresses.length, leftMs)
+      : tuning.timeoutMs;
+    await connection.unary(ClusterService.memberList, { linearizable }, { ...tuning, timeoutMs, headers: WITH_LEADER });
   }
 
   #timeIsOver(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
@@ -334,6 +344,7 @@ export class StoreClient {
   failed(error: ClientError, connection = this.#links.get(error.address)?.connection): void {
     if (connection === undefined) return;
     if (isOtherCluster(error)) this.skip(connection.address);
+    if (isOtherStore(error)) this.#onlyLink(connection)?.turnFrom(connection);
     this.#onlyLink(connection)?.leaveAfter(error, connection);
     // A host that is gone refuses nothing, and TCP would wait for it for minutes.
     if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
@@ -371,7 +382,7 @@ export class StoreClient {
     if (connection.isClosed) throw closedError('none');
     this.#token ??= await this.#logIn(connection);
     const mayDiffer = addresses.length > 1 || this.#first !== undefined;
-    if (mayDiffer) await this.#checkOnce(connection);
+    if (mayDiffer) await this.#checks.pass(connection);
     return connection;
   }
 
@@ -410,21 +421,6 @@ export class StoreClient {
     for (const link of this.#links.values()) link.close();
   }
 
-  /** No other answer can stand in for the check: it may have come late, from where the connection led before. */
-  #checkOnce(connection: Connection): Promise<void> {
-    const begun = this.#checks.get(connection);
-    if (begun !== undefined) return begun;
-    const check = this.#requireSame(connection);
-    const forget = (): void => {
-      if (this.#checks.get(connection) === check) this.#checks.delete(connection);
-    };
-    this.#checks.set(connection, check);
-    check.catch(forget);
-    // A name or a port may lead elsewhere with the next connection.
-    connection.onceDown(forget);
-    return check;
-  }
-
   /** Addresses of two stores would be taken for one, and what is meant for the first would change the other. */
   async #requireSame(connection: Connection): Promise<void> {
     const [{ address }, { timeoutMs }] = [connection, this.#place];
@@ -449,7 +445,7 @@ export class StoreClient {
     const first = (this.#first ??= { address, store });
     if (store === first.store) return;
     // The next call tries another address, and asks this one again before it sends anything there.
-    this.#checks.delete(connection);
+    this.#checks.forget(connection);
     this.skip(address);
     const why =
       first.address === address

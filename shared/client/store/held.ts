@@ -27,6 +27,7 @@ export class HeldLease {
   /** The addresses that have led to another store since the last renewal. */
   readonly #strangers = new Set<string>();
   readonly #addresses: number;
+  #wasRefusedByAll = false;
   #endsAt = 0;
   #end: NodeJS.Timeout | undefined;
   #released: Promise<void> | undefined;
@@ -122,6 +123,7 @@ export class HeldLease {
         });
         dueAt = askedAt + this.#ttlMs / RENEWALS;
         this.#strangers.clear();
+        this.#wasRefusedByAll = false;
         if (ttl === 0) this.#hasEnded('the lease has ended, or was revoked');
         else this.#livesUntil(askedAt + 1_000 * ttl);
         if (await this.#isKeyGone(how)) this.#hasEnded('its key was deleted');
@@ -142,8 +144,12 @@ export class HeldLease {
     // The client has turned to the next address by itself.
     if (this.#strangers.has(error.address)) return NOTICE * this.#ttlMs;
     this.#strangers.add(error.address);
-    if (this.#strangers.size >= this.#addresses) this.#hasEnded(`the lease cannot be renewed (${error.message})`);
-    return 0;
+    if (this.#strangers.size < Math.max(this.#addresses, this.#client.size)) return 0;
+    if (this.#wasRefusedByAll) this.#hasEnded(`the lease cannot be renewed (${error.message})`);
+    // One more round, because a balancer may have chosen one stray learner.
+    this.#wasRefusedByAll = true;
+    this.#strangers.clear();
+    return NOTICE * this.#ttlMs;
   }
 
   /** False if the store does not tell before the next renewal. */

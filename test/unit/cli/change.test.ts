@@ -24,12 +24,13 @@ import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
-import { laterOf, straysOf } from '../../../shared/view/later.ts';
+import { laterOf, straysOf, withStraysSilent } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeDisks } from '../../../shared/wire/codec/introduction.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
 import { RosterState } from '../../../shared/wire/gen/synod/v1/acceptor.ts';
+import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
 import { ConfigurationServiceService } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type { GetResponse } from '../../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { firstOf, memberOf, nextOf } from '../configurations/support.ts';
@@ -342,7 +343,15 @@ test('status takes no configuration from a member of an earlier cluster with the
   expect(straysOf([learner, proposer, { ...proposer }])).toEqual([learner]);
   const leftover = at(4, 'acceptor', { speaks: true, process: { configuration: writeConfiguration(second) } });
   expect(votersOf([leftover]).ids).toEqual([1, 2, 4]);
-  expect(votersOf([learner, { ...learner }, leftover]).ids).toEqual([]);
+  const links = [1, 2, 3].map((id) => ({ role: Role.ROLE_ACCEPTOR, id }));
+  const sound = [5, 6, 7, 8].map((id) => at(id, 'learner', { header: { origin: Buffer.alloc(16, 1) }, links }));
+  expect(votersOf([...sound, leftover]).ids).toEqual([1, 2, 3]);
+  // One in the place of a member counts as silent.
+  const counted = withStraysSilent([...sound, leftover, { ...leftover, id: 3 }, proposer]).slice(sound.length);
+  expect(counted.map(({ id, said }) => [id, typeof said])).toEqual([
+    [3, 'string'],
+    [4, 'string'],
+  ]);
   // Acceptors of its own cluster are only behind, and those that pause say nothing.
   expect(view(1)).toEqual([2, []]);
   expect(view(7, false)).toEqual([2, []]);

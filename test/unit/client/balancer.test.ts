@@ -150,6 +150,12 @@ describe("a store's client with one address", () => {
     expect(connection.isUp).toBe(false);
   });
 
+  test('makes new calls over another connection if this one leads to another cluster', async () => {
+    const { client, connection, address } = await storeClient();
+    client.failed(new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none', { address }));
+    expect(await standing(client)).not.toBe(connection);
+  });
+
   test('keeps the connection in use if that word comes late, on the one that it has left', async () => {
     const { client, connection } = await storeClient();
     client.failed(SILENCE, connection);

@@ -22,6 +22,7 @@ const REMADE = {
   details: 'the message is for cluster "a", and this is another one with that id',
 };
 
+let refusedReads = 0;
 const cleanups: (() => unknown)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
@@ -46,6 +47,7 @@ async function learner(
         answer: sendUnaryData<MemberListResponse>,
       ) => {
         const isRefused = (request.linearizable && !hasQuorum) || (metadata.get('hasleader').length > 0 && !hears);
+        refusedReads += Number(request.linearizable && !hasQuorum);
         answer(isRefused ? NO_QUORUM : null, MemberListResponse.fromPartial({ header }));
       },
     },
@@ -83,11 +85,15 @@ test.each(WAYS)(
   },
 );
 
-test('a first write goes on without the phase-1 quorum that reads need, but not at a learner that hears no quorum', async () => {
+test('a first write goes on without the phase-1 quorum that reads need, but late, and not at a learner that hears no quorum', async () => {
   const [deaf, hearing] = [await learner(false), await learner(false, true, NO_QUORUM, true)];
-  expect(await clientOf([deaf, hearing]).ask(KVService.put, PUT, { effect: 'once' })).toMatchObject({
-    header: { revision: 2n },
-  });
+  const now = jest.spyOn(performance, 'now').mockImplementation(() => 3_000 * refusedReads);
+  cleanups.push(() => now.mockRestore());
+  refusedReads = 0;
+  const answer = await clientOf([hearing, deaf]).ask(KVService.put, PUT, { effect: 'once' });
+  expect([answer.header?.revision, refusedReads]).toEqual([2n, 4]);
+  refusedReads = 0;
+  await clientOf([deaf, hearing]).ask(KVService.put, PUT, { effect: 'once' });
 });
 
 test('a client leaves an address that leads to another cluster with the same id', async () => {
@@ -98,13 +104,14 @@ test('a client leaves an address that leads to another cluster with the same id'
 });
 
 test.each([
-  ['is lost at its next renewal if all addresses lead to another cluster', 2, true],
-  ['is renewed elsewhere if only one does', 1, false],
+  ['is lost if all addresses lead to another cluster, twice', 'abab', true],
+  ['is kept if they do so once', 'ab', false],
+  ['is kept if only one does', 'aaaa', false],
 ])('a lease %s', async (_, strangers, isLost) => {
   const client = clientOf([await learner(true), await learner(true)]);
   await client.connection();
-  const refusals = ['a:1', 'b:1']
-    .slice(0, strangers)
+  const refusals = strangers
+    .split('')
     .map((address) => new ClientError('FAILED_PRECONDITION', REMADE.details, 'none', { address }));
   const persist = jest.spyOn(client, 'persist').mockResolvedValueOnce({ ID: 1n, TTL: 60n }).mockResolvedValue([60]);
   for (const refusal of refusals) persist.mockRejectedValueOnce(refusal);
@@ -112,7 +119,7 @@ test.each([
   jest.useFakeTimers({ now: 0 });
   cleanups.push(() => jest.useRealTimers());
   const lease = await HeldLease.take(client, 60);
-  await jest.advanceTimersByTimeAsync(21_000);
+  await jest.advanceTimersByTimeAsync(40_000);
   expect([lease.isLost, String(lease.lost.reason).includes('another one with that id')]).toEqual([isLost, isLost]);
   await lease.release();
 });

@@ -110,7 +110,7 @@ describe('the folder of an acceptor', () => {
       error.mockClear();
     });
 
-    test.each(['configurations', 'identity.json', 'identity.copy.json'])(
+    test.each(['configurations', 'identity.json', 'identity.copy.json', 'roster', 'configuration-2.roster'])(
       'gets the latest %s back each time, and says so',
       async (name) => {
         for (const byte of [1, 2]) {
