@@ -1,6 +1,6 @@
 /** What the failed attempts of one call or stream say about the addresses. */
 import type { Connection } from '../platform/grpc/connection.ts';
-import { isStranger, isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
+import { isStranger, isOtherCluster, isOtherRole, isStoppedThere, worthRetrying } from './errors.ts';
 import type { ClientError } from './errors.ts';
 import type { Routes } from './routes.ts';
 
@@ -34,6 +34,7 @@ export class Misses {
     this.#busy.delete(connection);
     if (!this.#isStopped && !error.unreachable && worthRetrying(error)) this.#busy.add(connection);
     if (isOtherRole(error)) this.#otherRoles.add(connection);
+    if (isOtherCluster(error)) this.#routes.strayed(connection);
     if (error.code === 'DEADLINE_EXCEEDED') this.#late++;
     this.#absent = error.refused || isOtherRole(error) ? this.#absent + 1 : 0;
   }

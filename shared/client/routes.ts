@@ -194,6 +194,11 @@ export class Routes {
     if (this.#role === 'learner' && this.size === 1) this.#routes[0]?.link.leaveAfter(error, connection);
   }
 
+  /** This connection has led to another cluster. If it goes to the only address, a balancer may choose better for the next call. */
+  strayed(connection: Connection): void {
+    if (this.size === 1) this.#routes[0]?.link.turnFrom(connection);
+  }
+
   /** The only address may be that of a balancer, or a name with a new host. Then only a new connection finds another proposer. */
   #mayBeGone({ connection }: Route, error: ClientError): boolean {
     return this.#role === 'proposer' && this.#routes.length === 1 && error.silent && connection.isUp;

@@ -11,7 +11,7 @@ import { names } from './configuration/words.ts';
 import type { RoleName } from './endpoints.ts';
 import { areLearnersApart, lacksHolders } from './hearing.ts';
 import { clustersOf, sameIds } from './identities.ts';
-import { laterOf, waitingSpares, withStraysSilent } from './later.ts';
+import { laterOf, straysRemark, waitingSpares, withStraysSilent } from './later.ts';
 import type { Member, Said } from './member.ts';
 import {
   acceptorLinks,
@@ -67,7 +67,7 @@ export function decidingOf(members: readonly Member[], notFound: ReadonlyMap<Rol
     (verdict.canDecide === true ? withoutRole(members, notFound) : undefined) ??
     [withUnasked, withFewHolders, withApart, withCutOff, withFull].reduce((sum, add) => add(sum, members), verdict);
   const twice = sameIds(members).join(', ');
-  if (twice === '') return found;
+  if (twice === '') return { ...found, summary: found.summary + straysRemark(members) };
   return answer(found.canDecide, 'SAME ID', `${twice}; stop the second, or give it its own --id. ${found.summary}`);
 }
 

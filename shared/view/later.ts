@@ -24,6 +24,14 @@ export function straysOf(members: readonly Member[]): Member[] {
   );
 }
 
+/** What follows a verdict that has counted members as silent although they answer; empty if there are none. */
+export function straysRemark(members: readonly Member[]): string {
+  const hasStrays = straysOf(members).some(({ spare }) => spare === undefined);
+  return hasStrays
+    ? '. Members of another cluster with this id count as silent: check the endpoints and their disks'
+    : '';
+}
+
 /** For counting: a member of another cluster is as good as silent where this one expects a member, and otherwise not there at all. */
 export function withStraysSilent(members: readonly Member[]): readonly Member[] {
   const strays = straysOf(members).filter(({ spare }) => spare === undefined);

@@ -19,7 +19,7 @@ import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { isHeard } from '../../../shared/view/hearing.ts';
-import { laterOf, numberOf, straysOf, waitingSpares } from '../../../shared/view/later.ts';
+import { laterOf, numberOf, straysOf, waitingSpares, withStraysSilent } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
@@ -74,7 +74,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     );
     return strays.includes(member) ? { ...row, quorum: null, notes: [STRAY, ...row.notes] } : row;
   });
-  const logs = logRows(members).slice(0, logsMax);
+  const logs = logRows(withStraysSilent(members)).slice(0, logsMax);
   const nobody = members.every(({ said }) => typeof said === 'string');
   if (context.json) context.io.out(JSON.stringify({ canDecide, summary, configuration, members: rows, logs }));
   else if (!nobody) {
@@ -109,7 +109,7 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   const logsMax = options.limit === undefined ? 1_000 : parseNumber(options.limit, '--limit', 1);
   const members = await gather(context, wantedOf(options, logsMax));
   if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
-  const rows = logRows(members).slice(0, logsMax);
+  const rows = logRows(withStraysSilent(members)).slice(0, logsMax);
   const isCut = rows.length === logsMax;
   const unseen = stoppedUnseen(rows, members);
   const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);

@@ -10,7 +10,7 @@ import { FOR_VALUES } from '../../platform/grpc/options.ts';
 import type { Method } from '../../platform/grpc/methods.ts';
 import { AuthService, ClusterService, LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { LeaseKeepAliveResponse, ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
-import { ClientError, closedError, isOtherCluster, isOtherRole, messagesOf } from '../errors.ts';
+import { ClientError, closedError, isOtherRole, messagesOf } from '../errors.ts';
 import { FirstOrigin } from '../first-origin.ts';
 import { Link } from '../link.ts';
 import { reserveAfter, sleep } from '../retry.ts';
@@ -19,7 +19,7 @@ import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
 import { Checks } from './checks.ts';
-import { Failures, isLoggedOut, isOtherStore, mayPass, OtherStore, readerOf, withHint } from './refusals.ts';
+import { Failures, isLoggedOut, isOtherStore, mayPass, OtherStore, readerOf, Strangers, withHint } from './refusals.ts';
 import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
 
@@ -90,6 +90,7 @@ export class StoreClient {
   /** The addresses at which an attempt of `persist` has succeeded. */
   readonly #answered = new Set<string>();
   readonly #origin = new FirstOrigin();
+  readonly #strangers = new Strangers();
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
   #token: string | undefined;
@@ -116,11 +117,6 @@ export class StoreClient {
   /** A call of `persist` has succeeded, so the addresses are right, and later silence is an outage. */
   get hasAnswered(): boolean {
     return this.#answered.size > 0;
-  }
-
-  /** How many addresses it knows now. */
-  get size(): number {
-    return this.#addresses.length;
   }
 
   /** For a watch that hears nothing: whether it should go on over another connection. */
@@ -335,6 +331,7 @@ export class StoreClient {
       this.#token = undefined;
       return true;
     }
+    if (isOtherStore(error)) return !this.#strangers.areAll;
     if (!mayPass(error)) return false;
     this.skip(address ?? '');
     return true;
@@ -343,8 +340,11 @@ export class StoreClient {
   /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
   failed(error: ClientError, connection = this.#links.get(error.address)?.connection): void {
     if (connection === undefined) return;
-    if (isOtherCluster(error)) this.skip(connection.address);
-    if (isOtherStore(error)) this.#onlyLink(connection)?.turnFrom(connection);
+    if (isOtherStore(error)) {
+      this.#strangers.add(connection, this.#addresses);
+      this.#onlyLink(connection)?.turnFrom(connection);
+      this.skip(connection.address);
+    }
     this.#onlyLink(connection)?.leaveAfter(error, connection);
     // A host that is gone refuses nothing, and TCP would wait for it for minutes.
     if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
@@ -441,12 +441,11 @@ export class StoreClient {
   heard(connection: Connection, answer: unknown, outcome: Outcome = 'none'): void {
     const { address } = connection;
     const store = (answer as { readonly header?: ResponseHeader }).header?.clusterId;
-    if (store === undefined) return;
+    if (store === undefined) return this.#strangers.clear();
     const first = (this.#first ??= { address, store });
-    if (store === first.store) return;
-    // The next call tries another address, and asks this one again before it sends anything there.
+    if (store === first.store) return this.#strangers.clear();
+    // It is asked again before anything is sent there.
     this.#checks.forget(connection);
-    this.skip(address);
     const why =
       first.address === address
         ? `another store answers at ${address} than before, with other revisions and tokens: if the cluster was made anew, connect again`

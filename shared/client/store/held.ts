@@ -24,10 +24,6 @@ export class HeldLease {
   readonly #client: StoreClient;
   readonly #lost = new AbortController();
   readonly #ttlMs: number;
-  /** The addresses that have led to another store since the last renewal. */
-  readonly #strangers = new Set<string>();
-  readonly #addresses: number;
-  #wasRefusedByAll = false;
   #endsAt = 0;
   #end: NodeJS.Timeout | undefined;
   #released: Promise<void> | undefined;
@@ -36,8 +32,6 @@ export class HeldLease {
 
   private constructor(client: StoreClient, id: bigint, ttlMs: number, askedAt: number) {
     this.#client = client;
-    // A client that is looking for its addresses knows none.
-    this.#addresses = client.size || Infinity;
     this.id = id;
     this.#ttlMs = ttlMs;
     setMaxListeners(0, this.#lost.signal);
@@ -122,34 +116,19 @@ export class HeldLease {
           return renewOn(connection, [this.id], tuning);
         });
         dueAt = askedAt + this.#ttlMs / RENEWALS;
-        this.#strangers.clear();
-        this.#wasRefusedByAll = false;
         if (ttl === 0) this.#hasEnded('the lease has ended, or was revoked');
         else this.#livesUntil(askedAt + 1_000 * ttl);
         if (await this.#isKeyGone(how)) this.#hasEnded('its key was deleted');
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (this.isLost) return;
-        dueAt = performance.now() + this.#pauseAfter(error);
+        // All addresses lead there, so others can take what hangs on the lease.
+        if (isOtherStore(error)) this.#hasEnded(`the lease cannot be renewed (${error.message})`);
+        // Whatever one learner refuses, the lease lives until its time is over.
+        else this.#client.skip();
+        dueAt = performance.now() + NOTICE * this.#ttlMs;
       }
     }
-  }
-
-  /** Whatever one learner refuses, the lease lives until its time is over. But others can take it where all addresses lead to another store. */
-  #pauseAfter(error: ClientError): number {
-    if (!isOtherStore(error)) {
-      this.#client.skip();
-      return NOTICE * this.#ttlMs;
-    }
-    // The client has turned to the next address by itself.
-    if (this.#strangers.has(error.address)) return NOTICE * this.#ttlMs;
-    this.#strangers.add(error.address);
-    if (this.#strangers.size < Math.max(this.#addresses, this.#client.size)) return 0;
-    if (this.#wasRefusedByAll) this.#hasEnded(`the lease cannot be renewed (${error.message})`);
-    // One more round, because a balancer may have chosen one stray learner.
-    this.#wasRefusedByAll = true;
-    this.#strangers.clear();
-    return NOTICE * this.#ttlMs;
   }
 
   /** False if the store does not tell before the next renewal. */

@@ -1,4 +1,5 @@
 /** What the errors of a store mean, in words for people, and whether another attempt may help. */
+import type { Connection } from '../../platform/grpc/connection.ts';
 import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
 import { ClientError, errorReader, isOtherCluster, isStoppedThere, worthRetrying } from '../errors.ts';
@@ -17,6 +18,25 @@ export class OtherStore extends ClientError {}
 /** Whether the address leads to another store than the client has used, or to another cluster with the same id. */
 export function isOtherStore(error: ClientError): boolean {
   return isOtherCluster(error) || error instanceof OtherStore || error.cause instanceof OtherStore;
+}
+
+/** The connections that have led to another store since the client's own has last answered. */
+export class Strangers {
+  readonly #met = new Set<Connection>();
+  /** All addresses did. The only one must have done so on two connections, because a balancer may have chosen one stray learner. */
+  areAll = false;
+
+  add(connection: Connection, addresses: readonly string[]): void {
+    const met = [...this.#met.add(connection)];
+    // A client that is looking for its addresses knows none.
+    if (addresses.length > 0)
+      this.areAll = met.length > 1 && addresses.every((each) => met.some(({ address }) => address === each));
+  }
+
+  clear(): void {
+    if (this.#met.size > 0) this.#met.clear();
+    this.areAll = false;
+  }
 }
 
 /** Whether an attempt elsewhere or later may succeed. */

@@ -2,7 +2,7 @@
 import type { ClientDuplexStream } from '@grpc/grpc-js';
 import { realClock } from '../../platform/clock.ts';
 import type { Connection } from '../../platform/grpc/connection.ts';
-import { ClientError, CompactedError, isOtherCluster, isStoppedThere, messagesOf } from '../errors.ts';
+import { ClientError, CompactedError, isStoppedThere, messagesOf } from '../errors.ts';
 import { sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
 import type { Event } from '../../wire/gen-store/etcd/kv.ts';
@@ -12,6 +12,7 @@ import { waitWithin } from '../waiters.ts';
 import { WITH_LEADER } from './client.ts';
 import type { StoreClient } from './client.ts';
 import type { Span } from './keys.ts';
+import { isOtherStore } from './refusals.ts';
 
 export interface WatchOptions {
   /** 0: from now on. */
@@ -149,7 +150,7 @@ export async function* watch(
     throw new ClientError('UNAVAILABLE', `${address} ended the watch`, 'none', { address });
   } catch (error) {
     if (signal.aborted) return;
-    if (error instanceof ClientError && (isStoppedThere(error) || isOtherCluster(error)))
+    if (error instanceof ClientError && (isStoppedThere(error) || isOtherStore(error)))
       client.failed(error, connection);
     throw error;
   } finally {

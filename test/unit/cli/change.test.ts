@@ -24,7 +24,7 @@ import { findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
-import { laterOf, straysOf, withStraysSilent } from '../../../shared/view/later.ts';
+import { laterOf, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeDisks } from '../../../shared/wire/codec/introduction.ts';
@@ -346,6 +346,10 @@ test('status takes no configuration from a member of an earlier cluster with the
   const links = [1, 2, 3].map((id) => ({ role: Role.ROLE_ACCEPTOR, id }));
   const sound = [5, 6, 7, 8].map((id) => at(id, 'learner', { header: { origin: Buffer.alloc(16, 1) }, links }));
   expect(votersOf([...sound, leftover]).ids).toEqual([1, 2, 3]);
+  expect([straysRemark([...sound, leftover]), straysRemark(sound)]).toEqual([
+    expect.stringContaining('count as silent'),
+    '',
+  ]);
   // One in the place of a member counts as silent.
   const counted = withStraysSilent([...sound, leftover, { ...leftover, id: 3 }, proposer]).slice(sound.length);
   expect(counted.map(({ id, said }) => [id, typeof said])).toEqual([

@@ -133,6 +133,20 @@ test.each(['they end', 'the client closes'])(
   },
 );
 
+test.each(['learner', 'proposer'])(
+  'after a %s of another cluster, the next call goes over a new connection',
+  async (role) => {
+    const routes = new Routes(role, [await silentAddress()], 0);
+    cleanups.push(() => routes.close());
+    const first = routes.pick('a');
+    await first.connects(600_000);
+    const limits = { timeoutMs: 600_000, attemptMs: 500, timeoutName: 'timeoutMs', failFast: false };
+    const refusal = new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none');
+    await expect(withRetries({ routes, log: 'a', ...limits }, () => Promise.reject(refusal))).rejects.toBe(refusal);
+    expect(routes.pick('a')).not.toBe(first);
+  },
+);
+
 test('after a command with outcome unknown, the next one goes to another learner', async () => {
   const routes = new Routes('learner', ['127.0.0.1:1', '127.0.0.1:2'], 0);
   cleanups.push(() => routes.close());

@@ -5,6 +5,7 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
 import { HeldLease } from '../../../shared/client/store/held.ts';
+import { Connection } from '../../../shared/platform/grpc/connection.ts';
 import {
   ClusterService,
   KVService,
@@ -90,37 +91,42 @@ test('a first write goes on without the phase-1 quorum that reads need, but late
   const now = jest.spyOn(performance, 'now').mockImplementation(() => 3_000 * refusedReads);
   cleanups.push(() => now.mockRestore());
   refusedReads = 0;
+  const calls = jest.spyOn(Connection.prototype, 'unary');
+  cleanups.push(() => calls.mockRestore());
   const answer = await clientOf([hearing, deaf]).ask(KVService.put, PUT, { effect: 'once' });
   expect([answer.header?.revision, refusedReads]).toEqual([2n, 4]);
+  // The last question gets all the time that is left, however far away the learner is.
+  expect(calls.mock.calls.at(-2)?.slice(1)).toMatchObject([{ linearizable: false }, { timeoutMs: 48_000 }]);
   refusedReads = 0;
   await clientOf([deaf, hearing]).ask(KVService.put, PUT, { effect: 'once' });
 });
 
-test('a client leaves an address that leads to another cluster with the same id', async () => {
-  const client = clientOf([await learner(true, false, REMADE), await learner(true)]);
-  const put = (): Promise<PutResponse> => client.ask(KVService.put, PUT, { effect: 'repeatable' });
-  await expect(put()).rejects.toThrow(REMADE.details);
-  expect(await put()).toMatchObject({ header: { revision: 2n } });
+test('a call passes over an address that leads to another cluster with the same id, and ends if all do', async () => {
+  const [stranger, other, own] = [
+    await learner(true, false, REMADE),
+    await learner(true, false, REMADE),
+    await learner(true),
+  ];
+  const put = (...addresses: string[]): Promise<PutResponse> =>
+    clientOf(addresses).ask(KVService.put, PUT, { effect: 'repeatable' });
+  expect(await put(stranger, other, own)).toMatchObject({ header: { revision: 2n } });
+  for (const addresses of [[stranger], [stranger, other]])
+    await expect(put(...addresses)).rejects.toMatchObject({ code: 'FAILED_PRECONDITION', message: REMADE.details });
 });
 
 test.each([
-  ['is lost if all addresses lead to another cluster, twice', 'abab', true],
-  ['is kept if they do so once', 'ab', false],
-  ['is kept if only one does', 'aaaa', false],
-])('a lease %s', async (_, strangers, isLost) => {
-  const client = clientOf([await learner(true), await learner(true)]);
-  await client.connection();
-  const refusals = strangers
-    .split('')
-    .map((address) => new ClientError('FAILED_PRECONDITION', REMADE.details, 'none', { address }));
+  ['is lost at once if its renewal ends at another cluster', REMADE.details, true],
+  ['is kept after another refusal (negative control)', 'permission denied', false],
+])('a lease %s', async (_, refusal, isLost) => {
+  const client = clientOf([]);
   const persist = jest.spyOn(client, 'persist').mockResolvedValueOnce({ ID: 1n, TTL: 60n }).mockResolvedValue([60]);
-  for (const refusal of refusals) persist.mockRejectedValueOnce(refusal);
+  persist.mockRejectedValueOnce(new ClientError('FAILED_PRECONDITION', refusal, 'none'));
   jest.spyOn(client, 'lastWord').mockResolvedValue(true);
   jest.useFakeTimers({ now: 0 });
   cleanups.push(() => jest.useRealTimers());
   const lease = await HeldLease.take(client, 60);
-  await jest.advanceTimersByTimeAsync(40_000);
-  expect([lease.isLost, String(lease.lost.reason).includes('another one with that id')]).toEqual([isLost, isLost]);
+  await jest.advanceTimersByTimeAsync(21_000);
+  expect([lease.isLost, String(lease.lost.reason).includes(refusal)]).toEqual([isLost, isLost]);
   await lease.release();
 });
 
