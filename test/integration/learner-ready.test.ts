@@ -5,6 +5,7 @@
 import { afterEach, expect, jest, test } from '@jest/globals';
 import type { RunningLearner } from '../../services/learner/learner.ts';
 import { Comparison } from '../../shared/node/learner/comparison.ts';
+import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService as service } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { DnsServer } from '../support/dns-server.ts';
 import { TestCluster, noOp, open } from '../support/learner.ts';
@@ -44,6 +45,24 @@ function asking(learner: RunningLearner, check: string): () => Promise<{ lost: s
     return { lost, why: process?.notReady.find((reason) => reason.startsWith(`${check}: `)) ?? '' };
   };
 }
+
+test('a learner that DNS has not listed yet is told so, and not to check its settings', async () => {
+  await startCluster();
+  dns = await DnsServer.start();
+  dns.set('_grpc._tcp.learners.test', new Map([['learner-1', '127.0.0.1:1']]));
+  const learners = { kind: 'dns', host: 'learners.test', service: 'grpc', port: undefined } as const;
+  const learner = await cluster.startLearner(1, { learners, 'discovery.server': dns.at });
+  const client = cluster.client(learner);
+  const hello = writeHeader({ ...learner.host.header, id: 2 });
+  const refusal = (): Promise<string> =>
+    new Promise((resolve) => {
+      const stream = client.bidi(service.compare).on('error', ({ message }) => resolve(message));
+      stream.resume().write({ hello, disk: Buffer.alloc(16, 1), digests: [], learned: [], machines: [] });
+    });
+  let said = await refusal();
+  while (said.includes('has welcomed')) said = await refusal();
+  expect(said).toContain('UNAVAILABLE: DNS has not named learner 2 here yet');
+});
 
 test('an empty learner is not ready while acceptors know the disk of a learner that DNS does not list, until that disk is forgotten', async () => {
   await startCluster();
