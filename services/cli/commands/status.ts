@@ -95,7 +95,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     sheet.say('');
     if (logs.length === 0) sheet.say(noLogs(options.log, members, canDecide));
     else printLogs(sheet, logs);
-    const known = Math.max(...rows.map((row) => row.logs ?? 0));
+    const known = Math.max(...rows.map(({ logs, notes }) => (notes.includes(STRAY) ? 0 : (logs ?? 0))));
     if (options.log === undefined && logs.length === logsMax && known > logsMax)
       context.io.out(`… of ${String(known)} logs; see --limit, --log, --all or synodctl logs`);
     else if (options.log === undefined && options.all !== true && known > logs.length)
@@ -111,7 +111,7 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
   const rows = logRows(withStraysSilent(members)).slice(0, logsMax);
   const isCut = rows.length === logsMax;
-  const unseen = stoppedUnseen(rows, members);
+  const unseen = stoppedUnseen(rows, withStraysSilent(members));
   const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
   const isUnsound = canDecide === false || code === 'CLUSTERS DIFFER' || code === 'QUORUMS DIFFER';
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));

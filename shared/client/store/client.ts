@@ -87,7 +87,7 @@ export class StoreClient {
   /** Aborted after `closed`, once the calls of `lastWord` have ended. */
   readonly #ended = new AbortController();
   readonly #lastWords = new Set<Promise<boolean>>();
-  /** The addresses at which an attempt of `persist` has succeeded. */
+  /** The addresses at which an attempt of `persist`, or the read before it, has succeeded. */
   readonly #answered = new Set<string>();
   readonly #origin = new FirstOrigin();
   readonly #strangers = new Strangers();
@@ -286,13 +286,12 @@ export class StoreClient {
     call: { began: number; timeoutMs: number },
     tuning: CallTuning,
   ): Promise<void> {
-    const readsMs = Math.min(call.timeoutMs / 2, READS_MS_MAX);
-    const leftMs = call.began + readsMs - performance.now();
+    const leftMs = call.began + Math.min(call.timeoutMs / 2, READS_MS_MAX) - performance.now();
     const linearizable = leftMs > 0;
-    const timeoutMs = linearizable
-      ? Math.min(tuning.timeoutMs, readsMs / this.#addresses.length, leftMs)
-      : tuning.timeoutMs;
+    const timeoutMs = linearizable ? Math.min(tuning.timeoutMs, leftMs) : tuning.timeoutMs;
     await connection.unary(ClusterService.memberList, { linearizable }, { ...tuning, timeoutMs, headers: WITH_LEADER });
+    // Also if the write is late: the next one then has all of its time.
+    this.#answered.add(connection.address);
   }
 
   #timeIsOver(last: ClientError, timeoutMs: number, outcome: Outcome): ClientError {
@@ -331,23 +330,27 @@ export class StoreClient {
       this.#token = undefined;
       return true;
     }
-    if (isOtherStore(error)) return !this.#strangers.areAll;
+    if (isOtherStore(error)) return this.#strangers.mayPass(error, this.#place.timeoutMs);
     if (!mayPass(error)) return false;
     this.skip(address ?? '');
     return true;
   }
 
   /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
-  failed(error: ClientError, connection = this.#links.get(error.address)?.connection): void {
+  failed(error: ClientError, used?: Connection): void {
+    if (used !== undefined) this.#leaveIfStranger(error, used);
+    const connection = used ?? this.#links.get(error.address)?.connection;
     if (connection === undefined) return;
-    if (isOtherStore(error)) {
-      this.#strangers.add(connection, this.#addresses);
-      this.#onlyLink(connection)?.turnFrom(connection);
-      this.skip(connection.address);
-    }
     this.#onlyLink(connection)?.leaveAfter(error, connection);
     // A host that is gone refuses nothing, and TCP would wait for it for minutes.
     if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
+  }
+
+  #leaveIfStranger(error: unknown, connection: Connection): void {
+    if (!(error instanceof ClientError) || !isOtherStore(error)) return;
+    this.#strangers.add(connection, this.#addresses);
+    this.#onlyLink(connection)?.turnFrom(connection);
+    this.skip(connection.address);
   }
 
   /** Undefined if there are other addresses to go to. */
@@ -380,9 +383,13 @@ export class StoreClient {
       throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
     }
     if (connection.isClosed) throw closedError('none');
-    this.#token ??= await this.#logIn(connection);
-    const mayDiffer = addresses.length > 1 || this.#first !== undefined;
-    if (mayDiffer) await this.#checks.pass(connection);
+    try {
+      this.#token ??= await this.#logIn(connection);
+      if (addresses.length > 1 || this.#first !== undefined) await this.#checks.pass(connection);
+    } catch (error) {
+      this.#leaveIfStranger(error, connection);
+      throw error;
+    }
     return connection;
   }
 

@@ -24,18 +24,30 @@ export function isOtherStore(error: ClientError): boolean {
 export class Strangers {
   readonly #met = new Set<Connection>();
   /** All addresses did. The only one must have done so on two connections, because a balancer may have chosen one stray learner. */
-  areAll = false;
+  #areAll = false;
+  #since: number | undefined;
 
   add(connection: Connection, addresses: readonly string[]): void {
+    this.#since ??= performance.now();
     const met = [...this.#met.add(connection)];
     // A client that is looking for its addresses knows none.
     if (addresses.length > 0)
-      this.areAll = met.length > 1 && addresses.every((each) => met.some(({ address }) => address === each));
+      this.#areAll = met.length > 1 && addresses.every((each) => met.some(({ address }) => address === each));
   }
 
   clear(): void {
     if (this.#met.size > 0) this.#met.clear();
-    this.areAll = false;
+    this.#areAll = false;
+    this.#since = undefined;
+  }
+
+  /**
+   * Whether another attempt should follow this error. Not if the other store may have taken the request, which its caller must hear; and not
+   * after `patienceMs`, because the remaining addresses may never answer.
+   */
+  mayPass(error: ClientError, patienceMs: number): boolean {
+    const isTaken = error instanceof OtherStore && error.outcome === 'unknown';
+    return !this.#areAll && !isTaken && performance.now() - (this.#since ?? Infinity) < patienceMs;
   }
 }
 

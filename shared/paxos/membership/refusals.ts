@@ -133,7 +133,7 @@ export function rostersDiffer(own: Own, by: Introduction, mine: Disks, theirs: D
 export function outnumbered(own: Own, others: readonly number[], mine: Disks): string {
   return (
     `${name(own)}: acceptors ${list(others)} have named another roster than that of this disk (${formatDisks(mine)}). ` +
-    'Either this disk or theirs belong to another or an earlier cluster, so delete none yet. The logs of the learners say which acceptors ' +
+    'Either this disk belongs to another or an earlier cluster, or theirs do, so delete none yet. The logs of the learners say which acceptors ' +
     'have other disks than they have learned from. Start each acceptor with the disk that it has in this cluster.'
   );
 }

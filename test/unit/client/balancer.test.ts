@@ -13,9 +13,9 @@ import { Link, TURN_EVERY_MS } from '../../../shared/client/link.ts';
 import { withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
+import { OtherStore } from '../../../shared/client/store/refusals.ts';
 import { Silence } from '../../../shared/client/store/silence.ts';
-import { connect } from '../../../shared/platform/grpc/connection.ts';
-import type { Connection } from '../../../shared/platform/grpc/connection.ts';
+import { connect, Connection } from '../../../shared/platform/grpc/connection.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 import { ClusterService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -166,8 +166,26 @@ describe("a store's client with one address", () => {
 
   test('makes new calls over another connection if this one leads to another cluster', async () => {
     const { client, connection, address } = await storeClient();
-    client.failed(new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none', { address }));
+    client.failed(
+      new ClientError('FAILED_PRECONDITION', 'the message is for cluster "a"', 'none', { address }),
+      connection,
+    );
     expect(await standing(client)).not.toBe(connection);
+  });
+
+  test('goes on after one connection to another store, however many calls meet it there, but not for ever', async () => {
+    const { client, connection, address } = await storeClient();
+    jest.spyOn(connection, 'unary').mockResolvedValue({ header: { clusterId: 2n } });
+    client.heard(connection, { header: { clusterId: 1n } });
+    const meet = (): Promise<unknown> => client.connection().catch((error: unknown) => error);
+    const errors = (await Promise.all([meet(), meet()])) as ClientError[];
+    for (const error of errors) client.failed(error);
+    expect(errors.map((error) => client.recover(error, address))).toEqual([true, true]);
+    // It may have taken effect there.
+    expect(client.recover(new OtherStore('FAILED_PRECONDITION', 'another', 'unknown'), address)).toBe(false);
+    const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + client.timeoutMs);
+    cleanups.push(() => now.mockRestore());
+    expect(client.recover(errors[0]!, address)).toBe(false);
   });
 
   test('keeps the connection in use if that word comes late, on the one that it has left', async () => {
@@ -188,7 +206,8 @@ describe("a store's client with one address", () => {
 
   test('checks the store behind a new connection, although a late answer of the first store has come meanwhile', async () => {
     const { client, connection } = await storeClient();
-    const asked = jest.spyOn(connection, 'unary').mockResolvedValue({ header: { clusterId: 2n } });
+    const asked = jest.spyOn(Connection.prototype, 'unary').mockResolvedValue({ header: { clusterId: 2n } });
+    cleanups.push(() => asked.mockRestore());
     client.heard(connection, { header: { clusterId: 1n } });
     connection.renew();
     const next = client.connection();

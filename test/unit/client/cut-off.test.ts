@@ -101,6 +101,20 @@ test('a first write goes on without the phase-1 quorum that reads need, but late
   await clientOf([deaf, hearing]).ask(KVService.put, PUT, { effect: 'once' });
 });
 
+test('the read before a first write gets all its time at the first address, and is not made again if the write fails', async () => {
+  const client = clientOf([await learner(true, false), await learner(true, false)]);
+  const calls = jest.spyOn(Connection.prototype, 'unary');
+  const now = jest.spyOn(performance, 'now').mockReturnValue(0);
+  cleanups.push(
+    () => calls.mockRestore(),
+    () => now.mockRestore(),
+  );
+  for (let writes = 0; writes < 4; writes++)
+    await expect(client.ask(KVService.put, PUT, { effect: 'once' })).rejects.toMatchObject({ outcome: 'unknown' });
+  const reads = calls.mock.calls.filter(([, request]) => (request as MemberListRequest).linearizable);
+  expect(reads.map(([, , { timeoutMs }]) => timeoutMs)).toEqual([10_000, 10_000]);
+});
+
 test('a call passes over an address that leads to another cluster with the same id, and ends if all do', async () => {
   const [stranger, other, own] = [
     await learner(true, false, REMADE),

@@ -1,10 +1,12 @@
 /** Goal: over TLS, calls are as they are without. Method: a certificate made here, the client of grpc-js, and plain connections. */
+import { once } from 'node:events';
 import { connect as connectPlain } from 'node:net';
 import { connect } from 'node:tls';
 import type { ConnectionOptions, TLSSocket } from 'node:tls';
 import { credentials } from '@grpc/grpc-js';
 import type { Client } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
+import type { Route, ServedCall } from '../../../shared/grpc-server/call.ts';
 import { CODE, FRAME } from '../../../shared/grpc-server/frames.ts';
 import type { ServerLimits } from '../../../shared/grpc-server/limits.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
@@ -131,6 +133,37 @@ test('where pages are served, a caller that leaves without a word is let go, and
       .once('close', resolve),
   );
   expect(server.refusals.get('first.request.time') ?? 0).toBe(0);
+});
+
+test('a caller that leaves before the handshake is let go at once, and is not counted as refused', async () => {
+  const { server, port } = await serve({ firstRequestMsMax: 3_600_000 });
+  await once(connectPlain(port, '127.0.0.1').end().resume(), 'close');
+  expect([...server.refusals]).toEqual([]);
+});
+
+test('a caller that closes its side after the handshake still gets its answers', async () => {
+  const waiting: ServedCall[] = [];
+  const wait: Route = { kind: 'single', handle: (_, served) => void waiting.push(served) };
+  const { open } = await serve(
+    {},
+    {
+      routes: new Map([
+        ['/t/Wait', wait],
+        ['/t/Echo', ECHO],
+      ]),
+    },
+  );
+  const socket = open({ ALPNProtocols: ['h2'] });
+  const caller = new RawClient(socket);
+  caller.send(call(1, '/t/Wait'), request(1, Buffer.from('a')));
+  await until(() => waiting.length === 1);
+  await new Promise<void>((resolve) => socket.end(resolve));
+  // By the end of another caller's call, the server has seen the close.
+  const other = new RawClient(open({ ALPNProtocols: ['h2'] }));
+  other.send(call(1, '/t/Echo'), request(1, Buffer.from('b')));
+  await other.next(FRAME.data);
+  waiting[0]?.respond(Buffer.from('c'));
+  await caller.next(FRAME.data);
 });
 
 test('a client that speaks no TLS gets no connection, and others are served', async () => {

@@ -191,7 +191,7 @@ describe('disks that are refused', () => {
     expect(a.reason).toBe('not refused');
     expect(a.of('note').map((e) => e.note.kind)).toEqual(['stranger']);
     a.answer(3, foreign, undefined, { disk: 'xd3' });
-    expect(a.reason).toMatch(/acceptors 2, 3 have named another roster .* Either this disk or theirs/);
+    expect(a.reason).toMatch(/acceptors 2, 3 have named another roster .* Either this disk .* or theirs do/);
   });
 
   test('a disk without a roster, when another knows the roster complete', () => {
