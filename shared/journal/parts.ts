@@ -74,7 +74,8 @@ export async function removeBlanks(disk: Disk): Promise<void> {
 export async function removePart(disk: Disk, number: number): Promise<void> {
   const part = partOf(disk, number);
   const names = await part.list();
-  const others = names.filter((name) => isTemporary(name) || name === 'roster' || name === 'roster.new');
+  // The roster also if it is missing: the disk may be about to write it again.
+  const others = ['roster', ...names.filter((name) => isTemporary(name) || name === 'roster.new')];
   for (const name of [...others, ...names.filter((each) => segmentNumber(each) !== undefined)])
     await removeIfThere(part, name);
   await part.syncFolder();

@@ -16,6 +16,9 @@ export function laterOf(members: readonly Member[]): Configuration | undefined {
   return newest !== undefined && 'id' in newest ? newest : undefined;
 }
 
+export const STRAY =
+  'it and other members that answer are of two clusters with one id: their acceptors began with other disks';
+
 /** The members of another cluster with the same id than that of most. */
 export function straysOf(members: readonly Member[]): Member[] {
   const origin = newestOf(members)?.origin;
@@ -33,7 +36,7 @@ export function straysRemark(members: readonly Member[]): string {
 }
 
 /** For counting: a member of another cluster is as good as silent where this one expects a member, and otherwise not there at all. */
-export function withStraysSilent(members: readonly Member[]): readonly Member[] {
+export function withStraysSilent(members: readonly Member[]): Member[] {
   const strays = straysOf(members).filter(({ spare }) => spare === undefined);
   const sound = members.flatMap((member) =>
     strays.includes(member) || typeof member.said === 'string' ? [] : { ...member, said: member.said },
@@ -44,7 +47,7 @@ export function withStraysSilent(members: readonly Member[]): readonly Member[] 
       sound.some(({ said }) => said.status.links.some((link) => link.role === Role.ROLE_ACCEPTOR && link.id === id)));
   return members.flatMap((member) => {
     if (!strays.includes(member)) return member;
-    return isExpected(member) ? { ...member, said: 'it is of another cluster' } : [];
+    return isExpected(member) ? { ...member, said: STRAY } : [];
   });
 }
 

@@ -4,7 +4,7 @@ import { startTestCluster } from '../../services/embedded/testing.ts';
 import type { MemberName, TestCluster } from '../../services/embedded/testing.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { SynodClient } from '../../shared/client/index.ts';
-import { renewOn } from '../../shared/client/store/client.ts';
+import { renewOn } from '../../shared/client/store/renewals.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import { LeaseService } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { untilKnown } from '../support/refusal.ts';

@@ -19,7 +19,7 @@ import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { isHeard } from '../../../shared/view/hearing.ts';
-import { laterOf, numberOf, straysOf, waitingSpares, withStraysSilent } from '../../../shared/view/later.ts';
+import { laterOf, numberOf, STRAY, straysOf, waitingSpares, withStraysSilent } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
 import { SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
@@ -52,9 +52,6 @@ interface MemberRow {
   readonly bytesMax: number | null;
   readonly notes: readonly string[];
 }
-
-const STRAY =
-  'it and other members that answer are of two clusters with one id: their acceptors began with other disks';
 
 export async function status(options: StatusOptions, context: Context): Promise<number> {
   const logsMax = options.limit === undefined ? 20 : parseNumber(options.limit, '--limit', 1);

@@ -5,6 +5,7 @@ import { OK, contextOf, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
 import { gather } from '../../../shared/view/gather.ts';
+import { withStraysSilent } from '../../../shared/view/later.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
 import type { Size } from './top-screen.ts';
@@ -77,7 +78,7 @@ async function sample(options: TopOptions, context: Context, intervalMs: number)
   const { endpoints } = await contextOf(options, context.io);
   const timeoutMs = Math.min(context.timeoutMs, Math.max(intervalMs, INTERVAL_MS));
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
-  return { at: performance.now(), members, notFound: endpoints.notFound };
+  return { at: performance.now(), members: withStraysSilent(members), notFound: endpoints.notFound };
 }
 
 /** Undefined as soon as the signal comes: what was asked for is not waited for. */

@@ -14,7 +14,8 @@ import { KVService, LeaseService, PutRequest, RangeRequest } from '../../../shar
 import type { RangeResponse, TxnResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotLease } from '../../../shared/wire/gen-store/synod/store/v1/snapshot.ts';
 import { countText } from '../../../shared/view/text.ts';
-import { isRefusal, renewLeases } from '../../../shared/client/store/client.ts';
+import { isRefusal } from '../../../shared/client/store/client.ts';
+import { renewLeases } from '../../../shared/client/store/renewals.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
 import { isInLine, Lines } from './lines.ts';

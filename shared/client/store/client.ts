@@ -8,9 +8,9 @@ import { connect } from '../../platform/grpc/connection.ts';
 import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
 import { FOR_VALUES } from '../../platform/grpc/options.ts';
 import type { Method } from '../../platform/grpc/methods.ts';
-import { AuthService, ClusterService, LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
-import type { LeaseKeepAliveResponse, ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
-import { ClientError, closedError, isOtherRole, messagesOf } from '../errors.ts';
+import { AuthService, ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
+import type { ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
+import { ClientError, closedError, isOtherRole } from '../errors.ts';
 import { FirstOrigin } from '../first-origin.ts';
 import { Link } from '../link.ts';
 import { reserveAfter, sleep } from '../retry.ts';
@@ -388,6 +388,8 @@ export class StoreClient {
       if (addresses.length > 1 || this.#first !== undefined) await this.#checks.pass(connection);
     } catch (error) {
       this.#leaveIfStranger(error, connection);
+      // Another store that has users refuses this client before it names itself.
+      if (error instanceof ClientError && !mayPass(error)) this.skip(address);
       throw error;
     }
     return connection;
@@ -485,31 +487,6 @@ export async function withStore<T>(place: StorePlace, run: (client: StoreClient)
     return await run(client);
   } finally {
     await client.end();
-  }
-}
-
-/** Renews leases, and returns how many seconds each lives again; 0 for one that has ended. */
-export function renewLeases(client: StoreClient, ids: readonly bigint[], timeoutMs: number): Promise<number[]> {
-  return client.using((connection) => renewOn(connection, ids, { timeoutMs }), true);
-}
-
-/** The same, as one attempt. */
-export async function renewOn(connection: Connection, ids: readonly bigint[], tuning: CallTuning): Promise<number[]> {
-  const stream = connection.bidi(LeaseService.leaseKeepAlive, tuning);
-  const cancel = (): void => {
-    stream.cancel();
-  };
-  tuning.signal?.addEventListener('abort', cancel);
-  try {
-    for (const ID of ids) stream.write({ ID });
-    stream.end();
-    const answers: number[] = [];
-    for await (const { TTL } of messagesOf<LeaseKeepAliveResponse>(stream, connection)) answers.push(Number(TTL));
-    if (answers.length === ids.length) return answers;
-    const { address } = connection;
-    throw new ClientError('UNAVAILABLE', `${address} ended a renewal without an answer`, 'unknown', { address });
-  } finally {
-    tuning.signal?.removeEventListener('abort', cancel);
   }
 }
 

@@ -7,7 +7,7 @@ import { sleep } from '../retry.ts';
 import { givenUp } from '../streams.ts';
 import type { CallOptions } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
-import { renewOn } from './client.ts';
+import { renewOn } from './renewals.ts';
 import type { Persistence, StoreClient } from './client.ts';
 import { isOtherStore } from './refusals.ts';
 

@@ -115,6 +115,16 @@ test('the read before a first write gets all its time at the first address, and 
   expect(reads.map(([, , { timeoutMs }]) => timeoutMs)).toEqual([10_000, 10_000]);
 });
 
+test('after an address has refused the check of its store, the next call goes to another one', async () => {
+  const addresses = [await learner(true), await learner(true)];
+  const client = clientOf(addresses);
+  const refusal = new ClientError('INVALID_ARGUMENT', 'user name is empty', 'none');
+  const calls = jest.spyOn(Connection.prototype, 'unary').mockRejectedValueOnce(refusal);
+  cleanups.push(() => calls.mockRestore());
+  await expect(client.connection()).rejects.toBe(refusal);
+  expect((await client.connection()).address).toBe(addresses[1]);
+});
+
 test('a call passes over an address that leads to another cluster with the same id, and ends if all do', async () => {
   const [stranger, other, own] = [
     await learner(true, false, REMADE),

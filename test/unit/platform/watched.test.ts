@@ -15,6 +15,7 @@ import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { openData } from '../../../services/acceptor/acceptor.ts';
 import type { Data } from '../../../services/acceptor/acceptor.ts';
+import { removePart } from '../../../shared/journal/parts.ts';
 import { writeSmallFile } from '../../../shared/journal/small-file.ts';
 import type { Journal } from '../../../shared/ports/journal.ts';
 import { watchFile } from '../../../shared/platform/watched.ts';
@@ -134,6 +135,13 @@ describe('the folder of an acceptor', () => {
       await write('configurations');
       await data.disk.remove('configurations');
       expect([lookedOften(), existsSync(path('configurations')), said()]).toEqual([[], false, []]);
+    });
+
+    test('does not get back the roster of a journal that it has deleted meanwhile', async () => {
+      await write('configuration-2.roster');
+      rmSync(path('configuration-2.roster'));
+      await removePart(data.disk, 2);
+      expect([lookedOften(), existsSync(path('configuration-2.roster'))]).toEqual([[], false]);
     });
 
     test('does not get the old one back while a new one takes its name', async () => {

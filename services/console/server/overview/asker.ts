@@ -1,6 +1,7 @@
 /** Asks all members, and does not wait for one that hangs: its last answer stands in until its request has ended. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { askPlace, gather } from '../../../../shared/view/gather.ts';
+import { withStraysSilent } from '../../../../shared/view/later.ts';
 import type { Member } from '../../../../shared/view/gather.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 
@@ -28,10 +29,10 @@ export class Asker {
     this.#ask = ask;
   }
 
-  gather(reach: Reach): Promise<Member[]> {
+  async gather(reach: Reach): Promise<Member[]> {
     for (const [key, { at }] of this.#answers)
       if (!this.#asking.has(key) && performance.now() - at > KEPT_MS) this.#answers.delete(key);
-    return gather(reach, { all: true, logsMax: LOGS_MAX }, async (place, ...how) => {
+    const members = await gather(reach, { all: true, logsMax: LOGS_MAX }, async (place, ...how) => {
       const key = `${place.role} ${place.address}`;
       if (!this.#asking.has(key)) {
         this.#asking.add(key);
@@ -43,5 +44,6 @@ export class Asker {
       }
       return this.#answers.get(key)?.member ?? { place, id: place.id, said: NO_ANSWER_YET, absent: 'not asked' };
     });
+    return withStraysSilent(members);
   }
 }

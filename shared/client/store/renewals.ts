@@ -1,0 +1,31 @@
+/** Renewals of leases, over a stream that lasts for one round of them. */
+import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
+import { LeaseService } from '../../wire/gen-store/etcd/rpc.ts';
+import type { LeaseKeepAliveResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import { ClientError, messagesOf } from '../errors.ts';
+import type { StoreClient } from './client.ts';
+
+/** Renews leases, and returns how many seconds each lives again; 0 for one that has ended. */
+export function renewLeases(client: StoreClient, ids: readonly bigint[], timeoutMs: number): Promise<number[]> {
+  return client.using((connection) => renewOn(connection, ids, { timeoutMs }), true);
+}
+
+/** The same, as one attempt. */
+export async function renewOn(connection: Connection, ids: readonly bigint[], tuning: CallTuning): Promise<number[]> {
+  const stream = connection.bidi(LeaseService.leaseKeepAlive, tuning);
+  const cancel = (): void => {
+    stream.cancel();
+  };
+  tuning.signal?.addEventListener('abort', cancel);
+  try {
+    for (const ID of ids) stream.write({ ID });
+    stream.end();
+    const answers: number[] = [];
+    for await (const { TTL } of messagesOf<LeaseKeepAliveResponse>(stream, connection)) answers.push(Number(TTL));
+    if (answers.length === ids.length) return answers;
+    const { address } = connection;
+    throw new ClientError('UNAVAILABLE', `${address} ended a renewal without an answer`, 'unknown', { address });
+  } finally {
+    tuning.signal?.removeEventListener('abort', cancel);
+  }
+}
