@@ -69,7 +69,7 @@ export interface StoreCall {
 const CONNECT_MS = 2_000;
 const ATTEMPT_MS = 2_000;
 const DOUBLINGS_MAX = 3;
-/** The most time that the reads before a first write get together. Milliseconds. */
+/** No read before a first write begins later than this in its call. Milliseconds. */
 const READS_MS_MAX = 10_000;
 /** With this, a learner that is cut off from the cluster refuses `MemberList`, and ends a watch, which would otherwise hear nothing. */
 export const WITH_LEADER = { hasleader: 'true' };
@@ -264,7 +264,7 @@ export class StoreClient {
         this.failed(error, connection);
         if (!this.recover(error, address) || (effect === 'once' && outcome === 'unknown'))
           throw error.withOutcome(outcome);
-        reason = failures.add(error, { tookMs: performance.now() - began, isCutShort }, size);
+        reason = failures.add(error, { tookMs: isSent ? performance.now() - began : 0, isCutShort }, size);
         const isHasty = this.closed.aborted || (this.#place.failFast === true && end < Infinity);
         if (isHasty && failures.refused >= size) throw error.withOutcome(outcome);
       }
@@ -278,7 +278,7 @@ export class StoreClient {
 
   /**
    * A learner that is cut off would keep the only attempt of a write until its time is up. A linearizable read finds that out first. But it needs a
-   * phase-1 quorum, and a write does not. So reads get only a part of the call's time. Then the learner's own word that it hears a quorum is
+   * phase-1 quorum, and a write does not. So reads begin only in the first half of the call's time, and each gets at most half of the rest. Then the learner's own word that it hears a quorum is
    * enough, although it may be some seconds old.
    */
   async #requireQuorum(
@@ -286,9 +286,9 @@ export class StoreClient {
     call: { began: number; timeoutMs: number },
     tuning: CallTuning,
   ): Promise<void> {
-    const leftMs = call.began + Math.min(call.timeoutMs / 2, READS_MS_MAX) - performance.now();
-    const linearizable = leftMs > 0;
-    const timeoutMs = linearizable ? Math.min(tuning.timeoutMs, leftMs) : tuning.timeoutMs;
+    const usedMs = performance.now() - call.began;
+    const linearizable = usedMs < Math.min(call.timeoutMs / 2, READS_MS_MAX);
+    const timeoutMs = linearizable ? Math.min(tuning.timeoutMs, (call.timeoutMs - usedMs) / 2) : tuning.timeoutMs;
     await connection.unary(ClusterService.memberList, { linearizable }, { ...tuning, timeoutMs, headers: WITH_LEADER });
     // Also if the write is late: the next one then has all of its time.
     this.#answered.add(connection.address);

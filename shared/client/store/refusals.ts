@@ -109,7 +109,7 @@ export class Failures {
   late = 0;
   /** How many of the last ones, in a row, had their connection refused. */
   refused = 0;
-  /** How long the last one took that a learner answered. Milliseconds. */
+  /** How long the last one took that a learner answered; 0 if that was before the request itself. Milliseconds. */
   refusalMs: number | undefined;
   #reason: ClientError | undefined;
 

@@ -95,13 +95,15 @@ test('a first write goes on without the phase-1 quorum that reads need, but late
   cleanups.push(() => calls.mockRestore());
   const answer = await clientOf([hearing, deaf]).ask(KVService.put, PUT, { effect: 'once' });
   expect([answer.header?.revision, refusedReads]).toEqual([2n, 4]);
+  // A read that begins late still has time to be answered.
+  expect(calls.mock.calls.at(-3)?.slice(1)).toMatchObject([{ linearizable: true }, { timeoutMs: 25_500 }]);
   // The last question gets all the time that is left, however far away the learner is.
   expect(calls.mock.calls.at(-2)?.slice(1)).toMatchObject([{ linearizable: false }, { timeoutMs: 48_000 }]);
   refusedReads = 0;
   await clientOf([deaf, hearing]).ask(KVService.put, PUT, { effect: 'once' });
 });
 
-test('the read before a first write gets all its time at the first address, and is not made again if the write fails', async () => {
+test("the read before a first write gets half of the call's time, and is not made again if the write fails", async () => {
   const client = clientOf([await learner(true, false), await learner(true, false)]);
   const calls = jest.spyOn(Connection.prototype, 'unary');
   const now = jest.spyOn(performance, 'now').mockReturnValue(0);
@@ -112,7 +114,7 @@ test('the read before a first write gets all its time at the first address, and 
   for (let writes = 0; writes < 4; writes++)
     await expect(client.ask(KVService.put, PUT, { effect: 'once' })).rejects.toMatchObject({ outcome: 'unknown' });
   const reads = calls.mock.calls.filter(([, request]) => (request as MemberListRequest).linearizable);
-  expect(reads.map(([, , { timeoutMs }]) => timeoutMs)).toEqual([10_000, 10_000]);
+  expect(reads.map(([, , { timeoutMs }]) => timeoutMs)).toEqual([30_000, 30_000]);
 });
 
 test('after an address has refused the check of its store, the next call goes to another one', async () => {
