@@ -8,6 +8,7 @@ import { readDisks } from '../wire/codec/introduction.ts';
 import { RosterState } from '../wire/gen/synod/v1/acceptor.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import { believed } from './believed.ts';
+import { clustersOf } from './identities.ts';
 import type { Member, Said } from './member.ts';
 
 /** The newest that a member names which is believed; undefined while that is the first. */
@@ -19,8 +20,9 @@ export function laterOf(members: readonly Member[]): Configuration | undefined {
 export const STRAY =
   'it and other members that answer are of two clusters with one id: their acceptors began with other disks';
 
-/** The members of another cluster with the same id than that of most. */
+/** The members of another cluster with the same id than that of most. None if ids differ, which says more. */
 export function straysOf(members: readonly Member[]): Member[] {
+  if (clustersOf(members).length > 1) return [];
   const origin = newestOf(members)?.origin;
   return members.filter(
     ({ said }) => typeof said !== 'string' && ((namedBy(said) ?? firstOf(said))?.origin ?? origin) !== origin,
@@ -35,8 +37,8 @@ export function straysRemark(members: readonly Member[]): string {
     : '';
 }
 
-/** For counting: a member of another cluster is as good as silent where this one expects a member, and otherwise not there at all. */
-export function withStraysSilent(members: readonly Member[]): Member[] {
+/** For counting: a member of another cluster is as good as silent where this one expects a member, and otherwise not there at all. `keepsOthers`: those stay, for views that must show all that answers. */
+export function withStraysSilent(members: readonly Member[], { keepsOthers = false } = {}): Member[] {
   const strays = straysOf(members).filter(({ spare }) => spare === undefined);
   const sound = members.flatMap((member) =>
     strays.includes(member) || typeof member.said === 'string' ? [] : { ...member, said: member.said },
@@ -47,7 +49,8 @@ export function withStraysSilent(members: readonly Member[]): Member[] {
       sound.some(({ said }) => said.status.links.some((link) => link.role === Role.ROLE_ACCEPTOR && link.id === id)));
   return members.flatMap((member) => {
     if (!strays.includes(member)) return member;
-    return isExpected(member) ? { ...member, said: STRAY } : [];
+    if (isExpected(member)) return { ...member, said: STRAY };
+    return keepsOthers ? member : [];
   });
 }
 

@@ -78,7 +78,11 @@ async function sample(options: TopOptions, context: Context, intervalMs: number)
   const { endpoints } = await contextOf(options, context.io);
   const timeoutMs = Math.min(context.timeoutMs, Math.max(intervalMs, INTERVAL_MS));
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
-  return { at: performance.now(), members: withStraysSilent(members), notFound: endpoints.notFound };
+  return {
+    at: performance.now(),
+    members: withStraysSilent(members, { keepsOthers: true }),
+    notFound: endpoints.notFound,
+  };
 }
 
 /** Undefined as soon as the signal comes: what was asked for is not waited for. */

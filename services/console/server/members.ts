@@ -104,7 +104,7 @@ function looker(setting: Setting): () => Promise<Omit<Look, 'overview'>> {
   const certificatesAt = certificateReader();
   return async () => {
     const reach = await setting.reach();
-    const members = withStraysSilent(await gather(reach, { all: true, logsMax: LOGS_MAX }));
+    const members = withStraysSilent(await gather(reach, { all: true, logsMax: LOGS_MAX }), { keepsOthers: true });
     const answering = members.flatMap(({ place, said }) => (typeof said === 'string' ? [] : [place]));
     const addresses = answering.filter(({ role }) => role === 'acceptor').map(({ address }) => address);
     const [view, certificates] = await Promise.all([

@@ -114,7 +114,7 @@ export class StoreClient {
     return this.#place.timeoutMs;
   }
 
-  /** A call of `persist` has succeeded, so the addresses are right, and later silence is an outage. */
+  /** A call of `persist`, or the read before it, has succeeded, so the addresses are right, and later silence is an outage. */
   get hasAnswered(): boolean {
     return this.#answered.size > 0;
   }
@@ -254,7 +254,7 @@ export class StoreClient {
           { timeoutMs: effect === 'once' ? limit(Infinity) : limit(), signal },
           outcome,
         );
-        this.heard(connection, answer, 'unknown');
+        this.heard(connection, answer, effect === 'none' ? 'none' : 'unknown');
         this.#answered.add(address);
         return answer;
       } catch (error) {
@@ -278,7 +278,8 @@ export class StoreClient {
 
   /**
    * A learner that is cut off would keep the only attempt of a write until its time is up. A linearizable read finds that out first. But it needs a
-   * phase-1 quorum, and a write does not. So reads begin only in the first half of the call's time, and each gets at most half of the rest. Then the learner's own word that it hears a quorum is
+   * phase-1 quorum, and a write does not. So reads begin only in the first half of the call's time, up to READS_MS_MAX, and each gets at most
+   * half of the rest. Then the learner's own word that it hears a quorum is
    * enough, although it may be some seconds old.
    */
   async #requireQuorum(
@@ -339,11 +340,18 @@ export class StoreClient {
   /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
   failed(error: ClientError, used?: Connection): void {
     if (used !== undefined) this.#leaveIfStranger(error, used);
+    // Its own store is there, although it cannot serve now.
+    if (used !== undefined && !isOtherStore(error) && !error.silent && !error.unreachable) this.#strangers.clear();
     const connection = used ?? this.#links.get(error.address)?.connection;
     if (connection === undefined) return;
     this.#onlyLink(connection)?.leaveAfter(error, connection);
     // A host that is gone refuses nothing, and TCP would wait for it for minutes.
     if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
+  }
+
+  /** Not before the first store is known, or a wrong password would choose it. A token that is too old is renewed where it was refused. */
+  #mayBeOtherStore(error: ClientError): boolean {
+    return this.#first !== undefined && !mayPass(error) && !(isLoggedOut(error) && this.#place.user !== undefined);
   }
 
   #leaveIfStranger(error: unknown, connection: Connection): void {
@@ -389,7 +397,7 @@ export class StoreClient {
     } catch (error) {
       this.#leaveIfStranger(error, connection);
       // Another store that has users refuses this client before it names itself.
-      if (error instanceof ClientError && !mayPass(error)) this.skip(address);
+      if (error instanceof ClientError && this.#mayBeOtherStore(error)) this.skip(address);
       throw error;
     }
     return connection;

@@ -6,6 +6,7 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, describe, expect, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
+import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
 import { checkNewcomers } from '../../../shared/view/configuration/newcomers.ts';
 import { isLastChange, isSettling, progressOf } from '../../../shared/view/configuration/progress.ts';
@@ -20,11 +21,11 @@ import {
   progressLines,
 } from '../../../shared/view/configuration/words.ts';
 import { votersOf } from '../../../shared/view/deciding.ts';
-import { findEndpoints } from '../../../shared/view/endpoints.ts';
+import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
-import { laterOf, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
+import { laterOf, STRAY, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeDisks } from '../../../shared/wire/codec/introduction.ts';
@@ -323,7 +324,7 @@ describe('a listener at a free port of a local cluster', () => {
   });
 });
 
-test('status takes no configuration from a member of an earlier cluster with the same id, and names that member', () => {
+test('status takes no configuration from a member of an earlier cluster with the same id, and names that member', async () => {
   const second = nextOf(firstOf(), [1, 2, 4]);
   const at = (id: number, role: Said['role'], status: object): Member => ({
     place: { role, id, address: `${role}-${String(id)}:1`, listening: true },
@@ -350,6 +351,17 @@ test('status takes no configuration from a member of an earlier cluster with the
     expect.stringContaining('count as silent'),
     '',
   ]);
+  const ofOtherId = at(9, 'learner', { header: { cluster: 'b' } });
+  expect(straysOf([...sound, leftover, at(8, 'proposer', { header: { cluster: 'a' } }), ofOtherId])).toEqual([]);
+  expect(withStraysSilent([...sound, leftover], { keepsOthers: true })).toContain(leftover);
+  const all = [...sound, proposer];
+  const asker = new Asker((place) => Promise.resolve(all.find((each) => each.place === place)!));
+  const endpoints = new Endpoints(
+    all.map(({ place }) => place),
+    'a test',
+  );
+  const shown = await asker.gather({ endpoints, timeoutMs: 1 });
+  expect(shown.find(({ place }) => place === proposer.place)?.said).toBe(STRAY);
   // One in the place of a member counts as silent.
   const counted = withStraysSilent([...sound, leftover, { ...leftover, id: 3 }, proposer]).slice(sound.length);
   expect(counted.map(({ id, said }) => [id, typeof said])).toEqual([

@@ -186,6 +186,10 @@ describe("a store's client with one address", () => {
     const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now() + client.timeoutMs);
     cleanups.push(() => now.mockRestore());
     expect(client.recover(errors[0]!, address)).toBe(false);
+    // Any answer of its own store begins that time anew.
+    client.failed(new ClientError('UNAVAILABLE', 'no quorum', 'none'), connection);
+    client.failed(errors[0]!, connection);
+    expect(client.recover(errors[0]!, address)).toBe(true);
   });
 
   test('keeps the connection in use if that word comes late, on the one that it has left', async () => {

@@ -117,14 +117,23 @@ test("the read before a first write gets half of the call's time, and is not mad
   expect(reads.map(([, , { timeoutMs }]) => timeoutMs)).toEqual([30_000, 30_000]);
 });
 
-test('after an address has refused the check of its store, the next call goes to another one', async () => {
+test.each([
+  ['goes to another one', { knowsStore: true, user: undefined }, 1],
+  ['stays there if no store is known yet', { knowsStore: false, user: undefined }, 0],
+  ['stays there if a new login may help', { knowsStore: true, user: { name: 'a', password: 'b' } }, 0],
+])('after an address has refused the check of its store, the next call %s', async (_, { knowsStore, user }, next) => {
   const addresses = [await learner(true), await learner(true)];
-  const client = clientOf(addresses);
+  const client = new StoreClient({ addresses, tls: undefined, user, timeoutMs: 60_000 });
   const refusal = new ClientError('INVALID_ARGUMENT', 'user name is empty', 'none');
-  const calls = jest.spyOn(Connection.prototype, 'unary').mockRejectedValueOnce(refusal);
-  cleanups.push(() => calls.mockRestore());
+  const answer = { header: { clusterId: 1n }, token: 't' };
+  const calls = jest.spyOn(Connection.prototype, 'unary').mockRejectedValueOnce(refusal).mockResolvedValue(answer);
+  cleanups.push(
+    () => calls.mockRestore(),
+    () => client.end(),
+  );
+  if (knowsStore) client.heard(new Connection(addresses[0]!, {}), answer);
   await expect(client.connection()).rejects.toBe(refusal);
-  expect((await client.connection()).address).toBe(addresses[1]);
+  expect((await client.connection()).address).toBe(addresses[next]);
 });
 
 test('a call passes over an address that leads to another cluster with the same id, and ends if all do', async () => {

@@ -44,6 +44,6 @@ export class Asker {
       }
       return this.#answers.get(key)?.member ?? { place, id: place.id, said: NO_ANSWER_YET, absent: 'not asked' };
     });
-    return withStraysSilent(members);
+    return withStraysSilent(members, { keepsOthers: true });
   }
 }
