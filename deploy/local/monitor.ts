@@ -3,7 +3,7 @@ import { existsSync } from 'node:fs';
 import { join, resolve } from 'node:path';
 import { z } from 'zod';
 import { findEndpoints } from '../../shared/view/endpoints.ts';
-import { listens } from '../../shared/client/places.ts';
+import { listens } from '../../shared/platform/listens.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { integer, text, yesNo } from '../../shared/platform/config/values.ts';

@@ -1,6 +1,6 @@
 /** The outside of a command, which tests can replace. */
 import { storeUrlAt } from '../../shared/client/own-store.ts';
-import { listens } from '../../shared/client/places.ts';
+import { listens } from '../../shared/platform/listens.ts';
 import type { Surroundings } from '../../shared/view/endpoints.ts';
 
 export interface Io extends Surroundings {

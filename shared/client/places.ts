@@ -1,5 +1,4 @@
 /** Where a cluster is when nobody names it: in the environment, or on this machine. Programs and synodctl look in the same places. */
-import { connect } from 'node:net';
 import { parseDnsName, parseHostPort } from '../platform/config/values.ts';
 import { ClientError } from './errors.ts';
 import {
@@ -15,6 +14,7 @@ import {
 import type { RoleName } from './local-ports.ts';
 import { storeUrlAt } from './own-store.ts';
 import type { TlsFiles } from './tls.ts';
+import { listens } from '../platform/listens.ts';
 
 type Env = Readonly<Record<string, string | undefined>>;
 
@@ -154,22 +154,4 @@ export async function localStores(
     'none',
     { unreachable: true },
   );
-}
-
-/** Whether something listens on an address. */
-export function listens(address: string): Promise<boolean> {
-  const [host = '', port = ''] = address.split(':');
-  return new Promise((resolve) => {
-    const socket = connect({ host, port: Number(port), timeout: 2_000 });
-    const answer = (yes: boolean) => (): void => {
-      socket.destroy();
-      resolve(yes);
-    };
-    // After a stall, the timer runs before a connection that was made long ago is seen.
-    socket.once('error', answer(false)).once('timeout', () => setImmediate(answer(false)));
-    socket.once('connect', () => {
-      // The system may pick the very port that is probed as the source, and TCP then connects the socket to itself.
-      answer(socket.localPort !== socket.remotePort || socket.localAddress !== socket.remoteAddress)();
-    });
-  });
 }

@@ -188,7 +188,7 @@ export class Routes {
     if (route !== undefined && (this.mayBeBalanced(error) || this.#mayBeGone(route, error))) this.#reconnect(route);
   }
 
-  /** The same after a unary call, which also leaves a learner behind a balancer that is silent or cannot serve. */
+  /** Like `failed`, for a unary call. Behind a balancer, it also moves later calls away from a learner that is silent or cannot serve. */
   callFailed(log: string, connection: Connection, error: ClientError): void {
     this.failed(log, connection, error);
     if (this.#role === 'learner' && this.size === 1) this.#routes[0]?.link.leaveAfter(error, connection);

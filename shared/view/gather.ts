@@ -30,8 +30,9 @@ const BRIEF_MS = 2_000;
 export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Promise<Member[]> {
   const { endpoints } = reach;
   const asked = await Promise.all(endpoints.places.map((place) => ask(place, wanted, reach)));
+  const named = laterOf(asked);
   // Wiped acceptors of the first configuration may outnumber the members that know the present ones.
-  const later = laterOf(asked) ?? laterOf(straysOf(asked));
+  const later = named ?? laterOf(straysOf(asked));
   const unasked = (endpoints.roles.includes('acceptor') ? (later?.members ?? []) : []).filter(
     ({ acceptor, address }) =>
       !asked.some((each) => each.place.address === address || isMember(marked(each, later), acceptor)),
@@ -44,7 +45,7 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
   // One process can have two addresses, such as a name and its IP address. The one in the configuration counts.
   const disks = new Set(answered.flatMap((member) => diskOf(member) ?? []));
   const all = [...asked.filter((member) => !disks.has(diskOf(member) ?? '')), ...answered];
-  const believed = laterOf(asked) ?? laterOf(all);
+  const believed = named ?? laterOf(all);
   return withConfigured(
     all.map((member) => marked(member, believed)),
     endpoints,

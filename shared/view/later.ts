@@ -20,7 +20,7 @@ export function laterOf(members: readonly Member[]): Configuration | undefined {
 export const STRAY =
   'it and other members that answer are of two clusters with one id: their acceptors began with other disks';
 
-/** The members of another cluster with the same id than that of most. None if ids differ, which says more. */
+/** The members that share the cluster's id with most others, but not their origin. Empty if ids differ: `CLUSTERS DIFFER` reports that. */
 export function straysOf(members: readonly Member[]): Member[] {
   if (clustersOf(members).length > 1) return [];
   const origin = newestOf(members)?.origin;
@@ -37,7 +37,10 @@ export function straysRemark(members: readonly Member[]): string {
     : '';
 }
 
-/** For counting: a member of another cluster is as good as silent where this one expects a member, and otherwise not there at all. `keepsOthers`: those stay, for views that must show all that answers. */
+/**
+ * Marks a stray as silent if it stands in the place of a member, and drops it otherwise. With `keepsOthers`, it keeps those unchanged, for views
+ * that must show every process that answers. Spares are left as they are.
+ */
 export function withStraysSilent(members: readonly Member[], { keepsOthers = false } = {}): Member[] {
   const strays = straysOf(members).filter(({ spare }) => spare === undefined);
   const sound = members.flatMap((member) =>

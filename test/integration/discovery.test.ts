@@ -7,7 +7,7 @@ import { contextOf } from '../../services/cli/context.ts';
 import type { Io } from '../../services/cli/io.ts';
 import { findEndpoints } from '../../shared/view/endpoints.ts';
 import type { DnsName } from '../../shared/platform/config/values.ts';
-import { listens } from '../../shared/platform/discovery/directory-of.ts';
+import { listens } from '../../shared/platform/listens.ts';
 import { NoAnswer } from '../../shared/platform/discovery/directory.ts';
 import { DnsLookup } from '../../shared/platform/discovery/dns-lookup.ts';
 import { DnsServer } from '../support/dns-server.ts';

@@ -106,9 +106,10 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   const logsMax = options.limit === undefined ? 1_000 : parseNumber(options.limit, '--limit', 1);
   const members = await gather(context, wantedOf(options, logsMax));
   if (members.every(({ said }) => typeof said === 'string')) return nobodyAnswers(context, members);
-  const rows = logRows(withStraysSilent(members)).slice(0, logsMax);
+  const counted = withStraysSilent(members);
+  const rows = logRows(counted).slice(0, logsMax);
   const isCut = rows.length === logsMax;
-  const unseen = stoppedUnseen(rows, withStraysSilent(members));
+  const unseen = stoppedUnseen(rows, counted);
   const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
   const isUnsound = canDecide === false || code === 'CLUSTERS DIFFER' || code === 'QUORUMS DIFFER';
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));

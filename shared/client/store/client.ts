@@ -279,8 +279,7 @@ export class StoreClient {
   /**
    * A learner that is cut off would keep the only attempt of a write until its time is up. A linearizable read finds that out first. But it needs a
    * phase-1 quorum, and a write does not. So reads begin only in the first half of the call's time, up to READS_MS_MAX, and each gets at most
-   * half of the rest. Then the learner's own word that it hears a quorum is
-   * enough, although it may be some seconds old.
+   * half of the rest. After that, it is enough if the learner says that it hears a quorum, although it notices a cut only after some seconds.
    */
   async #requireQuorum(
     connection: Connection,
@@ -349,7 +348,10 @@ export class StoreClient {
     if (error.silent || (error.unreachable && !connection.hasFailed)) connection.renewIfStuck();
   }
 
-  /** Not before the first store is known, or a wrong password would choose it. A token that is too old is renewed where it was refused. */
+  /**
+   * Whether this refusal may come from another store. False until the first store is known: otherwise a wrong password would send the client to
+   * another one. False for an expired token, which the client must renew at the same address.
+   */
   #mayBeOtherStore(error: ClientError): boolean {
     return this.#first !== undefined && !mayPass(error) && !(isLoggedOut(error) && this.#place.user !== undefined);
   }
@@ -461,7 +463,7 @@ export class StoreClient {
     if (store === undefined) return this.#strangers.clear();
     const first = (this.#first ??= { address, store });
     if (store === first.store) return this.#strangers.clear();
-    // It is asked again before anything is sent there.
+    // The next call checks this connection again before it sends anything.
     this.#checks.forget(connection);
     const why =
       first.address === address

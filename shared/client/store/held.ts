@@ -122,7 +122,7 @@ export class HeldLease {
       } catch (error) {
         if (!(error instanceof ClientError)) throw error;
         if (this.isLost) return;
-        // No address leads to its own store any more, so others can take what hangs on the lease.
+        // The client now reaches only another store, where others can take the same lock.
         if (isOtherStore(error)) this.#hasEnded(`the lease cannot be renewed (${error.message})`);
         // Whatever one learner refuses, the lease lives until its time is over.
         else this.#client.skip();

@@ -12,7 +12,7 @@ export interface Advice {
   readonly userAdvice?: string;
 }
 
-/** Another store answers at an address than the first that did. */
+/** The store that answers at an address is not the one that answered first. */
 export class OtherStore extends ClientError {}
 
 /** Whether the address leads to another store than the client has used, or to another cluster with the same id. */
@@ -36,6 +36,7 @@ export class Strangers {
   }
 
   clear(): void {
+    // This runs for every answer, and `Set.clear` allocates.
     if (this.#met.size > 0) this.#met.clear();
     this.#areAll = false;
     this.#since = undefined;

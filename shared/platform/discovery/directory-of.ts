@@ -1,4 +1,3 @@
-import { connect } from 'node:net';
 import type { Log } from '../../ports/telemetry.ts';
 import { realClock } from '../clock.ts';
 import { isFixed } from '../config/values.ts';
@@ -6,6 +5,7 @@ import type { HostPort, MemberList } from '../config/values.ts';
 import { DnsDirectory, FixedDirectory } from './directory.ts';
 import type { Directory } from './directory.ts';
 import { DnsLookup } from './dns-lookup.ts';
+import { listens } from '../listens.ts';
 
 /** The settings of discovery, as roles have them. */
 export interface DiscoveryConfig {
@@ -21,26 +21,8 @@ export function directoryOf(list: MemberList, role: string, config: DiscoveryCon
     intervalMs: config['discovery.interval'],
     forgetMs: config['discovery.forget'],
     lookup: new DnsLookup({ server: config['discovery.server'] }),
-    listens,
+    listens: (address) => listens(address, 1_000),
     clock: realClock,
     log,
-  });
-}
-
-const CONNECT_MS = 1_000;
-
-/** Whether something takes connections at `ip:port`. Nothing is sent. */
-export function listens(address: string): Promise<boolean> {
-  const at = address.lastIndexOf(':');
-  const host = address.slice(0, at).replace(/^\[|\]$/g, '');
-  return new Promise((resolve) => {
-    const socket = connect({ host, port: Number(address.slice(at + 1)), timeout: CONNECT_MS });
-    const answer = (yes: boolean) => (): void => {
-      socket.destroy();
-      resolve(yes);
-    };
-    // After a stall, the timer runs before a connection that was made long ago is seen.
-    socket.once('timeout', () => setImmediate(answer(false)));
-    socket.once('error', answer(false)).once('connect', answer(true));
   });
 }

@@ -2,7 +2,8 @@
 import { SynodError } from '../../../../shared/base/errors.ts';
 import { connect } from '../../../../shared/client/index.ts';
 import { storeUrlAt } from '../../../../shared/client/own-store.ts';
-import { listens, readTls } from '../../../../shared/client/places.ts';
+import { readTls } from '../../../../shared/client/places.ts';
+import { listens } from '../../../../shared/platform/listens.ts';
 import { StoreClient } from '../../../../shared/client/store/client.ts';
 import type { StorePlace } from '../../../../shared/client/store/client.ts';
 import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
