@@ -119,6 +119,12 @@ describeWith(tools, 'a cluster with an acceptor in Python', () => {
       expect((await printed('tour')).map(({ step }) => step)).toEqual(['propose', 'retry', 'subscribe', 'resume']);
     });
 
+    test('without --log, its commands use the log "default"', async () => {
+      await printed('propose', 'plain');
+      expect(await printed('subscribe', '--count', '1')).toMatchObject([{ payload: btoa('plain') }]);
+      expect((await values('default'))[0]).toEqual(['plain']);
+    });
+
     test('with a Synod acceptor killed, proposals are chosen by the Python votes, and every learner learns them', async () => {
       await harness.end('acceptor', 1);
       const lines = await printed('propose', '--log', 'two-left', 'a', 'b', 'c');

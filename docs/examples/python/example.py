@@ -115,7 +115,7 @@ def parse(argv):
     addresses = lambda text: [each for each in text.split(",") if each]  # noqa: E731
     common.add_argument("--proposers", type=addresses, default="127.0.0.1:7201,127.0.0.1:7202", metavar="HOST:PORT,…")
     common.add_argument("--learners", type=addresses, default="127.0.0.1:7301,127.0.0.1:7302", metavar="HOST:PORT,…")
-    common.add_argument("--log", default="default", help="the log's name (default: default)")
+    common.add_argument("--log", help="the log's name (default: default, for tour a new one)")
     common.add_argument("--timeout", type=float, default=5.0, metavar="SECONDS", help="for one call with all its tries (5)")
     common.add_argument("--attempt", type=float, default=2.0, metavar="SECONDS", help="for one try (2)")
     common.add_argument("--json", action="store_true", help="one JSON object a line")
@@ -128,7 +128,7 @@ def parse(argv):
         made.set_defaults(run=run)
         return made
 
-    command("tour", tour, "propose, retry, subscribe and resume, each step checked").set_defaults(log=f"tour-{uuid.uuid4().hex[:8]}")
+    command("tour", tour, "propose, retry, subscribe and resume, each step checked")
     command("propose", propose, "have values chosen; - reads lines").add_argument("values", nargs="+", metavar="VALUE")
     again = command("retry", retry, "send a proposal again under its id; answers with the slot of its first effect")
     again.add_argument("--id", required=True, type=proposal_id, metavar="CLIENT:SESSION:SEQUENCE", help="as propose printed it")
@@ -136,7 +136,11 @@ def parse(argv):
     heard = command("subscribe", subscribe, "every value from a slot on, as it is chosen")
     heard.add_argument("--from", dest="start", type=int, default=0, metavar="SLOT", help="resume here: the last `next` (0)")
     heard.add_argument("--count", type=int, default=0, metavar="N", help="stop after N values (default: never)")
-    return parser.parse_args(argv)
+    args = parser.parse_args(argv)
+    # Not with set_defaults: the commands share the flag, so that would change it for all of them.
+    if args.log is None:
+        args.log = f"tour-{uuid.uuid4().hex[:8]}" if args.command == "tour" else "default"
+    return args
 
 
 def main(argv):
