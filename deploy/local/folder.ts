@@ -21,7 +21,7 @@ import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { shellText } from '../../shared/view/text.ts';
-import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo } from './layout.ts';
+import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts';
 import type { Member, Shape } from './layout.ts';
 
 const HAS_RUN = 'has-run';
@@ -95,10 +95,11 @@ export function refuseRunning(folder: string): void {
   if (owner === undefined) return;
   const { pid, portBase } = owner;
   const flag = portBase === undefined || portBase === DEFAULT_PORT_BASE ? '' : ` --port-base ${String(portBase)}`;
+  const otherBase = otherPortBase(portBase ?? DEFAULT_PORT_BASE);
   throw new SynodError(
     'FAILED_PRECONDITION',
     `This cluster already runs (process ${pid}, folder ${folder}): look at it with npx synodctl status${flag}, or stop it with kill ${pid}. ` +
-      `A second cluster needs a folder and ports of its own: ${START_WITH} --data data-2 --port-base 17000`,
+      `A second cluster needs a folder and ports of its own: ${START_WITH} --data data-${otherBase} --port-base ${otherBase}`,
   );
 }
 

@@ -1,6 +1,5 @@
 /** The processes of a local cluster are laid out like the members of an embedded one. Only they may find their ports in use. */
 import { etcdAddress, isFree, portOf } from '../../services/embedded/layout.ts';
-import { START_WITH } from '../../shared/client/local-ports.ts';
 import type { Member } from '../../services/embedded/layout.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 
@@ -17,6 +16,11 @@ export async function besideEtcd(members: readonly Member[], portBase: number): 
   );
 }
 
+/** A port base to suggest, whose ports are far from this port. */
+export function otherPortBase(taken: number): number {
+  return taken >= 15_000 && taken < 20_000 ? 27_000 : 17_000;
+}
+
 /** Throws UNAVAILABLE if a member's port is in use, with the port and how to choose others. */
 export async function checkPorts(members: readonly Member[], withTls: boolean): Promise<void> {
   for (const member of members)
@@ -25,6 +29,6 @@ export async function checkPorts(members: readonly Member[], withTls: boolean): 
         throw new SynodError(
           'UNAVAILABLE',
           `The port of ${address}, for ${member.role} ${String(member.id)}, is in use; is another cluster running? ` +
-            `Choose other ports with: ${START_WITH} --port-base 17000`,
+            `Give the same command other ports, for example with --port-base ${otherPortBase(portOf(address))}`,
         );
 }

@@ -115,14 +115,17 @@ testWithProc(
       const fieldsOf = (pid: number): string[] => readFileSync(`/proc/${pid}/stat`, 'utf8').split(') ')[1]!.split(' ');
       const ended = Number(line.toString());
       while (fieldsOf(ended)[0] !== 'Z') await new Promise(setImmediate);
-      const owned = (pid: number): void => {
-        writeFileSync(join(folder, 'supervisor.lock'), `${pid} ${fieldsOf(pid)[19]!} 7000\n`);
+      const owned = (pid: number, portBase = 7000): void => {
+        writeFileSync(join(folder, 'supervisor.lock'), `${pid} ${fieldsOf(pid)[19]!} ${portBase}\n`);
       };
       owned(ended);
       claimFolder(folder, SHAPE, 7000).release();
       // Negative control: its parent still runs.
       owned(parent.pid!);
-      expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/already runs/);
+      expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/already runs.* --port-base 17000$/);
+      // The advice never names the ports of the cluster that runs.
+      owned(parent.pid!, 17_000);
+      expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/already runs.* --port-base 27000$/);
     } finally {
       parent.kill('SIGKILL');
     }
