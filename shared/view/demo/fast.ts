@@ -190,8 +190,8 @@ async function coordinated(stage: Stage, sizes: Sizes): Promise<void> {
   const { leader, other, place } = await openedLog(stage, propose);
   const order = await cross(stage, leader, other);
   await stage.nextScene({
-    en: `Again ${RED} and ${BLUE} at the same time. ${order.en} The next slot at ${shortBallot(place.ballot)} will collide.`,
-    zh: `再一次同时提议 ${RED} 和 ${BLUE}。${order.zh}编号 ${shortBallot(place.ballot)} 上的下一个槽位将发生冲突。`,
+    en: `Again ${RED} and ${BLUE} at the same time. ${order.en} The next slot at ${shortBallot(place.ballot)} will collide. (A proposer that has not heard of that ballot first tries slot 0, and is rejected.)`,
+    zh: `再一次同时提议 ${RED} 和 ${BLUE}。${order.zh}编号 ${shortBallot(place.ballot)} 上的下一个槽位将发生冲突。（还不知道这个编号的提议者会先试槽位 0，并被拒绝。）`,
   });
   const answers = Promise.all([propose(leader, RED, 'fast'), propose(other, BLUE, 'fast')]);
   answers.catch(() => undefined);

@@ -35,7 +35,7 @@ export function describe(event: Traced): string {
       if (event.word === 'fast') return `takes a FAST proposal${idText(event.proposal)}`;
       return event.count === 1 ? `takes a proposal${idText(event.proposal)}` : `takes ${String(event.count)} proposals`;
     case 'answered':
-      if (event.word === 'refused') return `answers: refused, ${event.why}`;
+      if (event.word === 'refused') return `answers: ${event.why}`;
       return `answers: chosen in ${slots}${event.why === '' ? '' : `, path ${event.why}`}`;
     case 'campaign':
       return `campaigns with ${b}${event.word === 'override' ? ', past the leader’s grace' : ''}: ${event.why}`;
@@ -90,7 +90,7 @@ export function describe(event: Traced): string {
 function messageText(event: Traced & { kind: 'sent' | 'received' }): string {
   const b = shortBallot(event.ballot);
   const slots = slotsText(event.first, event.count);
-  const value = event.value === undefined ? '' : ` ${valueText(event.value)}`;
+  const value = valuesText(event);
   switch (event.message) {
     case 'ask':
       return `would you promise ${b}?`;
@@ -111,7 +111,7 @@ function messageText(event: Traced & { kind: 'sent' | 'received' }): string {
     case 'forward':
       return `forward #${String(event.number)}`;
     case 'forwarded':
-      return `answer #${String(event.number)}: ${event.word === 'chosen' ? slots : `refused, ${event.why}`}`;
+      return `answer #${String(event.number)}: ${event.word === 'chosen' ? slots : event.why}`;
     case 'take-over':
       return 'take the log over';
     case 'resign':
@@ -136,11 +136,14 @@ function messageText(event: Traced & { kind: 'sent' | 'received' }): string {
 function votesText(votes: readonly TracedVotes[]): string {
   if (votes.length === 0) return ', no votes';
   return votes
-    .map(({ first, count, ballot, value }) => {
-      const shown = value === undefined ? '' : ` ${valueText(value)}`;
-      return `, voted ${slotsText(first, count)} at ${shortBallot(ballot)}${shown}`;
-    })
+    .map((each) => `, voted ${slotsText(each.first, each.count)} at ${shortBallot(each.ballot)}${valuesText(each)}`)
     .join('');
+}
+
+/** ` "pear" and 2 more`, or nothing: a trace has only the first value of a batch. */
+function valuesText({ value, count }: Pick<TracedVotes, 'value' | 'count'>): string {
+  if (value === undefined) return '';
+  return ` ${valueText(value)}${count > 1 ? ` and ${String(count - 1)} more` : ''}`;
 }
 
 const LEFT: Readonly<Record<string, string>> = {

@@ -163,6 +163,15 @@ test('a proposal that waited for a leader keeps its link when it gets a slot', (
   expect(pageOf(source, key)).toMatchObject({ row: { slots: '7', tookMs: 35 } });
 });
 
+test.each([
+  ['UNAVAILABLE, outcome none: too many proposals wait', 'refused'],
+  ['UNAVAILABLE, outcome unknown: the leader was lost', 'unknown'],
+  ['UNAVAILABLE: from a version that does not tell the outcome', 'unknown'],
+])('without a record, the answer "%s" is shown as %s', (why, outcome) => {
+  const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', why }]]));
+  expect(listingOf(source, {}).rows).toMatchObject([{ outcome }]);
+});
+
 test('a refusal and its record are one row, with the outcome that the proposer stated', () => {
   const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', why: 'UNAVAILABLE: no quorum' }]]));
   const id = { client: 'ab'.repeat(16), session: 1, sequence: 2 };

@@ -125,7 +125,7 @@ export function outcomeOf(story: Story): Outcome {
   const record = recordOf(story);
   if (record !== undefined) return record.outcome === 'none' ? 'refused' : 'unknown';
   const refusal = refusalOf(story);
-  if (refusal !== undefined) return refusal.why.startsWith('DEADLINE_EXCEEDED') ? 'unknown' : 'refused';
+  if (refusal !== undefined) return /^\w+, outcome none:/.test(refusal.why) ? 'refused' : 'unknown';
   return story.isOvertaken === true || isPartial(story) ? 'unknown' : 'waiting';
 }
 

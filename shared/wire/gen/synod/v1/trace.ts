@@ -23,8 +23,8 @@ export const TraceKind = {
    */
   TRACE_KIND_PROPOSED: 3,
   /**
-   * TRACE_KIND_ANSWERED - It answered clients. `word`: chosen, with the slots, or refused, with `why`. For a FAST proposal that was chosen, `why` is
-   * how: fast, recovered, classic.
+   * TRACE_KIND_ANSWERED - It answered clients. `word`: chosen, with the slots, or refused, with `why` in the form "CODE, outcome none: message"
+   * (or "outcome unknown"). For a FAST proposal that was chosen, `why` is how: fast, recovered, classic.
    */
   TRACE_KIND_ANSWERED: 4,
   /** TRACE_KIND_CAMPAIGN - It campaigns for the log; `why` is the reason. `word` is "override" if it overrides the leader's grace period. */
