@@ -1,9 +1,9 @@
 /**
  * LMDB trusts its file: a damaged page can end the process without a word, at every start again. So after two such ends, a learner first checks
- * the pages, and then reads the store in another process, for a minute at most in all.
+ * the pages, and then reads the store in another process, for a minute at most in all. A hole in the file can end it in the same way.
  */
 import { spawn } from 'node:child_process';
-import { appendFileSync, lstatSync, rmSync, truncateSync } from 'node:fs';
+import { appendFileSync, lstatSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
@@ -21,10 +21,14 @@ const ENDS = 2;
 
 /** A start must not take much longer: who watches it would end it, and the next one would begin again. */
 const TRIAL_MS_MAX = 60_000;
+/** The type that `statfs` gives for a tmpfs. */
+const TMPFS = 0x01021994;
+/** The unit of `blocks` in the status of a file. */
+const BLOCK_BYTES = 512;
 
 /**
  * Opens the store as `openLearnerStore` does.
- * Reads every value, and writes one as it is: that needs the pages that are free. It prints `<` before and `>` after: Node also aborts
+ * Reads every value, and may write one as it is: that needs the pages that are free. It prints `<` before and `>` after: Node also aborts
  * when it gets no thread or no memory, which says nothing about the store.
  */
 const READ_ALL = `
@@ -37,15 +41,15 @@ Promise.resolve(process.argv[3] === 'true' && opened(true).close()).then(() => {
   const db = opened(false);
   let first;
   for (const row of db.getRange()) first ??= { key: Buffer.from(row.key), value: Buffer.from(row.value) };
-  if (first !== undefined) db.putSync(first.key, first.value);
+  if (first !== undefined && process.argv[4] === 'true') db.putSync(first.key, first.value);
   writeSync(1, '>');
 });
 `;
 const ENDED_BY_LMDB: ReadonlySet<string | null> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGILL', 'SIGTRAP']);
 
 /**
- * Counts this start. Rejects with `StoreDamage` if the trial finds damage within a minute. The caller holds the
- * folder's lock. Returns what takes the count back, for a start that is refused with a reason.
+ * Counts this start. Rejects with `StoreDamage` if the trial finds damage within a minute, and with RESOURCE_EXHAUSTED if
+ * there is no space to read the store. The caller holds the folder's lock. Returns what takes the count back, for a start that is refused with a reason.
  */
 export async function tryStore(folder: string, log: Log): Promise<() => void> {
   const file = join(folder, FILE);
@@ -66,12 +70,16 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
     );
     const until = performance.now() + TRIAL_MS_MAX;
     await checkPages(folder, TRIAL_MS_MAX / 2);
-    const why = await readAll(folder, until - performance.now());
-    // On some file systems, reading a hole of a sparse file takes space.
-    if (why?.endsWith('SIGBUS') === true && !hasSpace(folder, 0))
-      throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be read: ${fullText(folder)}`);
+    const why = await readAll(folder, until - performance.now(), { writes: true });
+    requireSpaceToRead(folder, why);
     if (why !== undefined) throw new StoreDamage(folder, why);
     storeIsReadable(folder);
+  } else if (lacksSpaceForHoles(folder)) {
+    // A full disk cannot count starts, so the trial above would never come. The holes alone are no reason to refuse: most are never read.
+    requireLmdbFiles(folder);
+    requireSpaceToOpen(folder);
+    // The pages are not checked yet, so nothing is written, and damage is left to that check.
+    requireSpaceToRead(folder, await readAll(folder, TRIAL_MS_MAX / 2, { writes: false }));
   }
   try {
     appendFileSync(file, '.', { mode: 0o600 });
@@ -94,10 +102,34 @@ export function storeIsReadable(folder: string): void {
   }
 }
 
+/** On a tmpfs, reading a hole of a mapped file takes a page. If there is none, the process ends by SIGBUS. */
+function lacksSpaceForHoles(folder: string): boolean {
+  const holes = holesIn(folder);
+  return holes > 0 && !hasSpace(folder, holes) && statfsSync(folder).type === TMPFS;
+}
+
+/** Bytes of the store's file that have no blocks. */
+function holesIn(folder: string): number {
+  try {
+    const { size, blocks } = statSync(join(folder, 'data.mdb'));
+    return size - blocks * BLOCK_BYTES;
+  } catch {
+    // There is no store yet, or opening it will say what is wrong.
+    return 0;
+  }
+}
+
+/** Throws RESOURCE_EXHAUSTED if `readAll` has failed for want of space. */
+function requireSpaceToRead(folder: string, why: string | undefined): void {
+  if (why?.endsWith('SIGBUS') !== true || hasSpace(folder, 0)) return;
+  const holes = holesIn(folder) > 0 ? 'data.mdb has holes, which take space when they are read, and ' : '';
+  throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be read: ${holes}${fullText(folder)}`);
+}
+
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */
-function readAll(folder: string, msMax: number): Promise<string | undefined> {
+function readAll(folder: string, msMax: number, { writes }: { readonly writes: boolean }): Promise<string | undefined> {
   const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder, String(hasEarlyHead(folder))], {
+  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder, String(hasEarlyHead(folder)), String(writes)], {
     stdio: ['ignore', 'pipe', 'pipe'],
   });
   let marks = '';

@@ -355,6 +355,39 @@ function fill(left = 256 * 1024): void {
     }
   });
 
+  test('is refused with the reason if it was copied with holes in its values, and there is no space to read them', async () => {
+    const small = mkdtempSync(join(tmpdir(), 'synod-holes-'));
+    execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=16m', 'none', small]);
+    const sparseStore = async (name: string, byte: number): Promise<string> => {
+      const options = { folder: join(small, name), identity: IDENTITY };
+      const store = await openLearnerStore({ ...options, onFull: () => undefined });
+      const payload = new Uint8Array(1_000_000).fill(byte);
+      const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload })]);
+      for (const first of [0, 1]) await applyAll(store, [{ log: 'x', first, batch, ballot: BALLOT }]);
+      await store.close();
+      const file = join(options.folder, 'data.mdb');
+      execFileSync('fallocate', ['--dig-holes', file]);
+      expect(statSync(file).blocks * 512).toBeLessThan(statSync(file).size);
+      return options.folder;
+    };
+    try {
+      const [zeros, ones] = [await sparseStore('zeros', 0), await sparseStore('ones', 1)];
+      const { bavail, bsize } = statfsSync(small);
+      writeFileSync(join(small, 'ballast'), Buffer.alloc(bavail * bsize));
+      await expect(tryStore(zeros, silentLog)).rejects.toMatchObject({
+        code: 'RESOURCE_EXHAUSTED',
+        message: expect.stringMatching(/data\.mdb has holes.*the disk is full/) as unknown,
+      });
+      // This one has a hole only behind its last page, where nothing is read.
+      await expect(tryStore(ones, silentLog)).resolves.toBeDefined();
+      rmSync(join(small, 'ballast'));
+      await expect(tryStore(zeros, silentLog)).resolves.toBeDefined();
+    } finally {
+      execFileSync('umount', ['-l', small]);
+      rmSync(small, { recursive: true });
+    }
+  });
+
   test('is not begun where there is no room for its files, which LMDB does not survive', async () => {
     const small = mkdtempSync(join(tmpdir(), 'synod-files-'));
     execFileSync('mount', ['-t', 'tmpfs', '-o', 'size=64m,nr_inodes=3', 'none', small]);
