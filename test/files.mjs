@@ -149,6 +149,7 @@ export const USUAL = {
   'test/unit/cli/change.test.ts': 1,
   'test/unit/cli/cli.test.ts': 4,
   'test/unit/cli/completion.test.ts': 1,
+  'test/unit/cli/retention.test.ts': 1,
   'test/unit/cli/sheet.test.ts': 1,
   'test/unit/cli/writer.test.ts': 2,
   'test/unit/client/client.test.ts': 5,

@@ -3,9 +3,12 @@ import { ClientError } from '../../../shared/client/index.ts';
 import { sizeText } from '../../../shared/platform/config/values.ts';
 import type { Retention, RetentionCommand, RetentionList, RetentionResult } from '../../../shared/machine/retention.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
+import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
 import { OK, parseNumber, parseSize } from '../context.ts';
 import type { Context } from '../context.ts';
+import { names } from '../../../shared/view/configuration/words.ts';
+import { askPlace } from '../../../shared/view/gather.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { showName } from '../../../shared/view/text.ts';
 import { askBytes, executeAsSeen } from './machine.ts';
@@ -18,6 +21,8 @@ export interface RetentionOptions {
 }
 
 const MACHINE = 'retention';
+/** The command has taken effect, so a silent learner must not hold up its end for long. Milliseconds. */
+const BRIEF_MS = 2_000;
 
 export async function trimLog(log: string, { below }: RetentionOptions, context: Context): Promise<number> {
   if (below === undefined) throw new UsageError('--below SLOT is needed: the slots below it are dropped for good');
@@ -52,7 +57,34 @@ async function change(command: RetentionCommand, log: string, context: Context):
   if (result.ended === true && !('end' in command))
     throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');
   print(log, result, context);
+  await warnOfStops(log, result, context);
   return OK;
+}
+
+/** Limits are chosen in a log of their own, so they are acknowledged also where a stopped log keeps them from taking effect. */
+async function warnOfStops(log: string, { below, slots, bytes, ended }: Retention, context: Context): Promise<void> {
+  if (ended !== true && below === 0 && slots === undefined && bytes === undefined) return;
+  // A stopped log can be ended.
+  const needed = ended === true ? [RETENTION_LOG] : [log, RETENTION_LOG];
+  const warn = async (each: string): Promise<void> => {
+    const learners = await stoppedAt(each, context);
+    if (learners.length === 0) return;
+    context.io.err(
+      `Warning: log ${showName(each)} is stopped at ${names(learners, 'learner')}, so the entries of ${showName(log)} may stay there until it goes on. See synodctl status`,
+    );
+  };
+  await Promise.all(needed.map(warn));
+}
+
+/** The learners that say that a log is stopped. */
+async function stoppedAt(log: string, context: Context): Promise<number[]> {
+  const brief = { ...context, timeoutMs: Math.min(context.timeoutMs, BRIEF_MS) };
+  const members = await Promise.all(
+    context.endpoints.of('learner').map((place) => askPlace(place, { log, all: true, logsMax: 1 }, brief)),
+  );
+  return members.flatMap(({ id, said }) =>
+    typeof said !== 'string' && said.role === 'learner' && said.logs.some(({ stopped }) => stopped !== '') ? id : [],
+  );
 }
 
 function print(log: string, kept: Retention, { io, json }: Context): void {
