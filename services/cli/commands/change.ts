@@ -10,6 +10,7 @@ import { examined } from '../../../shared/view/configuration/examined.ts';
 import { secretOf, usualDataOf } from '../../../shared/view/configuration/secret.ts';
 import type { SecretOptions } from '../../../shared/view/configuration/secret.ts';
 import {
+  agreeingText,
   changeText,
   doneLines,
   historyLines,
@@ -169,8 +170,11 @@ async function agree(
   io.changing?.();
   const tell = seldom(io.err);
   const linesOf = progressLines();
-  return acceptors.change(plan, ({ members }) => {
+  const onWaiting: OnProgress = ({ members }) => {
     tell(`waiting for the change before: ${linesOf(members, performance.now()).map(showLine).join('\n')}`);
+  };
+  return acceptors.change(plan, onWaiting, () => {
+    io.err(agreeingText(plan));
   });
 }
 

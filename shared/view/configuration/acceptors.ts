@@ -91,6 +91,8 @@ const POLL_MS = 250;
 const STRAGGLER_MS = 1_500;
 /** For a change, the new members write the first segments of their journals, and ballots may be repeated. */
 const CHANGE_MS = 90_000;
+/** A change that takes longer than this waits for somebody. */
+const SLOW_MS = 3_000;
 
 export class Acceptors {
   readonly #options: AcceptorsOptions;
@@ -136,15 +138,24 @@ export class Acceptors {
     }
   }
 
-  /** Has the planned configuration chosen. `onWaiting`: the change before is not far enough yet. */
-  async change({ successor }: Pick<Plan, 'successor'>, onWaiting?: OnProgress): Promise<Configuration> {
+  /** Has the planned configuration chosen. `onWaiting`: the change before is not far enough yet. `onSlow`: the acceptors have not answered at once. */
+  async change(
+    { successor }: Pick<Plan, 'successor'>,
+    onWaiting?: OnProgress,
+    onSlow?: () => void,
+  ): Promise<Configuration> {
     for (let seen = await this.look(); seen.present.id === successor.previous && isSettling(seen);) {
       onWaiting?.(progressOf(seen), seen);
       await this.#pause();
       seen = await this.look();
     }
     const request = { header: clientHeader(), successor: writeConfiguration(successor) };
-    return readConfiguration((await this.#askMember(Service.change, request, CHANGE_MS)).chosen);
+    const timer = setTimeout(() => onSlow?.(), SLOW_MS);
+    try {
+      return readConfiguration((await this.#askMember(Service.change, request, CHANGE_MS)).chosen);
+    } finally {
+      clearTimeout(timer);
+    }
   }
 
   /** Waits, as long as it takes, until no earlier disk is needed any more. Rejects if no acceptor answers for `timeoutMs`. */

@@ -169,6 +169,16 @@ function outText(silent: readonly number[], losses: number): string {
   return `${names(silent)} ${silent.length === 1 ? 'is' : 'are'} out; ${rest}`;
 }
 
+/** What a change waits for before it is agreed. The acceptors say why only when they give up, so the likely causes come from the plan. */
+export function agreeingText({ fullThen, silentNow, silentThen }: Plan): string {
+  const silent = [...new Set([...silentNow, ...silentThen])].sort((a, b) => a - b);
+  return [
+    'waiting for the acceptors to make their new journals and to agree, which can take a minute or more',
+    ...(fullThen.length === 0 ? [] : [`no space at ${names(fullThen)}`]),
+    ...(silent.length === 0 ? [] : [`no answer from ${names(silent)}`]),
+  ].join('; ');
+}
+
 /** Gives a short line for each report of one wait. While nothing moves, a line follows for each member that is not complete. */
 export function progressLines(): (members: readonly MemberProgress[], nowMs: number) => string[] {
   let last = { mark: '', atMs: 0 };

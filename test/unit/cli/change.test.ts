@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { wishOf } from '../../../services/cli/commands/change.ts';
 import { Asker } from '../../../services/console/server/overview/asker.ts';
 import { Acceptors } from '../../../shared/view/configuration/acceptors.ts';
@@ -13,6 +13,7 @@ import { isLastChange, isSettling, progressOf } from '../../../shared/view/confi
 import type { View } from '../../../shared/view/configuration/progress.ts';
 import { secretOf } from '../../../shared/view/configuration/secret.ts';
 import {
+  agreeingText,
   differencesOf,
   doneLines,
   historyLines,
@@ -270,6 +271,40 @@ test('the history shows what differs between configurations, and other words for
     '"add 4"',
   ]);
   expect(rowOf('1 2 3b', 'add 4', 'majority', [])).toEqual(['change not known', '"add 4"']);
+});
+
+describe('a change that is not agreed at once', () => {
+  afterEach(() => {
+    jest.useRealTimers();
+  });
+  const plan = { present: first, successor: replaced, silentNow: [], silentThen: [], fullThen: [], noLearner: false };
+
+  test('is reported once after three seconds, and not after its answer', async () => {
+    jest.useFakeTimers();
+    const acceptors = new Acceptors({ addresses: [], timeoutMs: 60_000 });
+    const seen = { ...view([first], { 1: 'complete', 2: 'complete' }), answers: [], isGuessed: false };
+    const successor = successorOf(firstOf(), { ...PLAIN, members: [memberOf(1), memberOf(2), memberOf(3, 33)] });
+    const look = jest.spyOn(acceptors, 'look');
+    const reportsAfter = async (refusedAfterMs: number): Promise<number> => {
+      const refusal = new Promise<never>((_, reject) => setTimeout(() => reject(new Error('refused')), refusedAfterMs));
+      // The second look is for a member to ask.
+      look.mockResolvedValueOnce(seen).mockReturnValueOnce(refusal);
+      const onSlow = jest.fn();
+      const ended = expect(acceptors.change({ successor }, undefined, onSlow)).rejects.toThrow('refused');
+      await jest.advanceTimersByTimeAsync(60_000);
+      await ended;
+      return onSlow.mock.calls.length;
+    };
+    expect([await reportsAfter(2_999), await reportsAfter(3_001), await reportsAfter(44_000)]).toEqual([0, 1, 1]);
+  });
+
+  test('says what it waits for, and which members may be the cause', () => {
+    const waits = 'waiting for the acceptors to make their new journals and to agree, which can take a minute or more';
+    expect(agreeingText(plan)).toBe(waits);
+    expect(agreeingText({ ...plan, fullThen: [2], silentNow: [1, 3], silentThen: [1] })).toBe(
+      `${waits}; no space at acceptor 2; no answer from acceptors 1, 3`,
+    );
+  });
 });
 
 describe('a listener at a free port of a local cluster', () => {
