@@ -10,7 +10,7 @@ import { keepingOwner } from './lock-file.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { checkPages } from './pages.ts';
 import { LmdbRows } from './rows.ts';
-import { requireScannable, ScannedRows, UNSCANNED } from './scanned.ts';
+import { requireScannable, requireSpaceToScan, ScannedRows, UNSCANNED } from './scanned.ts';
 import { LearnerStore } from '../../replica/store.ts';
 import type { StoreOptions } from '../../replica/store.ts';
 import { readIdentity } from '../../replica/head.ts';
@@ -69,9 +69,10 @@ export async function readLearnerStore(folder: string, without: readonly string[
   if (!existsSync(join(folder, 'data.mdb')))
     throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
   const skipsScan = without.includes(UNSCANNED);
-  const rows = keepingOwner(folder, () =>
-    skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder),
-  );
+  const rows = keepingOwner(folder, () => {
+    requireSpaceToScan(folder);
+    return skipsScan ? new LmdbRows({ folder, isReadOnly: true }) : new ScannedRows(folder);
+  });
   try {
     if (!skipsScan) requireScannable(folder);
     const identity = readIdentity(rows);

@@ -3,12 +3,15 @@
  * logs would end at a key that has changed, and miss the logs behind it. So they are found by a scan of the whole file.
  */
 import { spawnSync } from 'node:child_process';
+import type { SpawnSyncReturns } from 'node:child_process';
 import { createRequire } from 'node:module';
 import { compareBytes } from '../../base/batch.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../../replica/rows.ts';
 import type { RowSnapshot } from '../../replica/rows.ts';
+import { requireLmdbFiles } from './files.ts';
+import { lacksSpaceForHoles, requireSpaceToRead } from './holes.ts';
 import { DAMAGED, LmdbRows } from './rows.ts';
 
 /** No log has this number. To leave it out is to do without the scan. */
@@ -25,8 +28,7 @@ for (const row of db.getRange({ start: Buffer.of(0) }));
  * happens, and UNAVAILABLE if the process could not try.
  */
 export function requireScannable(folder: string): void {
-  const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  const { status, signal, error } = spawnSync(process.execPath, ['-e', SCAN, lmdb, folder], { stdio: 'ignore' });
+  const { status, signal, error } = scan(folder);
   if (status === 0) return;
   // LMDB does neither, so this says nothing about the store.
   if (error !== undefined || signal === 'SIGKILL')
@@ -40,6 +42,18 @@ export function requireScannable(folder: string): void {
       `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
       'The log with the damaged page must be left out, too',
   );
+}
+
+/** Throws RESOURCE_EXHAUSTED where the holes of the file cannot be read. Call it before the store is opened, which reads some rows. */
+export function requireSpaceToScan(folder: string): void {
+  if (!lacksSpaceForHoles(folder)) return;
+  requireLmdbFiles(folder);
+  requireSpaceToRead(folder, scan(folder).signal);
+}
+
+function scan(folder: string): SpawnSyncReturns<Buffer> {
+  const lmdb = createRequire(import.meta.url).resolve('lmdb');
+  return spawnSync(process.execPath, ['-e', SCAN, lmdb, folder], { stdio: 'ignore' });
 }
 
 export class ScannedRows extends LmdbRows {

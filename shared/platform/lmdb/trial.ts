@@ -3,16 +3,15 @@
  * the pages, and then reads the store in another process, for a minute at most in all. A hole in the file can end it in the same way.
  */
 import { spawn } from 'node:child_process';
-import { appendFileSync, lstatSync, rmSync, statfsSync, statSync, truncateSync } from 'node:fs';
+import { appendFileSync, lstatSync, rmSync, truncateSync } from 'node:fs';
 import { createRequire } from 'node:module';
 import { join } from 'node:path';
-import { SynodError } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
-import { fullText } from '../disk-error.ts';
 import { hasEarlyHead, requireLmdbFiles } from './files.ts';
+import { lacksSpaceForHoles, requireSpaceToRead } from './holes.ts';
 import { checkPages } from './pages.ts';
-import { hasSpace, requireSpaceToOpen } from './rows.ts';
+import { requireSpaceToOpen } from './rows.ts';
 
 /** Has a byte for every start since all of the store was last known to be readable. */
 const FILE = 'unread';
@@ -21,10 +20,6 @@ const ENDS = 2;
 
 /** A start must not take much longer: who watches it would end it, and the next one would begin again. */
 const TRIAL_MS_MAX = 60_000;
-/** The type that `statfs` gives for a tmpfs. */
-const TMPFS = 0x01021994;
-/** The unit of `blocks` in the status of a file. */
-const BLOCK_BYTES = 512;
 
 /**
  * Opens the store as `openLearnerStore` does.
@@ -75,7 +70,7 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
     if (why !== undefined) throw new StoreDamage(folder, why);
     storeIsReadable(folder);
   } else if (lacksSpaceForHoles(folder)) {
-    // A full disk cannot count starts, so the trial above would never come. The holes alone are no reason to refuse: most are never read.
+    // A full disk cannot count starts, so the trial above would never come.
     requireLmdbFiles(folder);
     requireSpaceToOpen(folder);
     // The pages are not checked yet, so nothing is written, and damage is left to that check.
@@ -100,30 +95,6 @@ export function storeIsReadable(folder: string): void {
   } catch {
     // At worst, a later start reads the store first.
   }
-}
-
-/** On a tmpfs, reading a hole of a mapped file takes a page. If there is none, the process ends by SIGBUS. */
-function lacksSpaceForHoles(folder: string): boolean {
-  const holes = holesIn(folder);
-  return holes > 0 && !hasSpace(folder, holes) && statfsSync(folder).type === TMPFS;
-}
-
-/** Bytes of the store's file that have no blocks. */
-function holesIn(folder: string): number {
-  try {
-    const { size, blocks } = statSync(join(folder, 'data.mdb'));
-    return size - blocks * BLOCK_BYTES;
-  } catch {
-    // There is no store yet, or opening it will say what is wrong.
-    return 0;
-  }
-}
-
-/** Throws RESOURCE_EXHAUSTED if `readAll` has failed for want of space. */
-function requireSpaceToRead(folder: string, why: string | undefined): void {
-  if (why?.endsWith('SIGBUS') !== true || hasSpace(folder, 0)) return;
-  const holes = holesIn(folder) > 0 ? 'data.mdb has holes, which take space when they are read, and ' : '';
-  throw new SynodError('RESOURCE_EXHAUSTED', `the learner's store cannot be read: ${holes}${fullText(folder)}`);
 }
 
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */

@@ -22,7 +22,7 @@ import type { LearnerConfig } from '../../../services/learner/config.ts';
 import { Data } from '../../../services/learner/data.ts';
 import { Batch } from '../../../shared/base/batch.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
-import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
+import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { touchedBy } from '../../../shared/platform/lmdb/touched.ts';
 import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
@@ -374,12 +374,15 @@ function fill(left = 256 * 1024): void {
       const [zeros, ones] = [await sparseStore('zeros', 0), await sparseStore('ones', 1)];
       const { bavail, bsize } = statfsSync(small);
       writeFileSync(join(small, 'ballast'), Buffer.alloc(bavail * bsize));
-      await expect(tryStore(zeros, silentLog)).rejects.toMatchObject({
+      const refused = {
         code: 'RESOURCE_EXHAUSTED',
         message: expect.stringMatching(/data\.mdb has holes.*the disk is full/) as unknown,
-      });
+      };
+      await expect(tryStore(zeros, silentLog)).rejects.toMatchObject(refused);
+      await expect(readLearnerStore(zeros)).rejects.toMatchObject(refused);
       // This one has a hole only behind its last page, where nothing is read.
       await expect(tryStore(ones, silentLog)).resolves.toBeDefined();
+      await (await readLearnerStore(ones)).close();
       rmSync(join(small, 'ballast'));
       await expect(tryStore(zeros, silentLog)).resolves.toBeDefined();
     } finally {
