@@ -12,7 +12,7 @@ import { fast } from './fast.ts';
 import { learner } from './learner.ts';
 import { multi } from './multi.ts';
 import { partition } from './partition.ts';
-import { DemoError, Stage, TooLateError } from './stage.ts';
+import { DemoError, InconclusiveError, Stage } from './stage.ts';
 import type { StageOptions } from './stage.ts';
 import type { Words } from './teller.ts';
 
@@ -88,7 +88,7 @@ export const DEMOS: Readonly<Record<string, Demo>> = {
 const TRIES_MAX = 4;
 
 export interface PlayOptions extends Omit<StageOptions, 'drawn' | 'omitted'> {
-  /** The machine was too busy, and the demonstration begins again with another log. */
+  /** The machine was too busy or events were lost, and the demonstration begins again with another log. */
   readonly onAgain: (why: string) => void;
   /** A try is over, however it went, and its faults are healed, but for those of `stage.unhealed`. */
   readonly onClosed?: (stage: Stage) => void;
@@ -105,7 +105,7 @@ export async function playDemo({ play, drawn, omitted }: Demo, reach: Reach, opt
       return;
     } catch (error) {
       if (options.signal.aborted) throw new DemoError('interrupted');
-      if (!(error instanceof TooLateError) || tries >= TRIES_MAX) throw error;
+      if (!(error instanceof InconclusiveError) || tries >= TRIES_MAX) throw error;
       options.onAgain(error.message);
     } finally {
       await stage.close();

@@ -42,8 +42,11 @@ export interface StageOptions {
 /** A demonstration that cannot go on, or whose text the events contradict. */
 export class DemoError extends Error {}
 
-/** Something came too late between two messages. With a new log, it may be in time. */
-export class TooLateError extends DemoError {
+/** This try shows neither that the text is right nor that it is wrong. Another one, with a new log, may. */
+export class InconclusiveError extends DemoError {}
+
+/** Something came too late between two messages. */
+export class TooLateError extends InconclusiveError {
   constructor(what: string) {
     super(`${what}: this machine is busy`);
   }
@@ -200,13 +203,13 @@ export class Stage {
     this.#teller.say(text);
   }
 
-  /** States something that the events must confirm. Throws a DemoError if they do not. */
+  /** States something that the events must confirm. Throws a DemoError if they do not, or if some are missing. */
   claim(text: Words, check: Verdict): void {
     this.#flush();
-    const checked = judged(check, this.#merged?.dropped ?? 0, this.#lost);
+    requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
     this.#claims++;
-    this.#teller.claim(text, checked);
-    if (!checked.holds) throw contradiction(text.en, checked);
+    this.#teller.claim(text, check);
+    if (!check.holds) throw contradiction(text.en, check);
   }
 
   end(): void {
@@ -217,8 +220,9 @@ export class Stage {
   /** Waits until the events show something, and returns it. Throws a DemoError if that takes too long. */
   async until<T>(what: string, find: (events: Events) => T | undefined | false, msMax = WAIT_MS): Promise<T> {
     const found = await this.maybe(find, msMax);
-    if (found === undefined) throw new DemoError(`this did not happen within ${String(msMax / 1_000)} s: ${what}`);
-    return found;
+    if (found !== undefined) return found;
+    requireAllEvents(this.#merged?.dropped ?? 0, this.#lost);
+    throw new DemoError(`this did not happen within ${String(msMax / 1_000)} s: ${what}`);
   }
 
   /** Like `until`, for what need not happen: undefined if it did not in time. */
@@ -412,11 +416,10 @@ function within(row: Row, lanes: readonly string[]): Row[] {
   return !lanes.includes(row.from) || (row.to.length > 0 && to.length === 0) ? [] : [{ ...row, to }];
 }
 
-/** If events are missing, nothing is confirmed, and a check that fails may have failed for that reason. `lost`: why a trace has a gap. */
-export function judged(check: Verdict, dropped: number, lost: string | undefined): Verdict {
+/** Throws an InconclusiveError if events are missing: then nothing is confirmed, and nothing refuted. `lost`: why a trace has a gap. */
+export function requireAllEvents(dropped: number, lost: string | undefined): void {
   const gap = dropped > 0 ? `${String(dropped)} events were lost on the way` : lost;
-  if (gap === undefined) return check;
-  return { holds: false, because: check.holds ? gap : `${check.because}; but ${gap}` };
+  if (gap !== undefined) throw new InconclusiveError(gap);
 }
 
 export function contradiction(text: string, { because }: Verdict): DemoError {

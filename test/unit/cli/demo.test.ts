@@ -11,7 +11,7 @@ import * as claims from '../../../shared/view/demo/claims.ts';
 import * as fast from '../../../shared/view/demo/fast-claims.ts';
 import { Picture } from '../../../shared/view/demo/picture.ts';
 import type { Band } from '../../../shared/view/demo/picture.ts';
-import { contradiction, judged, Stage } from '../../../shared/view/demo/stage.ts';
+import { contradiction, InconclusiveError, requireAllEvents, Stage } from '../../../shared/view/demo/stage.ts';
 import type { Teller } from '../../../shared/view/demo/teller.ts';
 import { TerminalTeller } from '../../../services/cli/demo/teller.ts';
 import { parseEndpoints } from '../../../shared/view/endpoints.ts';
@@ -278,12 +278,14 @@ describe('a claim', () => {
     },
   );
 
-  test('does not hold where events are missing, whatever those that came say', () => {
-    const good = claims.verdict(true, 'seen');
-    expect(judged(good, 0, undefined)).toEqual(good);
-    expect(judged(good, 3, undefined)).toEqual({ holds: false, because: '3 events were lost on the way' });
-    expect(judged(good, 0, 'a1 was not followed')).toEqual({ holds: false, because: 'a1 was not followed' });
-    expect(judged(claims.verdict(false, 'seen'), 3, 'x').because).toBe('seen; but 3 events were lost on the way');
+  test('is neither confirmed nor refuted where events are missing', () => {
+    const check = (dropped: number, lost?: string) => () => {
+      requireAllEvents(dropped, lost);
+    };
+    expect(check(0)).not.toThrow();
+    expect(check(3)).toThrow(InconclusiveError);
+    expect(check(3)).toThrow('3 events were lost on the way');
+    expect(check(0, 'a1 was not followed')).toThrow('a1 was not followed');
   });
 
   test('that is contradicted ends the demonstration with exit code 1, and is named with what was seen instead', () => {
