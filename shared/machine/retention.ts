@@ -6,7 +6,8 @@
  *   {"end":"orders"}                                     the whole log is gone for good, and its name is not used again
  *   {"end":"orders","empty":true}                        the same, also if the log never had a value
  *
- * Each command may name the state that its sender saw (`seen.ts`).
+ * Each command may name the state that its sender saw (`seen.ts`). The log of a module has no limits, but takes a "keep" without any: that
+ * cancels an "end" which is still on its way.
  *
  * What it says takes effect in the background (`shared/node/learner/node.ts`, `ended.ts`). Of an ended log, a row with its tombstone stays.
  */
@@ -73,13 +74,16 @@ const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
   // Version 4 knows "seen", version 5 ends the logs of machines from modules, and version 6 those of reserved names that are not in use.
-  version: 6,
+  // Version 7 takes "keep" for the log of a module.
+  version: 7,
 
   check(bytes, version) {
     const command = readCommand(bytes);
     requireFields(bytes, ['end', 'empty', 'seen'], ['trim', 'below', 'seen'], ['keep', 'slots', 'bytes', 'seen']);
     requireSound('end' in command ? command.end : 'trim' in command ? command.trim : command.keep);
     if ('end' in command && version < versionToEnd(command.end)) throw notUpgraded('logs cannot be ended');
+    if ('keep' in command && isOfModule(command.keep) && version < 7)
+      throw notUpgraded('the end of the log of a module cannot be cancelled');
     return encodeJson(forLog(command, version >= 4));
   },
 
@@ -203,17 +207,19 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
     if (slot === undefined) throw refusal(bytes, '"trim" needs a slot in "below"');
     return { trim: checkLog(trim), below: slot, ...seen };
   }
-  if (typeof keep === 'string')
-    return {
-      keep: checkLog(keep),
-      ...limitsOf({ slots: wholeNumber(slots, 1), bytes: wholeNumber(size, 1) }),
-      ...seen,
-    };
+  if (typeof keep === 'string') {
+    const limits = limitsOf({ slots: wholeNumber(slots, 1), bytes: wholeNumber(size, 1) });
+    return { keep: checkLog(keep, isOfModule(keep) && Object.keys(limits).length === 0), ...limits, ...seen };
+  }
   throw refusal(bytes, 'a command has a field "trim", "keep" or "end"');
 }
 
 function limitsOf({ slots, bytes }: { readonly slots?: number | undefined; readonly bytes?: number | undefined }) {
   return { ...(slots === undefined ? {} : { slots }), ...(bytes === undefined ? {} : { bytes }) };
+}
+
+function isOfModule(log: string): boolean {
+  return MODULE_LOG.test(log) && !log.startsWith(STORE_LOG_PREFIX);
 }
 
 /** Whether Synod uses this name itself. Only a faulty member makes a log of another reserved name. */

@@ -146,3 +146,32 @@ test.each([
     expect(list().changes).toBe(0);
   },
 );
+
+describe('the log of a module', () => {
+  const log = 'synod.machine.bank';
+
+  test('is not ended by a late command after a "keep" without limits', async () => {
+    const { send, store } = await start(retention);
+    const late = send({ end: log });
+    await send({ keep: log })();
+    expect([await late(), store.isEnded(log)]).toEqual([expect.objectContaining(LATE), false]);
+    await send({ end: log })();
+    expect(store.isEnded(log)).toBe(true);
+  });
+
+  test('takes that "keep" only once all learners know it', () => {
+    expect(() => retention.check(encodeJson({ keep: log }), 6)).toThrow(/earlier version/);
+    expect(() => retention.check(encodeJson({ keep: 'x' }), 1)).not.toThrow();
+  });
+
+  test.each([
+    { keep: log, slots: 1 },
+    { keep: log, bytes: 1 },
+    { trim: log, below: 1 },
+    { keep: RETENTION_LOG },
+    { keep: 'synod.probe.1' },
+    { keep: 'synod.machine.store.2' },
+  ])('has no limits, like the logs that Synod uses: %j is refused', (command) => {
+    expect(() => retention.check(encodeJson(command), 7)).toThrow(/belongs to Synod itself/);
+  });
+});
