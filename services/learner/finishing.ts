@@ -1,6 +1,6 @@
 /**
  * Asks proposers to complete slots that have votes but no quorum. Any proposer will do; if one does not answer, the next is asked. It also
- * notices if none can be called.
+ * notices if none can be called, or all refuse this learner.
  */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { Asked } from '../../shared/platform/discovery/arrival.ts';
@@ -20,23 +20,37 @@ const ASK_EVERY = 10;
 const ANSWER_MS = 10_000;
 /** How a call ends that reached no proposer. One that refuses this learner tells each command why. */
 const NOT_REACHED = new Set(['UNAVAILABLE', 'DEADLINE_EXCEEDED', 'UNIMPLEMENTED']);
+/** How a proposer refuses a learner with other settings or credentials. */
+const REFUSED = new Set(['FAILED_PRECONDITION', 'PERMISSION_DENIED', 'UNAUTHENTICATED']);
+/** Refusals in a row before a warning. One may come from a proposer that has not heard of a new configuration yet. */
+const REFUSALS_MIN = 2;
 
 export class Finishing {
   readonly #directory: Directory;
   readonly #ports: MemberPorts;
+  readonly #origin: () => string | undefined;
   readonly #onProposers: (addresses: readonly string[]) => void;
   readonly #proposers: Member[];
   readonly #running = new Set<string>();
   /** Those whose connection does not count, until they answer again. */
   readonly #silent = new WeakSet<Member>();
+  /** Those that refused their last questions: how many in a row, and why. */
+  readonly #refusals = new WeakMap<Member, { readonly count: number; readonly why: string }>();
+  #isRefused = false;
   #at = 0;
   #looks = 0;
   #misses = 0;
 
   /** `onProposers`: called with the addresses of all proposers when they have changed. */
-  constructor(directory: Directory, ports: MemberPorts, onProposers: (addresses: readonly string[]) => void) {
+  constructor(
+    directory: Directory,
+    ports: MemberPorts,
+    origin: () => string | undefined,
+    onProposers: (addresses: readonly string[]) => void,
+  ) {
     this.#directory = directory;
     this.#ports = ports;
+    this.#origin = origin;
     this.#onProposers = onProposers;
     this.#proposers = [...directory.members].map(([id, address]) => new Member('proposer', id, address, ports));
   }
@@ -74,6 +88,7 @@ export class Finishing {
     if (this.#isConnected) {
       if (this.#misses >= MISSES_MAX) log.info({}, 'a proposer can be reached again');
       this.#misses = 0;
+      this.#tellRefusals();
       return;
     }
     this.#misses++;
@@ -90,16 +105,42 @@ export class Finishing {
   }
 
   get #isConnected(): boolean {
-    return this.#proposers.some((proposer) => proposer.connection.isUp && !this.#silent.has(proposer));
+    return this.#connected.length > 0;
+  }
+
+  get #connected(): Member[] {
+    return this.#proposers.filter((proposer) => proposer.connection.isUp && !this.#silent.has(proposer));
+  }
+
+  /** Only the log is told. Commands are still sent, because their errors name the reason. */
+  #tellRefusals(): void {
+    const { log } = this.#ports;
+    const refusals = this.#connected.map((proposer) => ({
+      address: proposer.address,
+      ...this.#refusals.get(proposer),
+    }));
+    const isRefused = refusals.every(({ count = 0 }) => count >= (this.#isRefused ? 1 : REFUSALS_MIN));
+    if (isRefused === this.#isRefused) return;
+    this.#isRefused = isRefused;
+    if (!isRefused) log.info({}, 'a proposer no longer refuses this learner');
+    else
+      log.warn(
+        { proposers: refusals.map(({ address }) => address), error: refusals[0]?.why },
+        'all proposers that answer refuse this learner, so writes to stores and state machines fail here. Check --proposers, and that both have the same cluster, acceptors, quorum and credentials',
+      );
   }
 
   /** Never rejects. */
   async #check(proposer: Member): Promise<void> {
-    const { clock } = this.#ports;
+    const { clock, header } = this.#ports;
     const askedAt = clock.now();
     try {
-      await proposer.asked().status(ANSWER_MS);
+      // It names the origin as commands do, so that whoever refuses those refuses this as well.
+      await proposer.asked({ ...header, origin: this.#origin() }).status(ANSWER_MS);
+      this.#refusals.delete(proposer);
     } catch (error) {
+      if (error instanceof SynodError && REFUSED.has(error.code))
+        this.#refusals.set(proposer, { count: (this.#refusals.get(proposer)?.count ?? 0) + 1, why: error.message });
       if (error instanceof SynodError && NOT_REACHED.has(error.code)) {
         // A later question may have been answered meanwhile.
         if ((proposer.heardMsAgo ?? Infinity) < clock.now() - askedAt) return;

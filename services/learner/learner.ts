@@ -167,7 +167,7 @@ class LearnerProcess implements RunningLearner {
       },
     );
     this.#commands = new Commands(this.#client, () => this.#finishing.isCutOff, realClock);
-    this.#finishing = new Finishing(directory, host, (addresses) => {
+    this.#finishing = new Finishing(directory, host, origin, (addresses) => {
       this.#client.setProposers(addresses);
     });
     this.#acceptors = this.#makeAcceptors();

@@ -169,8 +169,8 @@ export class Member {
   }
 
   /** The member's own `Status`, for `Arrival`. */
-  asked(): Asked {
-    return { role: this.role, id: this.id, status: (timeoutMs) => this.#status(timeoutMs) };
+  asked(header: Header = this.#ports.header): Asked {
+    return { role: this.role, id: this.id, status: (timeoutMs) => this.#status(header, timeoutMs) };
   }
 
   close(): void {
@@ -178,8 +178,8 @@ export class Member {
     for (const connection of this.#connections) connection.close();
   }
 
-  #status(timeoutMs: number): Promise<Said> {
-    const request = { header: writeHeader(this.#ports.header) };
+  #status(header: Header, timeoutMs: number): Promise<Said> {
+    const request = { header: writeHeader(header) };
     switch (this.role) {
       case 'acceptor':
         return this.connection.unary(AcceptorServiceService.status, request, { timeoutMs });

@@ -10,6 +10,8 @@ import type { Said } from '../../../shared/platform/discovery/arrival.ts';
 import type { Directory, Watcher } from '../../../shared/platform/discovery/directory.ts';
 import { Member } from '../../../shared/platform/member.ts';
 import type { MemberPorts } from '../../../shared/platform/member.ts';
+import { readClientHeader } from '../../../shared/wire/codec/header.ts';
+import type { ProposerServiceStatusRequest } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import {
   ProposerServiceService,
   ProposerServiceStatusResponse,
@@ -19,6 +21,7 @@ import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { deadAddress } from '../client/fakes.ts';
 
+const ORIGIN = '12'.repeat(16);
 const toClose: (() => void)[] = [];
 afterEach(() => {
   for (const close of toClose.splice(0)) close();
@@ -45,24 +48,33 @@ function learner() {
     watch: (given: Watcher) => (watcher = given),
     stop: () => undefined,
   } as unknown as Directory;
-  const finishing = new Finishing(directory, ports, () => undefined);
+  const finishing = new Finishing(
+    directory,
+    ports,
+    () => ORIGIN,
+    () => undefined,
+  );
   finishing.start();
   toClose.push(() => finishing.close());
   const look = (times: number): void => {
     for (let done = 0; done < times; done++) finishing.look();
   };
-  return { finishing, lines, clock, look, find: (address: string) => watcher!.onMember(2, address) };
+  return { finishing, lines, clock, look, find: (address: string, id = 2) => watcher!.onMember(id, address) };
 }
 
 /** Takes connections. Its `Status` fails with `code`, unless that is OK. */
-async function listening(code: status): Promise<{ address: string; code: status; asked: number }> {
+async function listening(code: status): Promise<{ address: string; code: status; asked: number; origin: unknown }> {
   const server = new Server();
-  const fake = { address: '', code, asked: 0 };
+  const fake = { address: '', code, asked: 0, origin: undefined as unknown };
   server.addService(
     { status: ProposerServiceService.status },
     {
-      status: (_call: unknown, answer: sendUnaryData<ProposerServiceStatusResponse>) => {
+      status: (
+        { request }: { request: ProposerServiceStatusRequest },
+        answer: sendUnaryData<ProposerServiceStatusResponse>,
+      ) => {
         fake.asked++;
+        fake.origin = readClientHeader(request.header).origin;
         if (fake.code === status.OK) answer(null, ProposerServiceStatusResponse.decode(new Uint8Array(0)));
         else answer({ code: fake.code, details: 'no' });
       },
@@ -109,6 +121,38 @@ test.each([
   if (isCutOff) expect(lines.at(-1)).toMatch(/^no proposer can be reached/);
   other.code = status.OK;
   await lookUntil(() => !finishing.isCutOff);
+});
+
+/** A learner whose connected proposers answer its questions with these codes. */
+async function askingAt(...codes: status[]) {
+  const made = learner();
+  const proposers = await Promise.all(codes.map(listening));
+  for (const [at, { address }] of proposers.entries()) made.find(address, at + 2);
+  const lookUntil = (condition: () => boolean): Promise<void> => until(() => (made.look(1), condition()));
+  await lookUntil(() => proposers.every(({ asked }) => asked >= 15));
+  return { ...made, proposers, lookUntil, said: () => made.lines.filter((line) => line.includes('refuse')) };
+}
+
+test.each([
+  ['its settings', status.FAILED_PRECONDITION],
+  ['its secret', status.PERMISSION_DENIED],
+])('a learner warns once if all proposers that it reaches refuse %s, and says when that ends', async (_, code) => {
+  const { finishing, proposers, lookUntil, said } = await askingAt(code, code);
+  // Its commands are still sent, so that their errors name the reason.
+  expect([finishing.isCutOff, said()]).toEqual([false, [expect.stringMatching(/^all proposers that answer refuse/)]]);
+  proposers[0]!.code = status.OK;
+  await lookUntil(() => said().length > 1);
+  expect(said().slice(1)).toEqual(['a proposer no longer refuses this learner']);
+});
+
+test('the questions of a learner name its origin, for which proposers also refuse its commands', async () => {
+  const { proposers } = await askingAt(status.OK);
+  expect(proposers[0]!.origin).toBe(ORIGIN);
+});
+
+test('a learner does not warn of refusals while one proposer takes its calls', async () => {
+  const { said } = await askingAt(status.OK, status.FAILED_PRECONDITION);
+  expect(said()).toEqual([]);
 });
 
 test.each([
