@@ -50,6 +50,8 @@ const FRAME_BYTES = 1024 * 1024;
 const EMPTY_FRAME_MS = 250;
 /** Every fourth of them carries a pulse, which measures the round trip. */
 const PULSE_EVERY = 4;
+/** Three pulses. A connection that was cut stands much longer. Milliseconds. */
+const SILENT_MS = 3 * PULSE_EVERY * EMPTY_FRAME_MS;
 
 export class AcceptorLinks {
   readonly #ports: LinkPorts;
@@ -121,6 +123,13 @@ export class AcceptorLinks {
   get connected(): number {
     let mask = 0;
     for (const { stream, position } of this.#links) if (stream.up) mask |= 1 << position;
+    return mask;
+  }
+
+  /** Like `connected`, without those that have stopped answering pulses. */
+  get heard(): number {
+    let mask = this.connected;
+    for (const { member, position } of this.#links) if (member.hasFallenSilent(SILENT_MS)) mask &= ~(1 << position);
     return mask;
   }
 

@@ -336,8 +336,12 @@ class ProposerProcess implements RunningProposer {
 
   /** An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait here. */
   #leaderForClients(log: string): number | undefined {
-    const leader = this.node.machine.leaderOf(log);
-    return leader === this.#config.id && this.#reachesAcceptors() !== true ? undefined : leader;
+    const { machine } = this.node;
+    const leader = machine.leaderOf(log);
+    if (leader !== this.#config.id) return leader;
+    return this.#reachesAcceptors() === true && machine.quorum.isPhase2(this.links.acceptors.heard)
+      ? leader
+      : undefined;
   }
 
   #readiness(): Omit<RolePages, 'status'> {

@@ -90,6 +90,11 @@ export class Member {
     return this.#heardAt === undefined ? undefined : Math.max(0, this.#ports.clock.now() - this.#heardAt);
   }
 
+  /** It has answered pulses on its present stream, and has now sent nothing for so long. Earlier versions answer none, and are silent when idle. */
+  hasFallenSilent(ms: number): boolean {
+    return this.#roundTripUs !== undefined && (this.heardMsAgo ?? 0) >= ms;
+  }
+
   /** Why it cannot be used; undefined if nothing is wrong. */
   get trouble(): string | undefined {
     return this.#trouble;

@@ -3,9 +3,10 @@
  * that is gone at once.
  * Method: real gRPC in one process; configurations with planted mistakes; every wait is for a condition.
  */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { ConfigError, loadConfig } from '../../shared/platform/config/load.ts';
+import { Member } from '../../shared/platform/member.ts';
 import { proposerSettings, silenceMsMax } from '../../services/proposer/config.ts';
 import { encodePeerHello } from '../../shared/wire/codec/peers.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -22,12 +23,14 @@ beforeEach(async () => {
   cluster = await TestCluster.start();
 });
 afterEach(async () => {
+  jest.restoreAllMocks();
   await cluster.end();
   expect(cluster.fatals).toEqual([]);
 });
 
 describe('acceptors', () => {
-  test('an idle leader that has lost them does not name itself to clients', async () => {
+  /** Proposer 1 leads a log. `named`: the leader that it names to a new stream. */
+  async function idleLeader() {
     const { links, node } = await cluster.startProposer(1);
     const session = await cluster.openSession(1, 'x');
     const named = (): Promise<number | undefined> =>
@@ -39,10 +42,31 @@ describe('acceptors', () => {
         stream.end({ hello: { header: undefined, log: 'x', protocol: 0, client: CLIENT, session }, proposals: [] });
       });
     await cluster.ready();
+    return { links, node, named };
+  }
+
+  test('an idle leader that has lost them does not name itself to clients', async () => {
+    const { links, node, named } = await idleLeader();
     expect(await named()).toBe(1);
     await Promise.all([1, 2, 3].map((id) => cluster.stopAcceptor(id)));
     await until(() => links.acceptors.connected === 0);
     expect([node.machine.leaderOf('x'), await named()]).toEqual([1, undefined]);
+  });
+
+  test.each([
+    ['does not name itself if a quorum has stopped answering its pulses', [1, 2], true, undefined],
+    ['names itself if only one has stopped', [1], true, 1],
+    ['names itself if they are of a version that answers no pulses', [1, 2], false, 1],
+  ])('an idle leader whose connections stand %s', async (_, silent, hasPulses, leader) => {
+    const answered = jest.spyOn(Member.prototype, 'answered');
+    if (!hasPulses) answered.mockReturnValue();
+    const { links, named } = await idleLeader();
+    const measured = (): number => links.acceptors.links().filter((link) => link.roundTripUs !== undefined).length;
+    await until(() => links.acceptors.connected === 0b111 && measured() === (hasPulses ? 3 : 0));
+    jest.spyOn(Member.prototype, 'heardMsAgo', 'get').mockImplementation(function (this: Member) {
+      return this.role === 'acceptor' && silent.includes(this.id) ? 3_000 : 0;
+    });
+    expect(await named()).toBe(leader);
   });
 
   test('two addresses that lead to one acceptor are one vote (R9): there is no quorum of them', async () => {
