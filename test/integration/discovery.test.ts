@@ -1,15 +1,17 @@
 /** Goal: what DNS says of members is read as it is meant. Method: the lookup that ships asks a DNS server on loopback. */
 import { Resolver } from 'node:dns/promises';
 import { createServer } from 'node:net';
-import type { AddressInfo } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { contextOf } from '../../services/cli/context.ts';
 import type { Io } from '../../services/cli/io.ts';
+import { GrpcServer } from '../../shared/grpc-server/server.ts';
 import { findEndpoints } from '../../shared/view/endpoints.ts';
 import type { DnsName } from '../../shared/platform/config/values.ts';
-import { listens } from '../../shared/platform/listens.ts';
+import { listens, responds } from '../../shared/platform/listens.ts';
 import { NoAnswer } from '../../shared/platform/discovery/directory.ts';
 import { DnsLookup } from '../../shared/platform/discovery/dns-lookup.ts';
+import { makeCertificate } from '../unit/grpc-server/certificate.ts';
 import { DnsServer } from '../support/dns-server.ts';
 
 const SERVICE = '_grpc._tcp.synod-learner.test';
@@ -41,6 +43,26 @@ test('an address listens only while a server is there', async () => {
   expect(await listens(address)).toBe(true);
   await new Promise((resolve) => member.close(resolve));
   expect(await listens(address)).toBe(false);
+});
+
+test('a server that takes connections and reads none, like a frozen one, listens and does not respond', async () => {
+  const sockets: Socket[] = [];
+  const frozen = createServer({ pauseOnConnect: true }, (socket) => sockets.push(socket));
+  await new Promise<void>((resolve) => frozen.listen(0, '127.0.0.1', resolve));
+  const address = `127.0.0.1:${String((frozen.address() as AddressInfo).port)}`;
+  expect([await listens(address), await responds(address, 100)]).toEqual([true, false]);
+  for (const socket of sockets) socket.destroy();
+  await new Promise((resolve) => frozen.close(resolve));
+});
+
+test.each([
+  ['without TLS', () => ({})],
+  ['with TLS', () => ({ tls: makeCertificate() })],
+])('the server of a member responds %s, and counts no refusal for it', async (_, options) => {
+  const member = new GrpcServer({ routes: new Map(), limits: { firstRequestMsMax: 3_600_000 }, ...options() });
+  const address = `127.0.0.1:${String(await member.listen('127.0.0.1', 0))}`;
+  expect([await responds(address, 3_600_000), [...member.refusals]]).toEqual([true, []]);
+  await member.close(0);
 });
 
 describe('a lookup of members', () => {

@@ -5,7 +5,7 @@ import type { HostPort, MemberList } from '../config/values.ts';
 import { DnsDirectory, FixedDirectory } from './directory.ts';
 import type { Directory } from './directory.ts';
 import { DnsLookup } from './dns-lookup.ts';
-import { listens } from '../listens.ts';
+import { listens, responds } from '../listens.ts';
 
 /** The settings of discovery, as roles have them. */
 export interface DiscoveryConfig {
@@ -22,6 +22,7 @@ export function directoryOf(list: MemberList, role: string, config: DiscoveryCon
     forgetMs: config['discovery.forget'],
     lookup: new DnsLookup({ server: config['discovery.server'] }),
     listens: (address) => listens(address, 1_000),
+    responds: (address) => responds(address, 1_000),
     clock: realClock,
     log,
   });

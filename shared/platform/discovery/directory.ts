@@ -56,6 +56,8 @@ export interface DiscoveryOptions {
   readonly lookup: MemberLookup;
   /** Whether something takes connections at `host:port`. Never rejects. */
   readonly listens: (address: string) => Promise<boolean>;
+  /** Whether a process there reacts to a connection, which a frozen one does not. Never rejects. */
+  readonly responds: (address: string) => Promise<boolean>;
   readonly clock: Clock;
   readonly log: Log;
 }
@@ -85,9 +87,13 @@ interface Member {
   address: string;
   /** Answers of DNS, one after the other, that did not name it. */
   missed: number;
-  /** Other names have its number, and none has listened yet. */
+  /** Other names have its number, and none has responded yet. */
   isGuess: boolean;
 }
+
+/** How little a name shows of a member, the worst last. One that only listens may be busy, or of an earlier version. */
+const SILENCE = { responds: 0, listens: 1, absent: 2 } as const;
+type Silences = ReadonlyMap<string, number>;
 
 /** Members of a role at most: every one costs connections, and what DNS says is not ours to bound. */
 export const MEMBERS_MAX = 256;
@@ -164,22 +170,23 @@ export class DnsDirectory implements Directory {
     }
   }
 
-  /** The names at which nothing listens, among those that share a number whose member is not settled yet. */
-  async #silentRivals(found: readonly Named[]): Promise<ReadonlySet<string>> {
+  /** How silent the names are that share a number whose member is not settled yet. */
+  async #silentRivals(found: readonly Named[]): Promise<Silences> {
     const open = found.flatMap((each) => {
       const id = memberNumber(each.target);
       return id === undefined || this.#known.get(id)?.isGuess === false ? [] : { ...each, id };
     });
     const rivals = open.filter(({ id, target }) => open.some((other) => other.id === id && other.target !== target));
-    const silent = await Promise.all(
-      rivals.map(async ({ target, addresses: [address] }) =>
-        address !== undefined && (await this.#options.listens(address)) ? [] : [target],
-      ),
-    );
-    return new Set(silent.flat());
+    const silences = rivals.map(async ({ target, addresses }) => [target, await this.#silence(addresses[0])] as const);
+    return new Map(await Promise.all(silences));
   }
 
-  #hear(found: readonly Named[], silent: ReadonlySet<string>): void {
+  async #silence(address: string | undefined): Promise<number> {
+    if (address === undefined || !(await this.#options.listens(address))) return SILENCE.absent;
+    return (await this.#options.responds(address)) ? SILENCE.responds : SILENCE.listens;
+  }
+
+  #hear(found: readonly Named[], silent: Silences): void {
     if (this.#isStopped) return;
     const named = this.#byId(found, silent);
     if (named.size === 0) {
@@ -193,7 +200,7 @@ export class DnsDirectory implements Directory {
     if (trouble === undefined) this.#answers++;
     for (const [id, member] of this.#known) {
       const target = named.get(id)?.target;
-      if (target !== undefined) Object.assign(member, { missed: 0, isGuess: silent.has(target) });
+      if (target !== undefined) Object.assign(member, { missed: 0, isGuess: (silent.get(target) ?? 0) > 0 });
       else if (++member.missed >= this.#missedMax && !this.#watcher.answers(id)) this.#forget(id, member);
     }
   }
@@ -232,14 +239,14 @@ export class DnsDirectory implements Directory {
     this.#watcher.onMember(id, undefined);
   }
 
-  #byId(found: readonly Named[], silent: ReadonlySet<string>): Map<number, Named> {
+  #byId(found: readonly Named[], silent: Silences): Map<number, Named> {
     const named = new Map<number, Named>();
     // Of two names with one number, a new one must not displace the member that is known.
     const known = new Set([...this.#known.values()].map(({ target }) => target));
     const isNew = ({ target }: Named): number => Number(!known.has(target));
-    const isSilent = ({ target }: Named): number => Number(silent.has(target));
+    const silence = ({ target }: Named): number => silent.get(target) ?? 0;
     const sorted = [...found].sort(
-      (a, b) => isSilent(a) - isSilent(b) || isNew(a) - isNew(b) || (a.target < b.target ? -1 : 1),
+      (a, b) => silence(a) - silence(b) || isNew(a) - isNew(b) || (a.target < b.target ? -1 : 1),
     );
     for (const each of sorted) {
       const id = memberNumber(each.target);

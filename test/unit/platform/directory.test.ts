@@ -21,11 +21,13 @@ let lines: string[];
 let said: [string, object][];
 let living: Set<number>;
 let listening: Set<string>;
+let frozen: Set<string>;
 let directory: DnsDirectory;
 
 beforeEach(() => {
   clock = new ManualClock();
   [told, lines, said, living, listening] = [[], [], [], new Set(), new Set()];
+  frozen = new Set();
   const line = (fields: object, text: string): void => {
     lines.push(text);
     said.push([text, fields]);
@@ -33,7 +35,9 @@ beforeEach(() => {
   const log = { debug: line, info: line, warn: line, error: line, fatal: line };
   const lookup = { find: async () => answer() };
   const listens = (address: string): Promise<boolean> => Promise.resolve(listening.has(address));
-  const options = { intervalMs: INTERVAL, forgetMs: MISSED * INTERVAL, lookup, listens, clock, log };
+  const responds = (address: string): Promise<boolean> =>
+    Promise.resolve(listening.has(address) && !frozen.has(address));
+  const options = { intervalMs: INTERVAL, forgetMs: MISSED * INTERVAL, lookup, listens, responds, clock, log };
   directory = new DnsDirectory(NAME, 'learner', options);
 });
 
@@ -230,6 +234,21 @@ describe('a directory of members that DNS names', () => {
       await look({ target: 'b-1.x', addresses: ['b:1'] }, { target: 'a-1.x', addresses: ['a:1'] });
     }
     expect([[...directory.members], told.at(-1)]).toEqual([[[1, taken]], [1, taken]]);
+  });
+
+  test.each([
+    ['the one that runs, if the first is frozen', ['a:1', 'b:1'], [['a:1']], 'b:1'],
+    ['the one that thaws first', ['a:1', 'b:1'], [['a:1', 'b:1'], ['a:1']], 'b:1'],
+    ['a frozen one rather than one that is gone', ['b:1'], [['b:1']], 'b:1'],
+    ['the one that ran, also if it freezes later', ['a:1', 'b:1'], [['a:1'], ['b:1']], 'b:1'],
+  ])('takes of two new names with one number %s', async (_, addresses, turns, taken) => {
+    await watch();
+    listening = new Set(addresses);
+    for (const turn of turns) {
+      frozen = new Set(turn);
+      await look({ target: 'b-1.x', addresses: ['b:1'] }, { target: 'a-1.x', addresses: ['a:1'] });
+    }
+    expect([...directory.members]).toEqual([[1, taken]]);
   });
 
   test('leaves out names without a number, and the second of two with one number, and says so once', async () => {
