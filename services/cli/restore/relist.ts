@@ -25,7 +25,11 @@ export function relisted(logs: Iterable<string>): Relisted {
     .map((number, at) => ({ name: `store-${String(number)}`, number, port: (at + 1) * PORT_STEP }));
 }
 
-/** The revisions of deleted stores went with the old list. So one more store comes and goes, and later ones begin at the revision of the present time, like a restored store. */
+/**
+ * The revisions of deleted stores went with the old list. So one more store comes and goes, and later ones begin at the revision of the
+ * present time, like a restored store. A full list refuses that store. But it takes no later one either until a restored store is deleted,
+ * which leaves at least that revision behind.
+ */
 function commandsFor(list: Relisted): StoresCommand[] {
   return [
     ...list.map(({ name, number }) => ({ create: name, used: number - 1 })),
