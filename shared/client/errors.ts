@@ -58,6 +58,15 @@ export function isStranger(error: ClientError): boolean {
   );
 }
 
+/**
+ * Whether `error` is from a member that may be of another cluster, while `earlier` is the answer of one that is not. The texts are those of
+ * `meetOrigin` and `requireOwnCluster`.
+ */
+export function saysLess(error: ClientError, earlier: ClientError | undefined): boolean {
+  const isAnswer = earlier !== undefined && !earlier.silent && !earlier.unreachable;
+  return isAnswer && /cannot tell whether it is of the caller's cluster|two clusters with one id/.test(error.message);
+}
+
 /** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */
 export function isStoppedThere(error: ClientError): boolean {
   return /^log ".*" is stopped at slot \d+ of this learner/.test(error.message);

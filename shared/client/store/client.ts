@@ -339,6 +339,7 @@ export class StoreClient {
   /** Gives later calls a new connection, if that may help after this error. Default: the connection in use at the error's address. */
   failed(error: ClientError, used?: Connection): void {
     if (used !== undefined) this.#leaveIfStranger(error, used);
+    this.#strangers.failed();
     // Its own store is there, although it cannot serve now.
     if (used !== undefined && !isOtherStore(error) && !error.silent && !error.unreachable) this.#strangers.clear();
     const connection = used ?? this.#links.get(error.address)?.connection;

@@ -2,7 +2,7 @@
 import type { Connection } from '../../platform/grpc/connection.ts';
 import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
-import { ClientError, errorReader, isOtherCluster, isStoppedThere, worthRetrying } from '../errors.ts';
+import { ClientError, errorReader, isOtherCluster, isStoppedThere, saysLess, worthRetrying } from '../errors.ts';
 
 /** How errors name the caller's settings. */
 export interface Advice {
@@ -20,14 +20,26 @@ export function isOtherStore(error: ClientError): boolean {
   return isOtherCluster(error) || error instanceof OtherStore || error.cause instanceof OtherStore;
 }
 
+/** Longer than any wait between two attempts. Milliseconds. */
+const IDLE_MS = 2_000;
+
 /** The connections that have led to another store since the client's own has last answered. */
 export class Strangers {
   readonly #met = new Set<Connection>();
   /** All addresses did. The only one must have done so on two connections, because a balancer may have chosen one stray learner. */
   #areAll = false;
   #since: number | undefined;
+  #failedAt = -Infinity;
+
+  /** An attempt has failed, for whatever reason. */
+  failed(): void {
+    this.#failedAt = performance.now();
+  }
 
   add(connection: Connection, addresses: readonly string[]): void {
+    // Time in which the client tried nothing says nothing about its own store.
+    if (performance.now() - this.#failedAt > IDLE_MS) this.#since = undefined;
+    this.failed();
     this.#since ??= performance.now();
     const met = [...this.#met.add(connection)];
     // A client that is looking for its addresses knows none.
@@ -122,7 +134,8 @@ export class Failures {
     this.late += Number(error.silent);
     this.refused = error.refused ? this.refused + 1 : 0;
     if (!error.silent && !error.unreachable) this.refusalMs = attempt.tookMs;
-    const saysLittle = attempt.isCutShort || (error.refused && this.refused < addresses);
+    const saysLittle =
+      attempt.isCutShort || saysLess(error, this.#reason) || (error.refused && this.refused < addresses);
     if (this.#reason === undefined || (!error.silent && (!saysLittle || this.#reason.silent))) this.#reason = error;
     return this.#reason;
   }

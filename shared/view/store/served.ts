@@ -5,6 +5,8 @@ import type { StoreEntry } from '../../machine/stores.ts';
 import { storeLog } from '../../store/log.ts';
 import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
 import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
+import { gather } from '../gather.ts';
+import { straysOf } from '../later.ts';
 import { ask } from '../reach.ts';
 import type { Reach } from '../reach.ts';
 
@@ -14,6 +16,8 @@ export interface Learner {
   readonly stores: readonly StoreAddress[];
   /** Its stopped logs. */
   readonly stopped: readonly { readonly log: string }[];
+  /** It is of another cluster with the same id, so its stores are other ones. */
+  readonly isStray?: boolean;
 }
 
 const LOOK_MS = 50;
@@ -25,14 +29,21 @@ export async function askLearners(reach: Reach, signal: AbortSignal, awaited?: S
     const request = { header: clientHeader() };
     const { status } = LearnerServiceService;
     for (;;) {
-      const { stores, stopped } = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
+      const { stores, stopped, header } = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
       const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
-      if (isTried || performance.now() >= end || signal.aborted) return { address, stores, stopped };
+      const origin = Buffer.from(header?.origin ?? []).toString('hex');
+      if (isTried || performance.now() >= end || signal.aborted) return { address, stores, stopped, origin };
       await sleep(LOOK_MS);
     }
   });
   const answers = await Promise.allSettled(asked);
-  return answers.flatMap((each) => (each.status === 'fulfilled' && each.value.stores.length > 0 ? [each.value] : []));
+  const learners = answers.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
+  // Only the other members can tell who is the stray. Asking them may take long, so it is done only if there is one.
+  const origins = new Set(learners.map(({ origin }) => origin).filter((origin) => origin !== ''));
+  const strays = origins.size > 1 ? straysOf(await gather(reach, { all: false, logsMax: 0 })) : [];
+  return learners
+    .filter(({ stores }) => stores.length > 0)
+    .map((learner) => ({ ...learner, isStray: strays.some(({ place }) => place.address === learner.address) }));
 }
 
 function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddress | undefined {
@@ -43,12 +54,17 @@ function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddre
 export function placesOf(store: StoreEntry, learners: readonly Learner[]): { urls: string[]; notServed: string[] } {
   const urls: string[] = [];
   const notServed: string[] = [];
-  for (const { address, stores, stopped } of learners) {
-    const { url, failure } = stopped.some(({ log }) => log === storeLog(store.number))
-      ? { url: '', failure: 'its log is stopped there' }
-      : (triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' });
-    if (url === '') notServed.push(`not served by the learner at ${address}: ${failure}`);
+  for (const learner of learners) {
+    const { url, failure } = placeAt(learner, store);
+    if (url === '') notServed.push(`not served by the learner at ${learner.address}: ${failure}`);
     else urls.push(url);
   }
   return { urls, notServed };
+}
+
+function placeAt({ stores, stopped, isStray }: Learner, store: StoreEntry): Pick<StoreAddress, 'url' | 'failure'> {
+  if (isStray === true) return { url: '', failure: 'it is of another cluster with the same id' };
+  if (stopped.some(({ log }) => log === storeLog(store.number)))
+    return { url: '', failure: 'its log is stopped there' };
+  return triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' };
 }

@@ -92,3 +92,11 @@ test('a store has no address at a learner that has stopped its log', () => {
   expect(at('other')).toEqual({ urls: ['http://a:2379'], notServed: [] });
   expect(at(storeLog(1))).toEqual({ urls: [], notServed: [expect.stringContaining('its log is stopped')] });
 });
+
+test('a store has no address at a learner of another cluster', () => {
+  const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
+  expect(placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], isStray: true }])).toEqual({
+    urls: [],
+    notServed: [expect.stringContaining('another cluster')],
+  });
+});

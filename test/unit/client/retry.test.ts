@@ -1,17 +1,25 @@
 /** Goal: what a call that ran out of time says is the newest reason that anybody gave. Method: a clock that the tries drive. */
-import { expect, test } from '@jest/globals';
+import { Metadata } from '@grpc/grpc-js';
+import { expect, jest, test } from '@jest/globals';
 import { Misses } from '../../../shared/client/misses.ts';
 import { OTHER_ORIGIN } from '../../../shared/wire/codec/header.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
-import { withRetries } from '../../../shared/client/retry.ts';
+import { asClientError, withRetries } from '../../../shared/client/retry.ts';
 import { Routes } from '../../../shared/client/routes.ts';
+import { OtherStore, Strangers } from '../../../shared/client/store/refusals.ts';
+import type { Connection } from '../../../shared/platform/grpc/connection.ts';
+import { meetOrigin } from '../../../shared/platform/grpc/origin.ts';
+import { ORIGIN_HEADER } from '../../../shared/wire/status.ts';
 import { stoppedError } from '../../../shared/replica/damage.ts';
 
 const WHY = 'connected to 1 of 3 acceptors';
 const ADDRESS = '127.0.0.1:1';
 
-/** A call of 120 ms whose first try is refused with a reason, if `reason` says so, and whose others get no answer in 20 ms. */
-async function ends(reason: boolean): Promise<{ readonly error: ClientError; readonly tries: number }> {
+/** A call of 120 ms whose first try is refused with a reason, if `reason` says so, and whose others end with `later`, or get no answer in 20 ms. */
+async function ends(
+  reason: boolean,
+  later?: ClientError,
+): Promise<{ readonly error: ClientError; readonly tries: number }> {
   let now = 0;
   let tries = 0;
   const clock = {
@@ -39,6 +47,7 @@ async function ends(reason: boolean): Promise<{ readonly error: ClientError; rea
       if (tries++ === 0 && reason)
         return Promise.reject(new ClientError('UNAVAILABLE', WHY, 'none', { address: ADDRESS }));
       now += 20;
+      if (later !== undefined) return Promise.reject(later);
       const silent = { address: ADDRESS, silent: true };
       return Promise.reject(
         new ClientError('DEADLINE_EXCEEDED', `${ADDRESS} did not answer in time`, 'unknown', silent),
@@ -100,6 +109,16 @@ test.each(['DEADLINE_EXCEEDED', 'UNAVAILABLE'] as const)(
     );
   },
 );
+
+test('a member that may be of another cluster does not hide the reason that another one gave', async () => {
+  const headers = new Metadata();
+  headers.set(ORIGIN_HEADER, 'c/1');
+  const unsure = await Promise.resolve()
+    .then(() => meetOrigin(headers, { cluster: 'c', known: () => '2', isSure: () => false }))
+    .catch((error: unknown) => asClientError(error, ADDRESS));
+  expect((await ends(true, unsure as ClientError)).error.message).toContain(WHY);
+  expect((await ends(false, unsure as ClientError)).error.message).toContain('reaches no quorum');
+});
 
 test('where nobody gave a reason, that nobody answered is told', async () => {
   const { error } = await ends(false);
@@ -344,4 +363,20 @@ test.each([
     outcome,
     message: expect.stringContaining(WHY),
   });
+});
+
+test.each([
+  ['does not count time in which it tried nothing', false, true],
+  ['counts time in which its own address was silent', true, false],
+])('a store’s client that meets another store twice %s', (_, hasTried, goesOn) => {
+  const now = jest.spyOn(performance, 'now').mockReturnValue(0);
+  const strangers = new Strangers();
+  const stray = { address: 'stray' } as unknown as Connection;
+  strangers.add(stray, ['own', 'stray']);
+  now.mockReturnValue(7_000);
+  if (hasTried) strangers.failed();
+  strangers.add(stray, ['own', 'stray']);
+  const mayPass = strangers.mayPass(new OtherStore('FAILED_PRECONDITION', 'another store', 'none'), 5_000);
+  now.mockRestore();
+  expect(mayPass).toBe(goesOn);
 });
