@@ -3,6 +3,7 @@ import { SynodError } from '../../shared/base/errors.ts';
 import { PROBE } from '../../shared/node/learner/acceptors.ts';
 import type { Acceptors } from '../../shared/node/learner/acceptors.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { FOREIGN_LEARNER } from '../../shared/paxos/membership/refusals.ts';
 import type { QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { hashOfKey } from '../../shared/platform/follow-key.ts';
@@ -100,6 +101,29 @@ export class AcceptorStreams {
       'UNAVAILABLE',
       `no acceptor has welcomed learner ${String(this.#host.header.id)} since its start, so it tells other members nothing of its logs. ` +
         'If this lasts, see its /readyz and the logs of the acceptors',
+    );
+  }
+
+  /** Throws UNAVAILABLE if the acceptors are of another cluster with the same id. Clients would take this disk's values for theirs. */
+  requireOwnCluster(quorum: QuorumSystem): void {
+    if (!this.#ports.acceptors().isDisowned(quorum, (acceptor) => this.trouble(acceptor))) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `learner ${String(this.#host.header.id)} and its acceptors are of two clusters with one id, so it serves no values. ${FOREIGN_LEARNER}`,
+    );
+  }
+
+  /**
+   * Throws UNAVAILABLE unless this start has heard a quorum. A subscription goes on at other learners, so it must not begin with the values of a
+   * disk that may be left over from an earlier cluster.
+   */
+  requireConfirmed(quorum: QuorumSystem): void {
+    this.requireOwnCluster(quorum);
+    const hears = this.#ports.acceptors().hears(quorum, (acceptor) => this.trouble(acceptor));
+    if (hears === true || this.knowsAllLogs(quorum)) return;
+    throw new SynodError(
+      'UNAVAILABLE',
+      `learner ${String(this.#host.header.id)} has heard no quorum of acceptors since its start, so it takes no subscribers yet: ${hears}`,
     );
   }
 

@@ -415,6 +415,12 @@ class LearnerProcess implements RunningLearner {
       requireWelcome: () => {
         this.#acceptors.requireWelcome();
       },
+      requireOwnCluster: () => {
+        this.#acceptors.requireOwnCluster(this.#node.quorum);
+      },
+      requireConfirmed: () => {
+        this.#acceptors.requireConfirmed(this.#node.quorum);
+      },
     });
   }
 

@@ -42,11 +42,15 @@ export interface ServiceParts {
   readonly ports: MemberPorts;
   /** Throws while this learner must tell other members nothing of its logs. */
   readonly requireWelcome: () => void;
+  /** Throws while it must serve clients no values. */
+  readonly requireOwnCluster: () => void;
+  /** Throws while it must take no subscribers. */
+  readonly requireConfirmed: () => void;
 }
 
 export function learnerService(parts: ServiceParts): ServedService {
   const { expected, reads, machines, subscriptions, sessionTables, peers, copies, forgetting, status, metrics } = parts;
-  const { requireWelcome } = parts;
+  const { requireWelcome, requireOwnCluster, requireConfirmed } = parts;
   const client = <T extends { readonly header: WireHeader | undefined }>(request: T, call: CallContext): T => {
     checkHeader(readClientHeader(request.header), expected, ANY_ROLE, call);
     return request;
@@ -63,6 +67,7 @@ export function learnerService(parts: ServiceParts): ServedService {
       guardStore(request.log, call);
       const kind = request.linearizable ? 'linearizable' : 'local';
       const checked = client(request, call);
+      requireOwnCluster();
       const read = whileCallerWaits(call, (timeoutMs) => reads.read(checked, { source: call.source, timeoutMs }));
       return counted(metrics, kind, read);
     },
@@ -76,10 +81,16 @@ export function learnerService(parts: ServiceParts): ServedService {
     },
     subscribe: (request, stream, call) => {
       guardStore(request.log, call);
-      return subscriptions.serve(client(request, call), stream, call.source, call.metadata('hasleader') === 'true');
+      const checked = client(request, call);
+      requireConfirmed();
+      return subscriptions.serve(checked, stream, call.source, call.metadata('hasleader') === 'true');
     },
     execute: (request, call) => machines.execute(client(request, call), call),
-    ask: (request, call) => whileCallerWaits(call, (ms) => machines.ask(client(request, call), ms, call.source)),
+    ask: (request, call) => {
+      const checked = client(request, call);
+      requireOwnCluster();
+      return whileCallerWaits(call, (ms) => machines.ask(checked, ms, call.source));
+    },
     logs: (request, call) => status.logs(client(request, call)),
     status: (request, call) => {
       client(request, call);

@@ -2,12 +2,14 @@
  * Goal: learners agree on their state, notice when they do not, and copy from one another what acceptors no longer have.
  * Method: real gRPC in one process; differences are planted in a store's digests; every wait is for a condition.
  */
+import { once } from 'node:events';
 import { rmSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
 import { openCopy } from '../../services/learner/copies.ts';
+import { messageOf } from '../../shared/base/errors.ts';
 import { Connection } from '../../shared/platform/grpc/connection.ts';
 import { readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -348,6 +350,38 @@ test('a learner that no acceptor has welcomed since its start tells other member
   // The control: one acceptor is enough.
   await cluster.acceptors[0]?.listen(addresses[0]?.[1]);
   while ((await ask()).some((said) => said !== 'an answer'));
+});
+
+test('a learner that is left over from an earlier cluster gives subscribers nothing, and readers nothing once it knows', async () => {
+  cluster = await TestCluster.start(2);
+  const before = await cluster.startLearner(1);
+  voteMany(30);
+  await until(() => applied(before) === 30);
+  const addresses = new Map(cluster.acceptors.map(({ id, address }) => [id, address]));
+  const ask = async (learner: RunningLearner): Promise<string[]> => {
+    const client = cluster.client(learner);
+    const request = { header: undefined, log: 'x', from: 0, all: true };
+    const calls = [
+      client.unary(service.read, { ...request, limit: 1, linearizable: false }, { timeoutMs: 300_000 }),
+      once(
+        client.serverStream(service.subscribe, request).on('error', () => undefined),
+        'data',
+      ),
+    ];
+    return Promise.all(calls.map((call) => call.then(() => 'served', messageOf)));
+  };
+  // Negative control.
+  expect(await ask(before)).toEqual(['served', 'served']);
+  await cluster.stopLearner(1);
+  for (const acceptor of cluster.acceptors) await acceptor.close();
+  const learner = await cluster.startLearner(1, { acceptors: addresses });
+  expect(await ask(learner)).toEqual(['served', expect.stringContaining('no quorum of acceptors since its start')]);
+  for (const acceptor of cluster.acceptors) {
+    acceptor.roster = new Map([1, 2].map((id) => [id, String(id).repeat(32)]));
+    await acceptor.listen(addresses.get(acceptor.id));
+  }
+  while ((await ask(learner))[0] === 'served');
+  for (const said of await ask(learner)) expect(said).toContain('two clusters with one id');
 });
 
 test.each([

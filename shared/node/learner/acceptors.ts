@@ -4,7 +4,7 @@
  */
 import { rosterOf } from '../../paxos/membership/configuration.ts';
 import { remember, sameDisks, sameStart } from '../../paxos/membership/introduction.ts';
-import { foreignLearner } from '../../paxos/membership/refusals.ts';
+import { FOREIGN_LEARNER, foreignLearner } from '../../paxos/membership/refusals.ts';
 import type { Disks, Remembered } from '../../paxos/membership/introduction.ts';
 import type { Tip, ToLearner } from '../../paxos/messages.ts';
 import { bitCount } from '../../paxos/quorum/quorum.ts';
@@ -12,6 +12,7 @@ import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { LearnerStore } from '../../replica/store.ts';
+import { OTHER_ORIGIN } from '../../wire/codec/header.ts';
 import type { FollowFrame, FollowHello, FromLearner } from '../../wire/codec/learner.ts';
 import type { Welcome } from '../../wire/codec/introduction.ts';
 
@@ -122,6 +123,13 @@ export class Acceptors {
       .map((each) => `acceptor ${String(each.id)}: ${whyNot(each)}`)
       .join('; ');
     return `${String(bitCount(this.answering))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
+  }
+
+  /** Whether so many acceptors are of another cluster with the same id that no quorum is left. `trouble`: as for `hears`. */
+  isDisowned(quorum: QuorumSystem, trouble: (acceptor: number) => string | undefined): boolean {
+    const isForeign = ({ state, position, reason }: HeardAcceptor): boolean =>
+      state !== 'heard' && [FOREIGN_LEARNER, OTHER_ORIGIN].some((text) => (trouble(position) ?? reason).includes(text));
+    return !quorum.isPhase2(this.all.reduce((set, each) => (isForeign(each) ? set : set | (1 << each.position)), 0));
   }
 
   /**

@@ -2529,7 +2529,8 @@ export const LearnerServiceService = {
   /**
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
    * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
-   * dropped values of the log for more than a second: subscribe again, best at another learner.
+   * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
+   * since its start refuses the call with UNAVAILABLE, because its disk may be left over from an earlier cluster.
    */
   subscribe: {
     path: "/synod.v1.LearnerService/Subscribe" as const,
@@ -2655,7 +2656,8 @@ export interface LearnerServiceServer extends UntypedServiceImplementation {
   /**
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
    * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
-   * dropped values of the log for more than a second: subscribe again, best at another learner.
+   * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
+   * since its start refuses the call with UNAVAILABLE, because its disk may be left over from an earlier cluster.
    */
   subscribe: handleServerStreamingCall<SubscribeRequest, SubscribeResponse>;
   /** The end of a log, read from a quorum: every proposal that was answered before the call is below it. */
@@ -2697,7 +2699,8 @@ export interface LearnerServiceClient extends Client {
   /**
    * Every slot from a given one on, as it is applied. With the header `hasleader: true`, as in etcd, a learner that hears no quorum of
    * acceptors ends the call with UNAVAILABLE once it has sent all that it has. With or without that header, so does one that lacks
-   * dropped values of the log for more than a second: subscribe again, best at another learner.
+   * dropped values of the log for more than a second: subscribe again, best at another learner. A learner that has heard no quorum
+   * since its start refuses the call with UNAVAILABLE, because its disk may be left over from an earlier cluster.
    */
   subscribe(request: SubscribeRequest, options?: Partial<CallOptions>): ClientReadableStream<SubscribeResponse>;
   subscribe(
