@@ -543,7 +543,9 @@ export class SynodClient {
 
   /**
    * A reader of a log whose position is stored in the key `consumers/LOG/NAME`, with LOG encoded as in a URL. Consumers with different names
-   * each get all entries. Processes that share a name may get the same entry, and only one can commit it.
+   * each get all entries. Processes that share a name may get the same entry, and only one can commit it. A loop ends with
+   * FAILED_PRECONDITION if the position is from another log, as after `snapshot restore` into a new cluster: put the number of the next slot into
+   * that key, or delete it.
    *
    * @example
    * ```js
@@ -557,7 +559,7 @@ export class SynodClient {
    * ```
    */
   consumer(name: string, options: ConsumerOptions): Consumer {
-    return new StoredConsumer(this.#stores, this.subscribe.bind(this), name, options);
+    return new StoredConsumer(this.#stores, this, name, options);
   }
 
   /**

@@ -9,6 +9,7 @@ import { CompactedError, connect } from '../../shared/client/index.ts';
 import type { ClientOptions, Consumer, Entry, Stream, SynodClient } from '../../shared/client/index.ts';
 import { StoreClient } from '../../shared/client/store/client.ts';
 import { StoredConsumer } from '../../shared/client/store/consumer.ts';
+import type { Logs } from '../../shared/client/store/consumer.ts';
 import { WATCHES_MAX } from '../../shared/client/store/watching.ts';
 import { streamOf } from '../../shared/client/streams.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
@@ -430,17 +431,17 @@ test("an election is observed from leader to leader, and etcd's candidates take 
 });
 
 describe('a consumer', () => {
-  /** Of a log without an end. */
-  function consumer(name = 'c'): { it: Consumer; entries: AsyncIterator<Entry> } {
-    const it = new StoredConsumer(
-      raw,
-      (_, { from = 0, signal }) =>
+  /** Of a log without an end, whose entries are from `client`. `error`: how reads of it end. */
+  function consumer(name = 'c', client = 'a', error?: ClientError): { it: Consumer; entries: AsyncIterator<Entry> } {
+    const at = (slot: number): Entry => ({ slot, client, session: 0, sequence: slot }) as Entry;
+    const logs: Logs = {
+      subscribe: (_, { from = 0, signal }) =>
         streamOf([signal], async function* () {
-          for (let slot = from; ; slot++) yield await Promise.resolve({ slot } as Entry);
+          for (let slot = from; ; slot++) yield await Promise.resolve(at(slot));
         }),
-      name,
-      { log: 'jobs' },
-    );
+      read: (_, { from = 0 }) => (error ? Promise.reject(error) : Promise.resolve({ entries: [at(from)] })),
+    };
+    const it = new StoredConsumer(raw, logs, name, { log: 'jobs' });
     return { it, entries: it[Symbol.asyncIterator]() };
   }
   const EFFECT = { then: [{ put: 'effect', value: '' }] };
@@ -458,6 +459,19 @@ describe('a consumer', () => {
     ]);
     await it[Symbol.asyncDispose]();
     expect((await entries.next()).done).toBe(true);
+  });
+
+  test('refuses a position that is from another log, until somebody sets it', async () => {
+    await commitNext();
+    const refusal = { code: 'FAILED_PRECONDITION', message: expect.stringContaining('consumers/jobs/c') };
+    await expect(next(consumer('c', 'b').entries)).rejects.toMatchObject(refusal);
+    const absent = new ClientError('NOT_FOUND', 'there is no log', 'none');
+    await expect(next(consumer('c', 'a', absent).entries)).rejects.toMatchObject(refusal);
+    // Negative control: the entry that it committed may be trimmed.
+    const trimmed = new ClientError('OUT_OF_RANGE', 'trimmed', 'none');
+    expect((await next(consumer('c', 'a', trimmed).entries)).slot).toBe(1);
+    await synod.store.put('consumers/jobs/c', '1');
+    expect((await next(consumer('c', 'b').entries)).slot).toBe(1);
   });
 
   test('that shares its name commits no entry that the other has committed, and goes on behind it', async () => {

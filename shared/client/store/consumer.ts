@@ -7,7 +7,7 @@ import { CALL, LIST, SIGNAL, SLOT, TEXT, checkArgument, checkOptions, checkRead 
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';
 import { linkedTo, streamOf } from '../streams.ts';
-import type { CallOptions, Entry, Stream, SubscribeOptions } from '../types.ts';
+import type { CallOptions, Entry, Page, ReadOptions, Stream, SubscribeOptions } from '../types.ts';
 import type { StoreClient } from './client.ts';
 import { spanOf } from './keys.ts';
 import { compareOf, foundBy, keyOf, operationOf, readOf, requestOf, textOf } from './requests.ts';
@@ -18,7 +18,11 @@ import { nextChange } from './watching.ts';
 const CONSUMER: Kinds<ConsumerOptions> = { log: TEXT, from: SLOT, signal: SIGNAL };
 const COMMIT: Kinds<CommitOptions> = { ...CALL, if: LIST, then: LIST };
 
-type Subscribe = (log: string, options: SubscribeOptions) => Stream<Entry>;
+/** What a consumer needs of the client. */
+export interface Logs {
+  subscribe(log: string, options: SubscribeOptions): Stream<Entry>;
+  read(log: string, options: ReadOptions): Promise<Pick<Page, 'entries'>>;
+}
 
 /** One pass over the log, from the stored position on. It ends with the first commit that is refused. */
 interface Pass {
@@ -26,6 +30,8 @@ interface Pass {
   readonly id: string;
   /** The stored position, as this pass has read or written it. */
   next: number;
+  /** `markOf` the entry before the position at which the pass began; undefined if no commit has stored one. */
+  readonly mark: string | undefined;
   /** The revision that wrote it; 0 if there is none. */
   modRevision: number;
   /** A revision at which it was still so. */
@@ -37,7 +43,7 @@ interface Pass {
 
 export class StoredConsumer implements Consumer {
   readonly #client: StoreClient;
-  readonly #subscribe: Subscribe;
+  readonly #logs: Logs;
   readonly #options: ConsumerOptions;
   readonly #key: Uint8Array;
   readonly #passes = new WeakMap<Entry, Pass>();
@@ -45,12 +51,12 @@ export class StoredConsumer implements Consumer {
   /** Commits go one by one, in the order of the calls. */
   #committed: Promise<unknown> = Promise.resolve();
 
-  constructor(client: StoreClient, subscribe: Subscribe, name: string, options: ConsumerOptions) {
+  constructor(client: StoreClient, logs: Logs, name: string, options: ConsumerOptions) {
     checkArgument('the name of a consumer', name, TEXT);
     checkOptions('consumer', options, CONSUMER);
     checkRead(options.log);
     this.#client = client;
-    this.#subscribe = subscribe;
+    this.#logs = logs;
     this.#options = options;
     // The name of a log may have slashes, too.
     this.#key = keyOf(`consumers/${encodeURIComponent(options.log)}/${name}`);
@@ -74,7 +80,7 @@ export class StoredConsumer implements Consumer {
     const pass = this.#passes.get(entry);
     if (pass === undefined) throw new TypeError('commit takes an entry that a loop over this consumer has given');
     const effects = this.#effectsOf(options, pass, entry.slot + 1);
-    const done = this.#committed.then(() => this.#commit(pass, entry.slot + 1, effects, options));
+    const done = this.#committed.then(() => this.#commit(pass, entry, effects, options));
     this.#committed = done.catch(() => undefined);
     return done;
   }
@@ -96,9 +102,10 @@ export class StoredConsumer implements Consumer {
     for (let limit: CallOptions = {}; !ending.aborted; limit = FOR_EVER) {
       await this.#committed;
       const pass = await this.#begin({ ...limit, signal: ending });
+      await this.#requireSameLog(pass, { ...limit, signal: ending });
       const over = linkedTo(ending, pass.refused.signal);
       try {
-        for await (const entry of this.#subscribe(this.#options.log, { from: pass.next, signal: over.signal })) {
+        for await (const entry of this.#logs.subscribe(this.#options.log, { from: pass.next, signal: over.signal })) {
           this.#passes.set(entry, pass);
           yield entry;
         }
@@ -113,7 +120,7 @@ export class StoredConsumer implements Consumer {
     const [stored] = kvs;
     return {
       id: newId(),
-      next: stored === undefined ? (this.#options.from ?? 0) : positionOf(stored),
+      ...(stored === undefined ? { next: this.#options.from ?? 0, mark: undefined } : positionOf(stored)),
       modRevision: Number(stored?.modRevision ?? 0n),
       seenAt: header?.revision ?? 0n,
       owed: Infinity,
@@ -121,11 +128,32 @@ export class StoredConsumer implements Consumer {
     };
   }
 
-  async #commit(pass: Pass, next: number, effects: TxnRequest, options: CallOptions): Promise<boolean> {
+  /** A snapshot brings the position into another cluster, but not the log. There the consumer would pass over entries that it has never seen. */
+  async #requireSameLog({ next, mark }: Pass, options: CallOptions): Promise<void> {
+    if (mark === undefined) return;
+    const { log } = this.#options;
+    try {
+      const { entries } = await this.#logs.read(log, { ...options, from: next - 1, to: next });
+      if (entries.some((entry) => markOf(entry) === mark)) return;
+    } catch (error) {
+      // The entry is trimmed, or the log has stopped or ended. If that matters, the subscription says so.
+      if (error instanceof ClientError && ['OUT_OF_RANGE', 'FAILED_PRECONDITION'].includes(error.code)) return;
+      if (!(error instanceof ClientError) || error.code !== 'NOT_FOUND') throw error;
+    }
+    throw new ClientError(
+      'FAILED_PRECONDITION',
+      `slot ${String(next - 1)} of log "${log}" does not hold the entry that this consumer committed there, so its position is from another log, as after a restore. ` +
+        `Put the number of the next slot into the key ${textOf(this.#key)}, or delete that key to begin anew`,
+      'none',
+    );
+  }
+
+  async #commit(pass: Pass, entry: Entry, effects: TxnRequest, options: CallOptions): Promise<boolean> {
+    const next = entry.slot + 1;
     if (next > pass.owed) pass.refused.abort();
     if (pass.refused.signal.aborted || next <= pass.next) return false;
     pass.owed = next;
-    const [key, value] = [this.#key, `${String(next)} ${pass.id}`];
+    const [key, value] = [this.#key, `${String(next)} ${pass.id}_${markOf(entry)}`];
     const request = {
       compare: [compareOf({ key, modRevision: pass.modRevision }), ...effects.compare],
       success: [operationOf({ put: key, value }), ...effects.success],
@@ -185,10 +213,15 @@ function writtenAt(stored: KeyValue | undefined, value: string): bigint | undefi
   return stored !== undefined && textOf(stored.value) === value ? stored.modRevision : undefined;
 }
 
-/** A position is the next slot, and may be followed by the id of its writer. So an operator can move it with a plain put. */
-function positionOf({ key, value }: KeyValue): number {
-  const [, slot] = /^(\d{1,15})(?: \w+)?$/.exec(textOf(value)) ?? [];
-  if (slot !== undefined) return Number(slot);
+/** Tells an entry from all others, also from those of other clusters. */
+function markOf({ client, session, sequence }: Entry): string {
+  return `${client}_${String(session)}_${String(sequence)}`;
+}
+
+/** A position is the next slot. A commit adds the id of its writer and the mark of its entry; an operator can move it with a plain put. */
+function positionOf({ key, value }: KeyValue): Pick<Pass, 'next' | 'mark'> {
+  const [, slot, mark] = /^(\d{1,15})(?: [^\W_]+(?:_(\w+))?)?$/.exec(textOf(value)) ?? [];
+  if (slot !== undefined) return { next: Number(slot), mark };
   throw new ClientError(
     'FAILED_PRECONDITION',
     `the key ${textOf(key)} holds no position: put the number of the next slot there, or delete it`,
