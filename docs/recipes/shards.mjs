@@ -1,7 +1,7 @@
 // A sharded service that assigns its shards. Start several workers: they divide the shards, and again when one leaves.
 //
 //   node docs/recipes/shards.mjs [NAME]    each worker needs a name of its own
-import { createHash } from 'node:crypto';
+import { createHash, randomUUID } from 'node:crypto';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { connect } from 'synod/client';
 
@@ -10,7 +10,8 @@ const WORKERS = 'shards/workers/';
 const nameIn = (key) => key.slice(WORKERS.length);
 const ttlMs = 3_000;
 
-const me = process.argv[2] ?? `worker-${process.pid}`;
+// Not the process id: in containers, all workers have the same one.
+const me = process.argv[2] ?? `worker-${randomUUID().slice(0, 8)}`;
 const synod = connect();
 const mine = new Map(); // shard → the AbortController that stops serving it
 const turns = SHARDS.map(() => Promise.resolve());
@@ -32,6 +33,8 @@ async function takePart(lease) {
   assign([...workers]);
   const changes = synod.watch(WORKERS, { prefix: true, from: listed.revision + 1, signal: lease.signal });
   for await (const { type, key } of changes) {
+    // The key was removed, or another process with this name took it and has ended: join again.
+    if (type === 'delete' && nameIn(key) === me) return;
     if (type === 'put') workers.add(nameIn(key));
     else workers.delete(nameIn(key));
     assign([...workers]);

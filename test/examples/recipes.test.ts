@@ -184,6 +184,16 @@ describe('when workers die or stall', () => {
     expect(counts).toEqual(upTo(counts.length));
   });
 
+  test.concurrent('shards: a worker whose key is gone joins again', async () => {
+    const workers = scene('shards', 'shards', []);
+    const a = workers.start(['a']);
+    await serves(a, [0, 1, 2, 3, 4, 5]);
+    await synod.store.delete(`${workers.own}/workers/a`);
+    await a.until('it joins again', () => a.lines.filter((line) => line === 'a joins').length > 1);
+    await serves(a, [0, 1, 2, 3, 4, 5]);
+    workers.end();
+  });
+
   test.concurrent('shards, control: without `held`, the old owner sets the count back', async () => {
     expect((await shards([UNFENCED])).lastIndexOf(1)).toBeGreaterThan(0);
   });
