@@ -1,4 +1,5 @@
 /** Requests to single members, as an operator's tools make them. */
+import { addAbortListener } from 'node:events';
 import { errorReader, isOtherRole } from '../client/errors.ts';
 import { ClientError } from '../client/index.ts';
 import type { TlsFiles } from '../client/index.ts';
@@ -83,4 +84,19 @@ export async function askAny<Req, Res>(
     }
   }
   throw last;
+}
+
+/**
+ * The answer, or undefined as soon as the signal is aborted. For questions that follow a change: Ctrl-C must not make its known outcome
+ * unknown.
+ */
+export function untilInterrupted<T>(answer: Promise<T>, signal: AbortSignal): Promise<T | undefined> {
+  return new Promise((resolve, reject) => {
+    const listener = addAbortListener(signal, () => {
+      resolve(undefined);
+    });
+    void answer.then(resolve, reject).finally(() => {
+      listener[Symbol.dispose]();
+    });
+  });
 }

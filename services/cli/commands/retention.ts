@@ -9,6 +9,7 @@ import { OK, parseNumber, parseSize } from '../context.ts';
 import type { Context } from '../context.ts';
 import { names } from '../../../shared/view/configuration/words.ts';
 import { askPlace } from '../../../shared/view/gather.ts';
+import { untilInterrupted } from '../../../shared/view/reach.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { showName } from '../../../shared/view/text.ts';
 import { askBytes, executeAsSeen } from './machine.ts';
@@ -57,14 +58,14 @@ async function change(command: RetentionCommand, log: string, context: Context):
   if (result.ended === true && !('end' in command))
     throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');
   print(log, result, context);
-  await warnOfStops(log, result, context);
+  await untilInterrupted(warnOfStops(log, result, context), context.io.signal);
   return OK;
 }
 
 /** Limits are chosen in a log of their own, so they are acknowledged also where a stopped log keeps them from taking effect. */
 async function warnOfStops(log: string, { below, slots, bytes, ended }: Retention, context: Context): Promise<void> {
   if (ended !== true && below === 0 && slots === undefined && bytes === undefined) return;
-  // A stopped log can be ended.
+  // Ending works even if the log itself is stopped.
   const needed = ended === true ? [RETENTION_LOG] : [log, RETENTION_LOG];
   const warn = async (each: string): Promise<void> => {
     const learners = await stoppedAt(each, context);

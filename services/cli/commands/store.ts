@@ -43,6 +43,7 @@ export async function deleteStore(name: string, context: Context): Promise<numbe
 export async function listStores(context: Context): Promise<number> {
   const { stores } = decodeJson(await askBytes(MACHINE, encodeJson({}), context)) as StoresList;
   const learners = await askLearners(context, context.io.signal);
+  context.io.signal.throwIfAborted();
   const all = [DEFAULT_STORE, ...stores];
   if (context.json) for (const store of all) context.io.out(JSON.stringify(plain(store, learners)));
   else
@@ -60,8 +61,10 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   if ('late' in answer && 'create' in command) return change(command, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
-  const learners =
-    'delete' in command ? [] : await askLearners(context, context.io.signal, 'create' in command ? store : undefined);
+  const isPlaceShown = 'create' in command || ('set' in command && context.json);
+  const learners = isPlaceShown
+    ? await askLearners(context, context.io.signal, 'create' in command ? store : undefined)
+    : [];
   if (context.json) context.io.out(JSON.stringify(plain(store, learners)));
   else if ('delete' in command)
     context.io.out(`store ${store.name} is deleted; learners remove its keys when they end its log`);

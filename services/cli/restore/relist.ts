@@ -27,8 +27,8 @@ export function relisted(logs: Iterable<string>): Relisted {
 
 /**
  * The revisions of deleted stores went with the old list. So one more store comes and goes, and later ones begin at the revision of the
- * present time, like a restored store. A full list refuses that store. But it takes no later one either until a restored store is deleted,
- * which leaves at least that revision behind.
+ * present time, like a restored store. A full list refuses that store, and does not need it: it takes no new store until one is deleted,
+ * and that deletion records the revision.
  */
 function commandsFor(list: Relisted): StoresCommand[] {
   return [

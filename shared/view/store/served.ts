@@ -7,7 +7,7 @@ import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.t
 import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
 import { gather } from '../gather.ts';
 import { straysOf } from '../later.ts';
-import { ask } from '../reach.ts';
+import { ask, untilInterrupted } from '../reach.ts';
 import type { Reach } from '../reach.ts';
 
 /** What one learner says of its stores. */
@@ -36,11 +36,12 @@ export async function askLearners(reach: Reach, signal: AbortSignal, awaited?: S
       await sleep(LOOK_MS);
     }
   });
-  const answers = await Promise.allSettled(asked);
-  const learners = answers.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
+  const answers = await Promise.allSettled(asked.map((answer) => untilInterrupted(answer, signal)));
+  const learners = answers.flatMap((each) => (each.status === 'fulfilled' ? (each.value ?? []) : []));
   // Only the other members can tell who is the stray. Asking them may take long, so it is done only if there is one.
   const origins = new Set(learners.map(({ origin }) => origin).filter((origin) => origin !== ''));
-  const strays = origins.size > 1 ? straysOf(await gather(reach, { all: false, logsMax: 0 })) : [];
+  const members = origins.size > 1 ? await untilInterrupted(gather(reach, { all: false, logsMax: 0 }), signal) : [];
+  const strays = straysOf(members ?? []);
   return learners
     .filter(({ stores }) => stores.length > 0)
     .map((learner) => ({ ...learner, isStray: strays.some(({ place }) => place.address === learner.address) }));

@@ -7,6 +7,7 @@ import { run } from '../../../services/cli/program.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
+import { untilInterrupted } from '../../../shared/view/reach.ts';
 import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type { LearnerServiceLogsResponse as Logs } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import {
@@ -83,4 +84,12 @@ test('a stopped log is ended, and its limits are lifted, without a warning', asy
 test('a learner that is down changes neither the answer nor the exit code', async () => {
   const learners = [await learner(), deadAddress()];
   expect(await synodctl('log trim x --below 5', learners)).toEqual({ code: 0, lines: 1, err: [] });
+});
+
+test('Ctrl-C ends the wait for a silent learner, because the command has its answer', async () => {
+  const abort = new AbortController();
+  const waiting = untilInterrupted(new Promise(() => undefined), abort.signal);
+  abort.abort();
+  expect(await waiting).toBeUndefined();
+  expect(await untilInterrupted(Promise.resolve(1), new AbortController().signal)).toBe(1);
 });
