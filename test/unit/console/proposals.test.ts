@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, expect, test } from '@jest/globals';
+import { answerDraft } from '../../../shared/node/trace/messages.ts';
 import type { Filter, Listing, Proposal } from '../../../services/console/api/proposals.ts';
 import { Joiner } from '../../../services/console/server/proposals/joiner.ts';
 import { listingOf, pageOf } from '../../../services/console/server/proposals/listing.ts';
@@ -172,8 +173,12 @@ test.each([
   expect(listingOf(source, {}).rows).toMatchObject([{ outcome }]);
 });
 
-test('a refusal and its record are one row, with the outcome that the proposer stated', () => {
-  const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', why: 'UNAVAILABLE: no quorum' }]]));
+test.each([
+  answerDraft({ kind: 'refused', code: 'UNAVAILABLE', message: 'no quorum', outcome: 'unknown', leader: undefined })
+    .why,
+  'UNAVAILABLE: no quorum',
+])('the refusal "%s" and its record are one row, with the outcome that the proposer stated', (why) => {
+  const source = sourceOf(eventsOf([[5, P1, 'answered', { word: 'refused', why }]]));
   const id = { client: 'ab'.repeat(16), session: 1, sequence: 2 };
   const refusal = { code: 'UNAVAILABLE', message: 'no quorum', outcome: 'unknown' };
   const record = { ...refusal, log: 'orders', id, proposer: 1, forwardedBy: null, slot: null, ms: 5, at: 10_005 };

@@ -113,7 +113,9 @@ export class Joiner {
       if (story.log !== log || story.first !== undefined) return false;
       if (story.records.length > 0) return story.records.some(isIt);
       const refusal = refusalOf(story);
-      return refusal?.member.id === proposer && refusal.why === `${record.code ?? ''}: ${record.message ?? ''}`;
+      // Earlier versions name no outcome.
+      const why = refusal?.why.replace(/^(\w+), outcome \w+:/, '$1:');
+      return refusal?.member.id === proposer && why === `${record.code ?? ''}: ${record.message ?? ''}`;
     };
     const [story = this.stories.add({ ...about, first: undefined })] =
       slot === null ? this.stories.all().filter(isItsRefusal).slice(-1) : this.stories.cover({ ...about, first: slot });
