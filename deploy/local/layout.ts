@@ -29,6 +29,6 @@ export async function checkPorts(members: readonly Member[], withTls: boolean): 
         throw new SynodError(
           'UNAVAILABLE',
           `The port of ${address}, for ${member.role} ${String(member.id)}, is in use; is another cluster running? ` +
-            `Give the same command other ports, for example with --port-base ${otherPortBase(portOf(address))}`,
+            `Free that port, or start the cluster on others, for example with --port-base ${otherPortBase(portOf(address))}`,
         );
 }

@@ -15,6 +15,7 @@ import { decodeFollowResponse, encodeFollowHello, encodeFromLearner } from '../.
 import type { FollowFrame, FromLearner } from '../../shared/wire/codec/learner.ts';
 import { pulseOf } from '../../shared/wire/codec/pulse.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
+import { DISOWNED } from '../../shared/wire/status.ts';
 import { raw } from '../../shared/wire/raw.ts';
 
 export interface AcceptorStreamsPorts {
@@ -106,16 +107,16 @@ export class AcceptorStreams {
 
   /** Throws UNAVAILABLE if the acceptors are of another cluster with the same id. Clients would take this disk's values for theirs. */
   requireOwnCluster(quorum: QuorumSystem): void {
-    if (!this.#ports.acceptors().isDisowned(quorum, (acceptor) => this.trouble(acceptor))) return;
+    if (!this.#ports.acceptors().isDisowned(quorum)) return;
     throw new SynodError(
       'UNAVAILABLE',
-      `learner ${String(this.#host.header.id)} and its acceptors are of two clusters with one id, so it serves no values. ${FOREIGN_LEARNER}`,
+      `learner ${String(this.#host.header.id)} ${DISOWNED}, so it serves no values. ${FOREIGN_LEARNER}`,
     );
   }
 
   /**
    * Throws UNAVAILABLE unless this start has heard a quorum. A subscription goes on at other learners, so it must not begin with the values of a
-   * disk that may be left over from an earlier cluster.
+   * disk that may be left over from an earlier cluster. One welcome is not enough: that acceptor may be left over, too.
    */
   requireConfirmed(quorum: QuorumSystem): void {
     this.requireOwnCluster(quorum);

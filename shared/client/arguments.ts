@@ -19,7 +19,7 @@ interface Kind {
 export type Kinds<T> = { readonly [Name in keyof Required<T>]: Kind };
 
 /** The longest possible timeout of a timer. A longer one would fire immediately. */
-const MS_MAX = 2 ** 31 - 1;
+export const MS_MAX = 2 ** 31 - 1;
 
 export const FLAG: Kind = { must: 'true or false', holds: (given) => typeof given === 'boolean' };
 export const TEXT: Kind = { must: 'a string', holds: (given) => typeof given === 'string' };

@@ -5,6 +5,7 @@ import type { Code, Outcome } from '../base/errors.ts';
 import { ClientError } from '../platform/grpc/call-error.ts';
 import type { Connection } from '../platform/grpc/connection.ts';
 import { OTHER_ORIGIN } from '../wire/codec/header.ts';
+import { DISOWNED, UNSURE } from '../wire/status.ts';
 
 export { ClientError, errorReader } from '../platform/grpc/call-error.ts';
 
@@ -58,13 +59,10 @@ export function isStranger(error: ClientError): boolean {
   );
 }
 
-/**
- * Whether `error` is from a member that may be of another cluster, while `earlier` is the answer of one that is not. The texts are those of
- * `meetOrigin` and `requireOwnCluster`.
- */
+/** Whether `error` is from a member that may be of another cluster, while `earlier` is the answer of another one. */
 export function saysLess(error: ClientError, earlier: ClientError | undefined): boolean {
   const isAnswer = earlier !== undefined && !earlier.silent && !earlier.unreachable;
-  return isAnswer && /cannot tell whether it is of the caller's cluster|two clusters with one id/.test(error.message);
+  return isAnswer && (error.message.includes(UNSURE) || error.message.includes(DISOWNED));
 }
 
 /** The log is stopped at the learner that answered, and may go on at others. The text is that of `stoppedError`. */

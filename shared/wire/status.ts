@@ -100,3 +100,7 @@ export function errorOf(status: ReceivedStatus): { error: SynodError; leader: st
     leader: status.get(LEADER_TRAILER),
   };
 }
+
+/** The words by which a client knows the refusals of a member that may be left over from another cluster with the same id. */
+export const UNSURE = "cannot tell whether it is of the caller's cluster";
+export const DISOWNED = 'and its acceptors are of two clusters with one id';

@@ -439,7 +439,7 @@ describe('a consumer', () => {
         streamOf([signal], async function* () {
           for (let slot = from; ; slot++) yield await Promise.resolve(at(slot));
         }),
-      read: (_, { from = 0 }) => (error ? Promise.reject(error) : Promise.resolve({ entries: [at(from)] })),
+      read: (_, { from = 0 }) => (error ? Promise.reject(error) : Promise.resolve({ entries: [at(from)], first: 0 })),
     };
     const it = new StoredConsumer(raw, logs, name, { log: 'jobs' });
     return { it, entries: it[Symbol.asyncIterator]() };
@@ -467,6 +467,8 @@ describe('a consumer', () => {
     await expect(next(consumer('c', 'b').entries)).rejects.toMatchObject(refusal);
     const absent = new ClientError('NOT_FOUND', 'there is no log', 'none');
     await expect(next(consumer('c', 'a', absent).entries)).rejects.toMatchObject(refusal);
+    const ended = new ClientError('NOT_FOUND', 'log "jobs" was ended', 'none');
+    await expect(next(consumer('c', 'a', ended).entries)).rejects.toBe(ended);
     // Negative control: the entry that it committed may be trimmed.
     const trimmed = new ClientError('OUT_OF_RANGE', 'trimmed', 'none');
     expect((await next(consumer('c', 'a', trimmed).entries)).slot).toBe(1);

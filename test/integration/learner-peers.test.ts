@@ -381,6 +381,7 @@ test('a learner that is left over from an earlier cluster gives subscribers noth
     await acceptor.listen(addresses.get(acceptor.id));
   }
   while ((await ask(learner))[0] === 'served');
+  for (const acceptor of cluster.acceptors) await acceptor.close();
   for (const said of await ask(learner)) expect(said).toContain('two clusters with one id');
 });
 

@@ -379,6 +379,7 @@ export class StoreClient {
   /** A connection that stands, logged in. */
   async connection(): Promise<Connection> {
     const { find, timeoutMs } = this.#place;
+    this.#strangers.attempting();
     if (this.#addresses.length === 0 && find !== undefined) {
       this.#finding ??= find().finally(() => (this.#finding = undefined));
       [this.#addresses, this.#at] = [await this.#finding, 0];

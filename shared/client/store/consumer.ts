@@ -3,7 +3,7 @@ import { newId } from '../../platform/clock.ts';
 import type { KeyValue } from '../../wire/gen-store/etcd/kv.ts';
 import { KVService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { TxnRequest, TxnResponse } from '../../wire/gen-store/etcd/rpc.ts';
-import { CALL, LIST, SIGNAL, SLOT, TEXT, checkArgument, checkOptions, checkRead } from '../arguments.ts';
+import { CALL, LIST, MS_MAX, SIGNAL, SLOT, TEXT, checkArgument, checkOptions, checkRead } from '../arguments.ts';
 import type { Kinds } from '../arguments.ts';
 import { ClientError } from '../errors.ts';
 import { linkedTo, streamOf } from '../streams.ts';
@@ -21,7 +21,7 @@ const COMMIT: Kinds<CommitOptions> = { ...CALL, if: LIST, then: LIST };
 /** What a consumer needs of the client. */
 export interface Logs {
   subscribe(log: string, options: SubscribeOptions): Stream<Entry>;
-  read(log: string, options: ReadOptions): Promise<Pick<Page, 'entries'>>;
+  read(log: string, options: ReadOptions): Promise<Pick<Page, 'entries' | 'first'>>;
 }
 
 /** One pass over the log, from the stored position on. It ends with the first commit that is refused. */
@@ -102,7 +102,7 @@ export class StoredConsumer implements Consumer {
     for (let limit: CallOptions = {}; !ending.aborted; limit = FOR_EVER) {
       await this.#committed;
       const pass = await this.#begin({ ...limit, signal: ending });
-      await this.#requireSameLog(pass, { ...limit, signal: ending });
+      await this.#requireSameLog(pass, ending);
       const over = linkedTo(ending, pass.refused.signal);
       try {
         for await (const entry of this.#logs.subscribe(this.#options.log, { from: pass.next, signal: over.signal })) {
@@ -129,16 +129,18 @@ export class StoredConsumer implements Consumer {
   }
 
   /** A snapshot brings the position into another cluster, but not the log. There the consumer would pass over entries that it has never seen. */
-  async #requireSameLog({ next, mark }: Pass, options: CallOptions): Promise<void> {
+  async #requireSameLog({ next, mark }: Pass, signal: AbortSignal): Promise<void> {
     if (mark === undefined) return;
     const { log } = this.#options;
     try {
-      const { entries } = await this.#logs.read(log, { ...options, from: next - 1, to: next });
-      if (entries.some((entry) => markOf(entry) === mark)) return;
+      // Like the subscription that follows, it waits for learners that are behind.
+      const { entries, first } = await this.#logs.read(log, { from: next - 1, to: next, timeoutMs: MS_MAX, signal });
+      if (first >= next || entries.some((entry) => markOf(entry) === mark)) return;
     } catch (error) {
-      // The entry is trimmed, or the log has stopped or ended. If that matters, the subscription says so.
+      // The entry is trimmed, or the log has stopped. If that matters, the subscription says so.
       if (error instanceof ClientError && ['OUT_OF_RANGE', 'FAILED_PRECONDITION'].includes(error.code)) return;
-      if (!(error instanceof ClientError) || error.code !== 'NOT_FOUND') throw error;
+      // A log that was ended is NOT_FOUND, too.
+      if (!(error instanceof ClientError) || !error.message.startsWith('there is no log')) throw error;
     }
     throw new ClientError(
       'FAILED_PRECONDITION',

@@ -31,14 +31,17 @@ export class Strangers {
   #since: number | undefined;
   #failedAt = -Infinity;
 
+  /** An attempt begins. Time in which the client tried nothing says nothing about its own store. */
+  attempting(): void {
+    if (this.#since !== undefined && performance.now() - this.#failedAt > IDLE_MS) this.#since = undefined;
+  }
+
   /** An attempt has failed, for whatever reason. */
   failed(): void {
     this.#failedAt = performance.now();
   }
 
   add(connection: Connection, addresses: readonly string[]): void {
-    // Time in which the client tried nothing says nothing about its own store.
-    if (performance.now() - this.#failedAt > IDLE_MS) this.#since = undefined;
     this.failed();
     this.#since ??= performance.now();
     const met = [...this.#met.add(connection)];

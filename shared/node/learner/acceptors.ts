@@ -44,6 +44,8 @@ export interface HeardAcceptor {
   start: Remembered | undefined;
   /** Why it is not heard, for people. */
   reason: string;
+  /** It has turned out to be of another cluster with the same id. That holds until it is heard, also while it is down. */
+  isForeign: boolean;
   heardAt: number;
   /** Probes that were sent since its last frame. */
   unanswered: number;
@@ -86,6 +88,7 @@ export class Acceptors {
       state: 'down',
       start: undefined,
       reason: 'not connected yet',
+      isForeign: false,
       heardAt: -Infinity,
       unanswered: 0,
       unheard: undefined,
@@ -125,11 +128,9 @@ export class Acceptors {
     return `${String(bitCount(this.answering))} of ${String(quorum.size)} are heard and a quorum is needed (${quorum.name}); ${why}`;
   }
 
-  /** Whether so many acceptors are of another cluster with the same id that no quorum is left. `trouble`: as for `hears`. */
-  isDisowned(quorum: QuorumSystem, trouble: (acceptor: number) => string | undefined): boolean {
-    const isForeign = ({ state, position, reason }: HeardAcceptor): boolean =>
-      state !== 'heard' && [FOREIGN_LEARNER, OTHER_ORIGIN].some((text) => (trouble(position) ?? reason).includes(text));
-    return !quorum.isPhase2(this.all.reduce((set, each) => (isForeign(each) ? set : set | (1 << each.position)), 0));
+  /** Whether so many acceptors are of another cluster with the same id that no quorum is left. */
+  isDisowned(quorum: QuorumSystem): boolean {
+    return !quorum.isPhase2(this.all.reduce((set, each) => (each.isForeign ? set : set | (1 << each.position)), 0));
   }
 
   /**
@@ -184,7 +185,7 @@ export class Acceptors {
     from.state = 'down';
     from.start = undefined;
     from.unheard = undefined;
-    from.reason = reason;
+    setReason(from, reason);
     this.#ports.onDown(acceptor);
     this.#chooseSource();
   }
@@ -246,6 +247,7 @@ export class Acceptors {
     from.state = 'heard';
     from.start = kept;
     from.reason = '';
+    from.isForeign = false;
     log.info({ acceptor: from.id, start: welcome.start }, 'an acceptor is heard');
     const first = roster === undefined ? welcome.roster : undefined;
     if (first !== undefined) store.known.keepRoster(first);
@@ -260,7 +262,7 @@ export class Acceptors {
 
   #ignore(from: HeardAcceptor, reason: string): void {
     from.state = 'contradicted';
-    from.reason = reason;
+    setReason(from, reason);
     this.#ports.log.error({ acceptor: from.id, reason }, 'an acceptor is ignored');
   }
 
@@ -289,4 +291,9 @@ export class Acceptors {
 
 function answers({ state, unanswered }: HeardAcceptor): boolean {
   return state === 'heard' && unanswered < UNANSWERED_MAX;
+}
+
+function setReason(acceptor: HeardAcceptor, reason: string): void {
+  acceptor.reason = reason;
+  acceptor.isForeign ||= reason.includes(FOREIGN_LEARNER) || reason.includes(OTHER_ORIGIN);
 }

@@ -1,7 +1,7 @@
 /** The server's side of `ORIGIN_HEADER`: a cluster that was made anew may have the old id, but not the disks that the old one began with. */
 import type { Metadata } from '@grpc/grpc-js';
 import { SynodError } from '../../base/errors.ts';
-import { ORIGIN_HEADER, ORIGIN_UNKNOWN } from '../../wire/status.ts';
+import { ORIGIN_HEADER, ORIGIN_UNKNOWN, UNSURE } from '../../wire/status.ts';
 
 export interface OwnOrigin {
   readonly cluster: string;
@@ -23,10 +23,7 @@ export function meetOrigin(headers: Metadata, own: OwnOrigin): string | undefine
   if (typeof named !== 'string' || named === valueOf(own) || !named.startsWith(`${own.cluster}/`)) return undefined;
   // Clients come back as soon as a new member listens, so it must not take them on trust. Nor may one stray member end their work.
   if (own.known() === undefined || !own.isSure())
-    throw new SynodError(
-      'UNAVAILABLE',
-      "this member reaches no quorum of acceptors, so it cannot tell whether it is of the caller's cluster",
-    );
+    throw new SynodError('UNAVAILABLE', `this member reaches no quorum of acceptors, so it ${UNSURE}`);
   // It begins like the refusal of another id, for `isOtherCluster`.
   throw new OtherOrigin(
     'FAILED_PRECONDITION',

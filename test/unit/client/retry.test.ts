@@ -373,8 +373,12 @@ test.each([
   const strangers = new Strangers();
   const stray = { address: 'stray' } as unknown as Connection;
   strangers.add(stray, ['own', 'stray']);
+  // The attempt at its own address begins at once, or after a pause; it fails at 7 s.
+  now.mockReturnValue(hasTried ? 0 : 7_000);
+  strangers.attempting();
   now.mockReturnValue(7_000);
-  if (hasTried) strangers.failed();
+  strangers.failed();
+  strangers.attempting();
   strangers.add(stray, ['own', 'stray']);
   const mayPass = strangers.mayPass(new OtherStore('FAILED_PRECONDITION', 'another store', 'none'), 5_000);
   now.mockRestore();
