@@ -67,10 +67,18 @@ function newestOf(members: readonly Member[]): Configuration | First | undefined
   const named = believed(answers, ({ place: { address, isGuessed = false }, said, later }) => {
     const acceptors = later?.members ?? said.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
     return { address, isGuessed, names: acceptors.map((each) => each.address) };
-  }).flatMap(({ said, later }): First | never[] => later ?? firstOf(said) ?? []);
-  // A disk of an earlier cluster with the same id may know a higher number.
-  const support = ({ origin }: First): number => named.filter((each) => each.origin === origin).length;
-  return [...named].sort((a, b) => support(b) - support(a) || b.number - a.number)[0];
+  }).flatMap(({ said, later }) => {
+    const configuration: Configuration | First | undefined = later ?? firstOf(said);
+    const heard = said.status.links.filter(({ role, connected }) => role === Role.ROLE_ACCEPTOR && connected).length;
+    return configuration === undefined ? [] : { configuration, heard };
+  });
+  // A disk of an earlier cluster with the same id may know a higher number. In a tie, the side that acceptors talk to is the present one.
+  const ranked = named.map(({ configuration }) => {
+    const side = named.filter((each) => each.configuration.origin === configuration.origin);
+    return { configuration, support: side.length, heard: Math.max(...side.map(({ heard }) => heard)) };
+  });
+  ranked.sort((a, b) => b.support - a.support || b.heard - a.heard || b.configuration.number - a.configuration.number);
+  return ranked[0]?.configuration;
 }
 
 /** The number of the configuration that a member is in. */

@@ -377,6 +377,11 @@ test('status takes no configuration from a member of an earlier cluster with the
   const learner = at(5, 'learner', { header: { origin: Buffer.alloc(16, 1) } });
   expect(straysOf([learner, { ...learner }, proposer])).toEqual([proposer]);
   expect(straysOf([learner, proposer, { ...proposer }])).toEqual([learner]);
+  const hearing = at(6, 'learner', {
+    header: { origin: Buffer.alloc(16, 2) },
+    links: [{ role: Role.ROLE_ACCEPTOR, id: 1, connected: true }],
+  });
+  expect([straysOf([learner, hearing]), straysOf([proposer, hearing])]).toEqual([[learner], [proposer]]);
   const leftover = at(4, 'acceptor', { speaks: true, process: { configuration: writeConfiguration(second) } });
   expect(votersOf([leftover]).ids).toEqual([1, 2, 4]);
   const links = [1, 2, 3].map((id) => ({ role: Role.ROLE_ACCEPTOR, id }));
