@@ -291,8 +291,13 @@ export class Peers {
   #introduced(request: CompareRequest, call: StreamContext): PeerLink {
     const hello = checkHeader(readHeader(need(request.hello, 'hello')), this.header, ['learner'], call);
     const link = this.links.find(({ id }) => id === hello.id);
-    if (link === undefined && !this.#directory.isFixed && hello.id !== this.#host.header.id)
-      throw new SynodError('UNAVAILABLE', `DNS has not named learner ${String(hello.id)} here yet (--learners)`);
+    if (link === undefined && !this.#directory.isFixed)
+      throw new SynodError(
+        'UNAVAILABLE',
+        hello.id === this.#host.header.id
+          ? `learner ${String(hello.id)} itself, or another one with its number, answers at this address: DNS may be late. If this lasts, check --id and --learners`
+          : `DNS has not named learner ${String(hello.id)} here yet (--learners)`,
+      );
     if (link === undefined)
       return refuse(
         `learner ${String(hello.id)} is not one of the others here (${this.links.map(({ id }) => String(id)).join(', ')}): check --id and --learners`,

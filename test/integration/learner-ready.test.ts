@@ -53,15 +53,17 @@ test('a learner that DNS has not listed yet is told so, and not to check its set
   const learners = { kind: 'dns', host: 'learners.test', service: 'grpc', port: undefined } as const;
   const learner = await cluster.startLearner(1, { learners, 'discovery.server': dns.at });
   const client = cluster.client(learner);
-  const hello = writeHeader({ ...learner.host.header, id: 2 });
-  const refusal = (): Promise<string> =>
+  const refusal = (id = 2): Promise<string> =>
     new Promise((resolve) => {
+      const hello = writeHeader({ ...learner.host.header, id });
       const stream = client.bidi(service.compare).on('error', ({ message }) => resolve(message));
       stream.resume().write({ hello, disk: Buffer.alloc(16, 1), digests: [], learned: [], machines: [] });
     });
   let said = await refusal();
   while (said.includes('has welcomed')) said = await refusal();
   expect(said).toContain('UNAVAILABLE: DNS has not named learner 2 here yet');
+  // It may have got the address that another one had.
+  expect(await refusal(1)).toContain('DNS may be late');
 });
 
 test('an empty learner is not ready while acceptors know the disk of a learner that DNS does not list, until that disk is forgotten', async () => {
