@@ -2,7 +2,7 @@
  * Goal: Synod's own client keeps its promises about keys, locks, elections and consumers, also when answers are lost. Method: a store on a log
  * in memory, whose answers the test drops or holds back.
  */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { SynodError } from '../../shared/base/errors.ts';
 import { ClientError } from '../../shared/client/errors.ts';
 import { CompactedError, connect } from '../../shared/client/index.ts';
@@ -474,6 +474,14 @@ describe('a consumer', () => {
     expect((await next(consumer('c', 'a', trimmed).entries)).slot).toBe(1);
     await synod.store.put('consumers/jobs/c', '1');
     expect((await next(consumer('c', 'b').entries)).slot).toBe(1);
+  });
+
+  test('that has not reached a learner yet keeps the usual time limit, so that a wrong address is an error', async () => {
+    await commitNext();
+    const read = jest.fn<Logs['read']>().mockRejectedValue(new ClientError('UNAVAILABLE', 'nobody answers', 'none'));
+    const it = new StoredConsumer(raw, { read } as unknown as Logs, 'c', { log: 'jobs' });
+    await expect(it[Symbol.asyncIterator]().next()).rejects.toThrow('nobody answers');
+    expect(read.mock.calls[0]?.[1].timeoutMs).toBeUndefined();
   });
 
   test('that shares its name commits no entry that the other has committed, and goes on behind it', async () => {

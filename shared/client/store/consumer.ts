@@ -102,7 +102,7 @@ export class StoredConsumer implements Consumer {
     for (let limit: CallOptions = {}; !ending.aborted; limit = FOR_EVER) {
       await this.#committed;
       const pass = await this.#begin({ ...limit, signal: ending });
-      await this.#requireSameLog(pass, ending);
+      await this.#requireSameLog(pass, { ...limit, signal: ending });
       const over = linkedTo(ending, pass.refused.signal);
       try {
         for await (const entry of this.#logs.subscribe(this.#options.log, { from: pass.next, signal: over.signal })) {
@@ -129,12 +129,13 @@ export class StoredConsumer implements Consumer {
   }
 
   /** A snapshot brings the position into another cluster, but not the log. There the consumer would pass over entries that it has never seen. */
-  async #requireSameLog({ next, mark }: Pass, signal: AbortSignal): Promise<void> {
+  async #requireSameLog({ next, mark }: Pass, options: CallOptions): Promise<void> {
     if (mark === undefined) return;
     const { log } = this.#options;
+    // A read takes no infinite limit.
+    const limit = options.timeoutMs === Infinity ? { timeoutMs: MS_MAX } : {};
     try {
-      // Like the subscription that follows, it waits for learners that are behind.
-      const { entries, first } = await this.#logs.read(log, { from: next - 1, to: next, timeoutMs: MS_MAX, signal });
+      const { entries, first } = await this.#logs.read(log, { ...options, ...limit, from: next - 1, to: next });
       if (first >= next || entries.some((entry) => markOf(entry) === mark)) return;
     } catch (error) {
       // The entry is trimmed, or the log has stopped. If that matters, the subscription says so.

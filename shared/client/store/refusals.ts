@@ -31,9 +31,9 @@ export class Strangers {
   #since: number | undefined;
   #failedAt = -Infinity;
 
-  /** An attempt begins. Time in which the client tried nothing says nothing about its own store. */
+  /** An attempt begins. What the client met before a pause says nothing about where its addresses lead now. */
   attempting(): void {
-    if (this.#since !== undefined && performance.now() - this.#failedAt > IDLE_MS) this.#since = undefined;
+    if (this.#since !== undefined && performance.now() - this.#failedAt > IDLE_MS) this.clear();
   }
 
   /** An attempt has failed, for whatever reason. */

@@ -372,6 +372,8 @@ test.each([
   const now = jest.spyOn(performance, 'now').mockReturnValue(0);
   const strangers = new Strangers();
   const stray = { address: 'stray' } as unknown as Connection;
+  // Before a pause, all addresses led to it.
+  if (!hasTried) strangers.add({ address: 'own' } as unknown as Connection, ['own', 'stray']);
   strangers.add(stray, ['own', 'stray']);
   // The attempt at its own address begins at once, or after a pause; it fails at 7 s.
   now.mockReturnValue(hasTried ? 0 : 7_000);
