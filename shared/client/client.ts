@@ -53,6 +53,7 @@ import { readEntry } from './entries.ts';
 import { ClientError } from './errors.ts';
 import { BEHIND_OPENINGS, Line, Lines, OPENINGS_MAX } from './large-values.ts';
 import { withFirstCluster } from './first-cluster.ts';
+import type { SeenOrigin } from './first-origin.ts';
 import { Lookout } from './lookout.ts';
 import { Opening } from './opening.ts';
 import type { Patience } from './opening.ts';
@@ -201,14 +202,17 @@ export class SynodClient {
     };
     const { proposers, learners, stores, findStores, tls } = placesOf(options, member === undefined);
     this.#member = member;
-    const { header, towards } = member ?? withFirstCluster(clientHeader(options.cluster), { secured: securedBy(tls) });
+    const seen: SeenOrigin = {};
+    const { header, towards } =
+      member ?? withFirstCluster(clientHeader(options.cluster), { secured: securedBy(tls) }, seen);
     this.#header = header;
     this.#proposers = new Routes('proposer', proposers, realRandom.next(), realClock, towards);
     this.#lookout = new Lookout(this.#proposers, this.#header);
     this.#learners = new Routes('learner', learners, realRandom.next(), realClock, towards);
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
     const { user } = options;
-    this.#stores = new StoreClient({ ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice });
+    const place = { ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice };
+    this.#stores = new StoreClient(place, seen);
     this.store = storeOf(this.#stores);
   }
 

@@ -5,6 +5,7 @@ import { shortened } from '../base/errors.ts';
 import type { Header } from '../wire/gen/synod/v1/common.ts';
 import { CLUSTER_HEADER, ORIGIN_HEADER, OUTCOME_TRAILER } from '../wire/status.ts';
 import { FirstOrigin } from './first-origin.ts';
+import type { SeenOrigin } from './first-origin.ts';
 import type { Towards } from './routes.ts';
 
 /**
@@ -14,9 +15,10 @@ import type { Towards } from './routes.ts';
 export function withFirstCluster(
   given: Header,
   { secured }: Pick<Towards, 'secured'>,
+  seen?: SeenOrigin,
 ): { header: Header; towards: Towards } {
   const header = { ...given };
-  const origin = new FirstOrigin(() => header.cluster);
+  const origin = new FirstOrigin(seen, () => header.cluster);
   const towards = { secured, metadata: origin.headers, interceptors: [origin.interceptor] };
   if (given.cluster !== '') return { header, towards };
   const check: Interceptor = (options, nextCall) => {

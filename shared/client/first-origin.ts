@@ -1,7 +1,15 @@
 /** Keeps a client from a cluster that was made anew under the same id: its watches and subscriptions would skip values there. */
 import { InterceptingCall, Metadata } from '@grpc/grpc-js';
 import type { Interceptor } from '@grpc/grpc-js';
-import { ORIGIN_HEADER, ORIGIN_UNKNOWN } from '../wire/status.ts';
+import { ORIGIN_HEADER, ORIGIN_SEEN_HEADER, ORIGIN_UNKNOWN } from '../wire/status.ts';
+
+/**
+ * The first origin that a client has met, at its logs or at its store. These may be of two clusters, so each side still asks for its own. But
+ * under one id, both must have the same.
+ */
+export interface SeenOrigin {
+  origin?: string;
+}
 
 /**
  * Asks for the origin until one has come with a message, or with the headers of a stream, which may stay idle. It names it from then on. etcd and
@@ -9,10 +17,12 @@ import { ORIGIN_HEADER, ORIGIN_UNKNOWN } from '../wire/status.ts';
  */
 export class FirstOrigin {
   readonly #cluster: () => string;
+  readonly #seen: SeenOrigin;
   #origin = ORIGIN_UNKNOWN;
 
   /** `cluster`: the id that the client names; empty while it names none. */
-  constructor(cluster = (): string => '') {
+  constructor(seen: SeenOrigin = {}, cluster = (): string => '') {
+    this.#seen = seen;
     this.#cluster = cluster;
   }
 
@@ -20,6 +30,8 @@ export class FirstOrigin {
   readonly headers = (): Metadata => {
     const headers = new Metadata();
     headers.set(ORIGIN_HEADER, this.#origin);
+    if (this.#origin === ORIGIN_UNKNOWN && this.#seen.origin !== undefined)
+      headers.set(ORIGIN_SEEN_HEADER, this.#seen.origin);
     return headers;
   };
 
@@ -46,6 +58,8 @@ export class FirstOrigin {
   #take(told: string | undefined): void {
     if (this.#origin !== ORIGIN_UNKNOWN || told === undefined) return;
     const cluster = this.#cluster();
-    if (cluster === '' || told.startsWith(`${cluster}/`)) this.#origin = told;
+    if (cluster !== '' && !told.startsWith(`${cluster}/`)) return;
+    this.#origin = told;
+    this.#seen.origin ??= told;
   }
 }

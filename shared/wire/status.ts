@@ -15,6 +15,8 @@ export const CLUSTER_HEADER = 'synod-cluster';
 /** The cluster's id, a slash, and `Configuration.origin` in hex, which tells clusters with the same id apart. A caller asks for it with `ORIGIN_UNKNOWN`, and names it later. */
 export const ORIGIN_HEADER = 'synod-origin';
 export const ORIGIN_UNKNOWN = '?';
+/** Beside `ORIGIN_UNKNOWN`: an origin that the caller has met elsewhere. Members with that cluster id check it; others ignore it. */
+export const ORIGIN_SEEN_HEADER = 'synod-origin-seen';
 
 /** The numbers of gRPC's codes. */
 const NUMBERS: Readonly<Record<Code, number>> = {

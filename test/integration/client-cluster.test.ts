@@ -161,6 +161,30 @@ test.each([
   }
 });
 
+test.each([
+  ['is refused at the second if that is another cluster with the same id', 'a', { reason: REMADE }],
+  ['may use both if their ids differ (negative control)', 'd', { status: 'fulfilled' }],
+])('a client that uses logs and then a store, or the reverse, %s', async (_, id, end) => {
+  const [other, [port]] = await Promise.all([TestCluster.start({ id }), freePorts(1)]);
+  const store = `127.0.0.1:${String(port)}`;
+  const places = { proposers: [a.addressOf(1)], stores: [store], timeoutMs: 120_000 };
+  const [logsFirst, storeFirst] = [connect(places), connect(places)];
+  try {
+    await other.stopLearner();
+    await other.startLearner({ 'etcd.listen': store });
+    await other.startProposer(1);
+    await Promise.all([a.ready(), other.ready()]);
+    await logsFirst.propose('x', 'v');
+    // The second call begins when the learner hears a quorum for sure.
+    for (let calls = 0; calls < 2; calls++) await storeFirst.store.get('k');
+    const seconds = await Promise.allSettled([logsFirst.store.get('k'), storeFirst.propose('x', 'v')]);
+    expect(seconds).toMatchObject([end, end]);
+  } finally {
+    for (const each of [logsFirst, storeFirst]) each.close();
+    await other.end();
+  }
+});
+
 /** What a member with this origin tells a caller that asks, and how it answers one that names `c/own`. */
 function meeting(known: string | undefined, isSure: boolean): unknown[] {
   const own = { cluster: 'c', known: () => known, isSure: () => isSure };

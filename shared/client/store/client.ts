@@ -12,6 +12,7 @@ import { AuthService, ClusterService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError, isOtherRole } from '../errors.ts';
 import { FirstOrigin } from '../first-origin.ts';
+import type { SeenOrigin } from '../first-origin.ts';
 import { Link } from '../link.ts';
 import { reserveAfter, sleep } from '../retry.ts';
 import { givenUp, linkedTo } from '../streams.ts';
@@ -89,7 +90,7 @@ export class StoreClient {
   readonly #lastWords = new Set<Promise<boolean>>();
   /** The addresses at which an attempt of `persist`, or the read before it, has succeeded. */
   readonly #answered = new Set<string>();
-  readonly #origin = new FirstOrigin();
+  readonly #origin: FirstOrigin;
   readonly #strangers = new Strangers();
   #hasSoughtQuorum = false;
   /** Undefined before the login; empty where there are no users. */
@@ -98,7 +99,9 @@ export class StoreClient {
   readonly #checks = new Checks((connection) => this.#requireSame(connection));
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
-  constructor(place: StorePlace) {
+  /** `seen`: shared with the calls to logs of the same client. */
+  constructor(place: StorePlace, seen?: SeenOrigin) {
+    this.#origin = new FirstOrigin(seen);
     this.#place = place;
     this.#addresses = place.addresses;
     setMaxListeners(0, this.closed, this.#ended.signal);

@@ -1,7 +1,7 @@
 /** The server's side of `ORIGIN_HEADER`: a cluster that was made anew may have the old id, but not the disks that the old one began with. */
 import type { Metadata } from '@grpc/grpc-js';
 import { SynodError } from '../../base/errors.ts';
-import { ORIGIN_HEADER, ORIGIN_UNKNOWN, UNSURE } from '../../wire/status.ts';
+import { ORIGIN_HEADER, ORIGIN_SEEN_HEADER, ORIGIN_UNKNOWN, UNSURE } from '../../wire/status.ts';
 
 export interface OwnOrigin {
   readonly cluster: string;
@@ -19,8 +19,13 @@ export class OtherOrigin extends SynodError {}
  */
 export function meetOrigin(headers: Metadata, own: OwnOrigin): string | undefined {
   const [named] = headers.get(ORIGIN_HEADER);
-  if (named === ORIGIN_UNKNOWN) return own.isSure() ? valueOf(own) : undefined;
-  if (typeof named !== 'string' || named === valueOf(own) || !named.startsWith(`${own.cluster}/`)) return undefined;
+  const asks = named === ORIGIN_UNKNOWN;
+  requireOwn(asks ? headers.get(ORIGIN_SEEN_HEADER)[0] : named, own);
+  return asks && own.isSure() ? valueOf(own) : undefined;
+}
+
+function requireOwn(named: unknown, own: OwnOrigin): void {
+  if (typeof named !== 'string' || named === valueOf(own) || !named.startsWith(`${own.cluster}/`)) return;
   // Clients come back as soon as a new member listens, so it must not take them on trust. Nor may one stray member end their work.
   if (own.known() === undefined || !own.isSure())
     throw new SynodError('UNAVAILABLE', `this member reaches no quorum of acceptors, so it ${UNSURE}`);
