@@ -128,6 +128,11 @@ export class AcceptorStreams {
     );
   }
 
+  /** Whether it takes subscribers even while it hears no quorum: see `requireConfirmed`. */
+  wasConfirmed(quorum: QuorumSystem): boolean {
+    return this.knowsAllLogs(quorum) && !this.#ports.acceptors().isDisowned(quorum);
+  }
+
   /**
    * Whether this start has heard which logs exist. Until then, a learner on an empty disk seems to lack nothing. It takes a phase-1
    * quorum: two phase-2 quorums need not intersect, so one may have chosen and dropped a log of which the other knows nothing.

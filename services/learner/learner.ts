@@ -45,7 +45,7 @@ import { LearnerMetrics } from './metrics.ts';
 import { loadMachines } from './own-machines.ts';
 import { Peers } from './peers.ts';
 import { Reads } from './reads.ts';
-import { learnerService } from './service.ts';
+import { learnerService, staysWithoutQuorum } from './service.ts';
 import { SessionTables } from './session-tables.ts';
 import { StatusPages } from './status.ts';
 import { StuckLogs } from './stuck.ts';
@@ -244,7 +244,13 @@ class LearnerProcess implements RunningLearner {
       services: [this.#service()],
       facing: 'clients',
       cluster: this.#config.cluster,
-      origin: { cluster: this.#config.cluster, known: () => this.#origin(), isSure: () => this.#hears() === true },
+      origin: {
+        cluster: this.#config.cluster,
+        known: () => this.#origin(),
+        isSure: () => this.#hears() === true,
+        tellsAnyway: (path, headers) =>
+          staysWithoutQuorum(path, headers) && this.#acceptors.wasConfirmed(this.#node.quorum),
+      },
       onInvariant: (error) => {
         this.#fatal(error);
       },

@@ -1,4 +1,5 @@
 /** The gRPC service of a learner: who may call which method, and which part answers it. */
+import type { Metadata } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { CallContext } from '../../shared/platform/grpc/context.ts';
 import { service } from '../../shared/platform/grpc/methods.ts';
@@ -126,4 +127,12 @@ async function counted<T>(metrics: LearnerMetrics, kind: ReadKind, answer: Promi
     metrics.read(kind, late ? 'late' : 'refused');
     throw error;
   }
+}
+
+/**
+ * Whether the call is a subscription that stays here without a quorum. Its slots are those of this learner's cluster, so it needs that origin. Any other
+ * caller may go on elsewhere, and a learner that has outlived its cluster must not bind it.
+ */
+export function staysWithoutQuorum(path: string, headers: Metadata): boolean {
+  return path === LearnerServiceService.subscribe.path && headers.get('hasleader')[0] !== 'true';
 }

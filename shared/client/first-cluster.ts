@@ -55,7 +55,7 @@ function checking(
   return {
     onReceiveMetadata: (headers) => {
       cluster = headers.get(CLUSTER_HEADER)[0]?.toString();
-      // A stream may stay idle. Only a member that works with a quorum tells its origin, so its id is not mistyped.
+      // A stream may stay idle. Only a member that has worked with a quorum tells its origin, so its id is not mistyped.
       if (header.cluster === '' && isStream && headers.get(ORIGIN_HEADER).length > 0) header.cluster = cluster ?? '';
       if (isTaken()) listener.onReceiveMetadata(headers);
     },

@@ -185,6 +185,39 @@ test.each([
   }
 });
 
+test('a learner that has lost its quorum tells its origin only to a subscription that stays with it', async () => {
+  const cluster = await TestCluster.start({ id: 'e' });
+  const untilReady = async (isReady: boolean): Promise<void> => {
+    const answer = await fetch(`http://${cluster.learner.http}/readyz`);
+    await answer.text();
+    if (answer.ok !== isReady) await untilReady(isReady);
+  };
+  /** The origin that a new client keeps from the headers of a subscription. */
+  const kept = async (headers: Record<string, string> = {}): Promise<unknown> => {
+    const { header, towards } = withFirstCluster(clientHeader(), {});
+    const connection = connectTo(cluster.at('learners', 1), towards);
+    const request = { header, log: 'idle', from: 0, all: false };
+    await connection.connects(120_000);
+    const stream = connection.serverStream(LearnerServiceService.subscribe, request, { headers });
+    await new Promise((resolve) => stream.on('error', resolve).on('metadata', resolve));
+    stream.cancel();
+    connection.close();
+    return towards.metadata?.().get(ORIGIN_HEADER)[0];
+  };
+  try {
+    await untilReady(true);
+    await Promise.all([1, 2].map((id) => cluster.stopAcceptor(id)));
+    await untilReady(false);
+    // Negative controls: a subscriber that is sent on, and a learner that has had no quorum since its start.
+    const origins = [await kept(), await kept({ hasleader: 'true' })];
+    await cluster.stopLearner();
+    await cluster.startLearner();
+    expect([...origins, await kept()]).toEqual([expect.stringMatching(/^e\//), '?', '?']);
+  } finally {
+    await cluster.end();
+  }
+});
+
 /** What a member with this origin tells a caller that asks, and how it answers one that names `c/own`. */
 function meeting(known: string | undefined, isSure: boolean): unknown[] {
   const own = { cluster: 'c', known: () => known, isSure: () => isSure };

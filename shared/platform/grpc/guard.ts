@@ -372,7 +372,7 @@ export class Guard {
     let memory: Holding | undefined;
     try {
       const caller = this.#options.admit?.(call);
-      const origin = this.#options.origin && meetOrigin(call.metadata, this.#options.origin);
+      const origin = this.#options.origin && meetOrigin(call.metadata, this.#options.origin, call.getPath());
       const isMember = isForMembers(call.getPath()) || this.#options.isMember?.(call, caller) === true;
       const place = isMember ? undefined : sourceOf(call, caller);
       memory =

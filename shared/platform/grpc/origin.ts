@@ -9,19 +9,21 @@ export interface OwnOrigin {
   readonly known: () => string | undefined;
   /** Whether it works with a quorum of acceptors. Until then, what it knows may be from a disk that an earlier cluster left behind. */
   readonly isSure: () => boolean;
+  /** Whether this call gets the origin even if the member is not sure. Default: none does. */
+  readonly tellsAnyway?: (path: string, headers: Metadata) => boolean;
 }
 
 export class OtherOrigin extends SynodError {}
 
 /**
- * Returns the value for the headers of the answer, if the call asks for it and the member is sure. Throws SynodError, with outcome none, if the
+ * Returns the value for the headers of the answer, if the call asks for it and the member is sure, or `tellsAnyway`. Throws SynodError, with outcome none, if the
  * call names another origin under this cluster's id. Other checks refuse other ids, and name both.
  */
-export function meetOrigin(headers: Metadata, own: OwnOrigin): string | undefined {
+export function meetOrigin(headers: Metadata, own: OwnOrigin, path = ''): string | undefined {
   const [named] = headers.get(ORIGIN_HEADER);
   const asks = named === ORIGIN_UNKNOWN;
   requireOwn(asks ? headers.get(ORIGIN_SEEN_HEADER)[0] : named, own);
-  return asks && own.isSure() ? valueOf(own) : undefined;
+  return asks && (own.isSure() || own.tellsAnyway?.(path, headers) === true) ? valueOf(own) : undefined;
 }
 
 function requireOwn(named: unknown, own: OwnOrigin): void {
