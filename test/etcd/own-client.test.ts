@@ -251,6 +251,40 @@ test('a client that has met another store goes on when its own is back', async (
   expect((await synod.store.get('k'))?.text).toBe('old');
 });
 
+describe('a client with an address of another store that has users', () => {
+  const user = { name: 'root', password: 'secret' };
+  let other: LocalStore;
+  beforeEach(async () => {
+    other = await LocalStore.start();
+    ends.push(() => other.stop());
+    for (const { address } of [store, other]) {
+      const admin = new StoreClient({ addresses: [address], tls: undefined, user: undefined, timeoutMs: LONG_MS });
+      ends.push(() => admin.end());
+      await admin.call(AuthService.userAdd, { ...user, options: undefined, hashedPassword: '' });
+      await admin.call(AuthService.userGrantRole, { user: 'root', role: 'root' });
+      await admin.call(AuthService.authEnable, {});
+    }
+  });
+
+  test.each([
+    ['while it has a token', false],
+    ['when it must log in again', true],
+  ])('passes over it without sending its password, %s', async (_, isLoggedOut) => {
+    const addresses = [store.address, other.address];
+    const root = new StoreClient({ addresses, tls: undefined, user, timeoutMs: LONG_MS, attemptMs: LONG_MS });
+    ends.push(() => root.end());
+    const put = () => root.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k') }), { effect: 'once' });
+    await put();
+    // Only a login reads as nobody.
+    const logins = [store, other].map(({ served }) => jest.spyOn(served, 'lookAsNobody'));
+    if (isLoggedOut) root.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none'), store.address);
+    root.skip();
+    expect((await put()).header?.clusterId).toBe(store.served.identity.cluster);
+    // Negative control: its own store does get the password.
+    expect(logins.map(({ mock }) => mock.calls.length)).toEqual([Number(isLoggedOut), 0]);
+  });
+});
+
 test('a client that has had answers hears at once that its store is gone', async () => {
   const gone = await LocalStore.start();
   const place = { addresses: [gone.address], tls: undefined, user: undefined, timeoutMs: LONG_MS, failFast: true };

@@ -1,6 +1,42 @@
-/** A check that is made once each time that a connection has connected: a name or a port may lead elsewhere then. */
-import type { Connection } from '../../platform/grpc/connection.ts';
+/** Finding out which store answers at a connection. */
+import type { ServiceError } from '@grpc/grpc-js';
+import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
+import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
+import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
 
+/** Its range is empty, so no watch comes of it. */
+const NO_WATCH = WatchCreateRequest.fromPartial({ key: Uint8Array.of(2), rangeEnd: Uint8Array.of(1) });
+
+/**
+ * Has a store name itself without a login. With users, it refuses other calls by a bare status, but a watch by an answer with a header. So do etcd and
+ * earlier versions. Undefined if the stream ends without an answer.
+ */
+export function headerWithoutLogin(
+  connection: Connection,
+  { timeoutMs, signal }: Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>,
+): Promise<ResponseHeader | undefined> {
+  const stream = connection.bidi(WatchService.watch, { timeoutMs, headers: { token: '' } });
+  const cancel = (): void => {
+    stream.cancel();
+  };
+  signal.addEventListener('abort', cancel);
+  return new Promise<ResponseHeader | undefined>((resolve, reject) => {
+    stream.on('data', ({ header }: WatchResponse) => {
+      resolve(header);
+    });
+    stream.on('error', (error: ServiceError) => {
+      reject(connection.errorOf(error));
+    });
+    // An `error` event comes before this one.
+    stream.on('status', () => setImmediate(resolve, undefined));
+    stream.write({ requestUnion: { $case: 'createRequest', value: NO_WATCH } });
+  }).finally(() => {
+    signal.removeEventListener('abort', cancel);
+    cancel();
+  });
+}
+
+/** A check that is made once each time that a connection has connected: a name or a port may lead elsewhere then. */
 export class Checks {
   readonly #check: (connection: Connection) => Promise<void>;
   readonly #begun = new Map<Connection, Promise<void>>();

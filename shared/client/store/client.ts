@@ -19,8 +19,19 @@ import { givenUp, linkedTo } from '../streams.ts';
 import type { TlsFiles } from '../tls.ts';
 import type { CallOptions, Outcome } from '../types.ts';
 import { waitWithin } from '../waiters.ts';
-import { Checks } from './checks.ts';
-import { Failures, isLoggedOut, isOtherStore, mayPass, OtherStore, readerOf, Strangers, withHint } from './refusals.ts';
+import { Checks, headerWithoutLogin } from './checks.ts';
+import {
+  asUnsent,
+  Failures,
+  isAway,
+  isLoggedOut,
+  isOtherStore,
+  mayPass,
+  OtherStore,
+  readerOf,
+  Strangers,
+  withHint,
+} from './refusals.ts';
 import type { Advice } from './refusals.ts';
 import { Silence } from './silence.ts';
 
@@ -97,6 +108,8 @@ export class StoreClient {
   #token: string | undefined;
   /** No other answer can stand in for this check: it may have come late, from where the connection led before. */
   readonly #checks = new Checks((connection) => this.#requireSame(connection));
+  /** The same before a login, so that another store does not get the password. */
+  readonly #checksWithoutLogin = new Checks((connection) => this.#requireSameWithoutLogin(connection));
   #first: { readonly address: string; readonly store: bigint } | undefined;
 
   /** `seen`: shared with the calls to logs of the same client. */
@@ -403,7 +416,7 @@ export class StoreClient {
       if (addresses.length > 1 || this.#first !== undefined) await this.#checks.pass(connection);
     } catch (error) {
       this.#leaveIfStranger(error, connection);
-      // Another store that has users refuses this client before it names itself.
+      // Another store may refuse this client without naming itself.
       if (error instanceof ClientError && this.#mayBeOtherStore(error)) this.skip(address);
       throw error;
     }
@@ -450,15 +463,23 @@ export class StoreClient {
     const [{ address }, { timeoutMs }] = [connection, this.#place];
     const { header } = await connection
       .unary(ClusterService.memberList, { linearizable: false }, { timeoutMs, signal: this.#ended.signal })
-      .catch((error: unknown) => {
-        // Nothing was sent yet, so the next address may be asked.
-        const isAway =
-          error instanceof ClientError && (error.silent || error.code === 'UNAVAILABLE' || isOtherRole(error));
-        if (!isAway) throw error;
-        const { message, unreachable, silent } = error;
-        throw new ClientError('UNAVAILABLE', message, 'none', { address, unreachable, silent, cause: error });
+      .catch(async (error: unknown) => {
+        if (!(error instanceof ClientError)) throw error;
+        // Another store that has users refuses the token, too.
+        if (isLoggedOut(error) && this.#first !== undefined) await this.#checksWithoutLogin.pass(connection);
+        throw isAway(error) || isOtherRole(error) ? asUnsent(error, address) : error;
       });
     this.heard(connection, { header });
+  }
+
+  /** Passes if the store does not tell, as behind a proxy that allows no watches: the client must still be able to log in. */
+  async #requireSameWithoutLogin(connection: Connection): Promise<void> {
+    const tuning = { timeoutMs: this.#place.timeoutMs, signal: this.#ended.signal };
+    const header = await headerWithoutLogin(connection, tuning).catch((error: unknown) => {
+      if (!(error instanceof ClientError) || isOtherStore(error)) throw error;
+      if (isAway(error)) throw asUnsent(error, connection.address);
+    });
+    if (header !== undefined && header.clusterId !== 0n) this.heard(connection, { header });
   }
 
   /** Takes note of the store that an answer names. Throws FAILED_PRECONDITION if that is not the first one, whose revisions the caller knows. */
@@ -470,6 +491,7 @@ export class StoreClient {
     if (store === first.store) return this.#strangers.clear();
     // The next call checks this connection again before it sends anything.
     this.#checks.forget(connection);
+    this.#checksWithoutLogin.forget(connection);
     const why =
       first.address === address
         ? `another store answers at ${address} than before, with other revisions and tokens: if the cluster was made anew, connect again`
@@ -480,6 +502,7 @@ export class StoreClient {
   async #logIn(connection: Connection): Promise<string> {
     const { user, timeoutMs } = this.#place;
     if (user === undefined) return '';
+    if (this.#first !== undefined) await this.#checksWithoutLogin.pass(connection);
     try {
       return (await connection.unary(AuthService.authenticate, user, { timeoutMs, signal: this.#ended.signal })).token;
     } catch (error) {

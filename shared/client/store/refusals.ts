@@ -74,6 +74,16 @@ export function mayPass(error: ClientError): boolean {
   return worthRetrying(error) || isStoppedThere(error);
 }
 
+export function isAway(error: ClientError): boolean {
+  return error.silent || error.code === 'UNAVAILABLE';
+}
+
+/** For a check before the request itself: nothing was sent yet, so the next address may be asked. */
+export function asUnsent(error: ClientError, address: string): ClientError {
+  const { message, unreachable, silent } = error;
+  return new ClientError('UNAVAILABLE', message, 'none', { address, unreachable, silent, cause: error });
+}
+
 /** Also a client that came before authentication was switched on. */
 export function isLoggedOut({ message }: ClientError): boolean {
   return /^(the store ended the watch: .*)?(invalid auth token|user name is empty|revision of auth store is old)/.test(
