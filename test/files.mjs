@@ -96,6 +96,7 @@ export const LONG = {
   'test/integration/moved.test.ts': 4,
   'test/integration/posing.test.ts': 8,
   'test/integration/quorums.test.ts': 5,
+  'test/integration/salvage.test.ts': 6,
   'test/unit/learner-store/faults.test.ts': 6,
   'test/unit/store/lists.test.ts': 4,
   'test/unit/store/long-keys.test.ts': 5,

@@ -7,6 +7,7 @@ import { elect, grantLease, lock, renewLease, revokeLease, showLeases } from './
 import type { HoldOptions } from './commands/kv-hold.ts';
 import { importStore, restoreStore, saveStore } from './commands/migrate.ts';
 import type { ImportOptions, ReplaceOptions } from './commands/migrate.ts';
+import { salvageStore } from './commands/salvage.ts';
 import type { Io } from './io.ts';
 import { storeContextOf } from './store/place.ts';
 import type { StoreContext, StoreOptions } from './store/place.ts';
@@ -60,6 +61,14 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
       ]),
     ),
   ).action(store(([file = ''], options, context) => restoreStore(file, options, context)));
+  add(snapshot, 'salvage <dir> <file>', "Save what is sound of a damaged store, from a stopped learner's folder.", [
+    'synodctl snapshot salvage data/learner-1 salvaged.snapshot',
+  ])
+    .option('--store-number <n>', 'N in the name of its log, synod.machine.store.N (default 1, the default store)')
+    .option('--json', 'print JSON')
+    .action(async (folder: string, file: string, _options: unknown, command: Command) => {
+      done(await salvageStore(folder, file, givenTo(command), io));
+    });
   const copying = add(program, 'import', 'Copy the keys, leases, users and roles of a running etcd into a store.', [
     'synodctl import --from etcd-1:2379',
     'synodctl import --from etcd-1:2379 --user root:secret --replace',

@@ -43,6 +43,10 @@ export class ByteWriter {
     this.#bytes = briefBytes(capacity);
   }
 
+  get length(): number {
+    return this.#length;
+  }
+
   varint(n: number): this {
     this.#room(8);
     this.#length = putVarint(this.#bytes, this.#length, n);

@@ -30,14 +30,7 @@ export interface Source {
 export async function openSource(folder: string, options: RestoreOptions): Promise<Source> {
   const relists = options.relistStores === true;
   const without = [...(options.without ?? []), ...(relists ? [STORES_LOG] : [])];
-  if (!existsSync(folder) || !statSync(folder).isDirectory())
-    throw new UsageError(
-      `${folder} is not a folder: give the data folder of a stopped learner, such as data/learner-1`,
-    );
-  // Before the lock, which would leave a trace in a folder that is none of ours.
-  if (!existsSync(`${folder}/data.mdb`))
-    throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
-  const lock = await lockToRead(folder);
+  const lock = await holdFolder(folder);
   try {
     const disputed = disputedIn(folder);
     const store = await readLearnerStore(folder, without);
@@ -66,7 +59,19 @@ export async function openSource(folder: string, options: RestoreOptions): Promi
   }
 }
 
-function disputedIn(folder: string): Disputed[] {
+/** Keeps the learner from starting while its folder is read. */
+export async function holdFolder(folder: string): ReturnType<typeof lockToRead> {
+  if (!existsSync(folder) || !statSync(folder).isDirectory())
+    throw new UsageError(
+      `${folder} is not a folder: give the data folder of a stopped learner, such as data/learner-1`,
+    );
+  // Before the lock, which would leave a trace in a folder that is none of ours.
+  if (!existsSync(`${folder}/data.mdb`))
+    throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
+  return lockToRead(folder);
+}
+
+export function disputedIn(folder: string): Disputed[] {
   try {
     return readList(folder, DISPUTED);
   } catch (error) {

@@ -6,7 +6,15 @@ import type { FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { messagesOf } from '../../../shared/client/errors.ts';
-import { CHECKSUM_BYTES, isWhole, SNAPSHOT_START, SnapshotReader } from '../../../shared/store/snapshot.ts';
+import { ByteWriter } from '../../../shared/machine/bytes.ts';
+import {
+  CHECKSUM_BYTES,
+  isWhole,
+  paddingAfter,
+  SNAPSHOT_START,
+  SnapshotReader,
+  writeRecord,
+} from '../../../shared/store/snapshot.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -16,21 +24,9 @@ import type { StoreClient } from '../../../shared/client/store/client.ts';
 const PIECE_BYTES = 1024 * 1024;
 
 /** Has the store write a snapshot, and puts it in the place of the file once it is whole. Returns its bytes. */
-export async function saveSnapshot(
-  client: Pick<StoreClient, 'using'>,
-  path: string,
-  signal: AbortSignal,
-): Promise<number> {
-  const place = await placeOf(path);
-  // Two may save to one file at the same time: the last one that is whole stays.
-  const part = `${place}.${randomBytes(4).toString('hex')}.part`;
-  // Values may be secret. Append mode makes writes start at the beginning again after `truncate`.
-  const file = await open(part, 'a', 0o600).catch((error: unknown) => {
-    throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
-  });
-  let size: number;
-  try {
-    size = await client.using(async (connection) => {
+export function saveSnapshot(client: Pick<StoreClient, 'using'>, path: string, signal: AbortSignal): Promise<number> {
+  return saveWhole(path, (file) =>
+    client.using(async (connection) => {
       // Another learner may have sent a part of a snapshot.
       await file.truncate();
       const stream = connection.serverStream(MaintenanceService.snapshot, {});
@@ -42,7 +38,46 @@ export async function saveSnapshot(
       if (signal.aborted) cancel();
       signal.addEventListener('abort', cancel);
       return writeAll(file, messagesOf<SnapshotResponse>(stream, connection));
-    });
+    }),
+  );
+}
+
+/** The same for records that are at hand. */
+export function saveRecords(records: Iterable<Recorded>, path: string, signal: AbortSignal): Promise<number> {
+  return saveWhole(path, async (file) => {
+    const sum = createHash('sha256');
+    let size = 0;
+    const add = (bytes: Uint8Array): Promise<void> => {
+      signal.throwIfAborted();
+      sum.update(bytes);
+      size += bytes.length;
+      return file.appendFile(bytes);
+    };
+    let to = new ByteWriter().raw(SNAPSHOT_START);
+    for (const record of records) {
+      writeRecord(to, record);
+      if (to.length < PIECE_BYTES) continue;
+      await add(to.done());
+      to = new ByteWriter();
+    }
+    await add(to.done());
+    await add(paddingAfter(size));
+    await file.appendFile(sum.digest());
+    return size + CHECKSUM_BYTES;
+  });
+}
+
+async function saveWhole(path: string, write: (file: FileHandle) => Promise<number>): Promise<number> {
+  const place = await placeOf(path);
+  // Two may save to one file at the same time: the last one that is whole stays.
+  const part = `${place}.${randomBytes(4).toString('hex')}.part`;
+  // Values may be secret. Append mode makes writes start at the beginning again after `truncate`.
+  const file = await open(part, 'a', 0o600).catch((error: unknown) => {
+    throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
+  });
+  let size: number;
+  try {
+    size = await write(file);
     await file.sync();
     await rename(part, place);
   } catch (error) {

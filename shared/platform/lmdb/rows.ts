@@ -135,7 +135,7 @@ export class LmdbRows implements Rows {
   }
 
   /** Every row, in the order in which it lies in the tree. A range would end at a key that has changed to a greater one. */
-  protected all(): Iterable<Row> {
+  all(): Iterable<Row> {
     return this.#read({ start: keys.identity() });
   }
 

@@ -17,6 +17,10 @@ import { DAMAGED, LmdbRows } from './rows.ts';
 /** No log has this number. To leave it out is to do without the scan. */
 export const UNSCANNED = '#0';
 
+const WITHOUT_SCAN =
+  `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
+  'The log with the damaged page must be left out, too';
+
 const SCAN = `
 const { open } = require(process.argv[1]);
 const db = open({ path: process.argv[2], readOnly: true, noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync: false });
@@ -27,7 +31,7 @@ for (const row of db.getRange({ start: Buffer.of(0) }));
  * Scans the file in another process: LMDB ends whoever reads a damaged page, also one of a log that is left out. Throws DATA_LOSS if that
  * happens, and UNAVAILABLE if the process could not try.
  */
-export function requireScannable(folder: string): void {
+export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
   const { status, signal, error } = scan(folder);
   if (status === 0) return;
   // LMDB does neither, so this says nothing about the store.
@@ -38,9 +42,7 @@ export function requireScannable(folder: string): void {
     );
   throw new SynodError(
     'DATA_LOSS',
-    `the learner's store in ${folder} cannot be read as a whole: the process that tried ended with ${signal ?? `code ${String(status)}`}. ` +
-      `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
-      'The log with the damaged page must be left out, too',
+    `the learner's store in ${folder} cannot be read as a whole: the process that tried ended with ${signal ?? `code ${String(status)}`}. ${remedy}`,
   );
 }
 

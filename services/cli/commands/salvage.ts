@@ -1,0 +1,108 @@
+/** `synodctl snapshot salvage DIR FILE`: what is sound of a store that is damaged at every learner, from the folder of a stopped one. */
+import { existsSync } from 'node:fs';
+import { resolve, sep } from 'node:path';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { keepingOwner } from '../../../shared/platform/lmdb/lock-file.ts';
+import { requireScannable, requireSpaceToScan, ScannedRows } from '../../../shared/platform/lmdb/scanned.ts';
+import { readLogs } from '../../../shared/replica/head.ts';
+import { storeLog, storeNumber } from '../../../shared/store/log.ts';
+import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { EXIT } from '../exit.ts';
+import type { Io } from '../io.ts';
+import { Salvage } from '../restore/salvage.ts';
+import { disputedIn, holdFolder } from '../restore/source.ts';
+import { saveRecords } from '../store/snapshot-file.ts';
+import { aloud } from './migrate.ts';
+
+export interface SalvageOptions {
+  readonly storeNumber?: string;
+  readonly json?: boolean;
+}
+
+interface Report extends Pick<Salvage, 'revision' | 'saved' | 'skipped' | 'damagedRows' | 'isWhole' | 'auth'> {
+  readonly file: string;
+  readonly bytes: number;
+  readonly log: string;
+  /** All slots below are applied. */
+  readonly next: number;
+  readonly isDisputed: boolean;
+  /** Logs whose progress is damaged. The store may be one of them, and what has its name only a beginning that was learned again. */
+  readonly unnamedLogs: number;
+}
+
+export async function salvageStore(folder: string, file: string, options: SalvageOptions, io: Io): Promise<number> {
+  const { storeNumber: number = '1', json = false } = options;
+  if (!/^[1-9]\d{0,14}$/.test(number)) throw new UsageError('--store-number must be a whole number from 1');
+  // It may be the last snapshot, which has what this one lacks.
+  if (existsSync(file)) throw new UsageError(`${file} exists: give the name of a new file`);
+  if (resolve(file).startsWith(`${resolve(folder)}${sep}`))
+    throw new UsageError(`${file} is in the learner's folder, which is not to change`);
+  const lock = await holdFolder(folder);
+  const report = await aloud(io, salvage(folder, storeLog(Number(number)), file, io.signal)).finally(() =>
+    lock.release(),
+  );
+  if (json) io.out(JSON.stringify(report));
+  else for (const line of linesOf(report)) io.out(showLine(line));
+  const { isWhole, isDisputed, unnamedLogs, skipped } = report;
+  return isWhole && !isDisputed && unnamedLogs === 0 && skipped.length === 0 ? EXIT.ok : EXIT.refused;
+}
+
+async function salvage(folder: string, log: string, file: string, signal: AbortSignal): Promise<Report> {
+  const isDisputed = disputedIn(folder).some(([each]) => each === log);
+  const rows = keepingOwner(folder, () => {
+    requireSpaceToScan(folder);
+    return new ScannedRows(folder);
+  });
+  try {
+    requireScannable(folder, 'Nothing can be salvaged from it: try the folder of another learner');
+    const { logs, unnamed } = readLogs(rows);
+    const entry = logs.get(log);
+    if (entry === undefined || entry.stopped !== undefined) {
+      const others = [...logs.keys()].flatMap((each) => (each === log ? [] : (storeNumber(each) ?? [])));
+      const isDamaged = entry !== undefined || unnamed.length > 0;
+      throw new SynodError(
+        'NOT_FOUND',
+        `${folder} holds no log "${log}"${isDamaged ? ', or its progress is damaged: try the folder of another learner' : ''}. The numbers of its other stores: ${others.join(', ') || 'none'}`,
+      );
+    }
+    const found = new Salvage(rows, entry);
+    const bytes = await saveRecords(found.records(), file, signal);
+    const { revision, saved, skipped, damagedRows, isWhole, auth } = found;
+    const doubts = { isDisputed, unnamedLogs: unnamed.length };
+    return { file, bytes, log, next: entry.next, revision, saved, damagedRows, isWhole, auth, ...doubts, skipped };
+  } finally {
+    await rows.close();
+  }
+}
+
+function linesOf(report: Report): string[] {
+  const { file, bytes, log, next, revision, saved, skipped, auth } = report;
+  const counts = `${countText(saved.keys, 'key')}, ${countText(saved.leases, 'lease')}, ${countText(saved.users, 'user')} and ${countText(saved.roles, 'role')}`;
+  const lines = [
+    `${file} holds ${counts} of log "${log}": ${bytesText(bytes)}`,
+    `They are as of revision ${String(revision)}, from the slots below ${String(next)}. What this learner had not saved is missing: later values, deletions and changes of rights. Another learner may be further.`,
+    ...skipped.map(({ kind, name, why }) => `SKIPPED: ${kind} ${name}: ${why}`),
+    wholenessOf(report),
+  ];
+  if (report.isDisputed)
+    lines.push(
+      "DISPUTED: this learner's state of the store differed from that of others, and no majority has upheld it.",
+    );
+  if (report.unnamedLogs > 0)
+    lines.push(
+      'This learner has a log whose name cannot be read. If that was this store, these keys were learned again, and may be far behind.',
+    );
+  if (auth !== false)
+    lines.push(
+      `${auth === null ? 'Whether users had to log in is not known' : 'Users had to log in'}. A restore does not switch that on: etcdctl auth enable`,
+    );
+  return lines;
+}
+
+function wholenessOf({ isWhole, damagedRows }: Report): string {
+  if (isWhole) return 'The fingerprint of the store fits: no row of its state is missing.';
+  if (damagedRows === 0)
+    return 'NOT WHOLE: the fingerprint of the store does not fit, so rows are missing or outdated. Keys, users and roles that are not named here may be missing, outdated or deleted: check them.';
+  return `NOT WHOLE: ${countText(damagedRows, 'damaged row')}, history included. So the fingerprint cannot show whether the disk has also lost whole writes. If it has, keys, users and roles that are not named here may be missing, outdated or deleted.`;
+}

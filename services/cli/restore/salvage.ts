@@ -1,0 +1,194 @@
+/**
+ * What is sound of a damaged store, as the records of a snapshot. A store keeps the state of a key twice: in the row of the key, and in its
+ * newest event. A key is taken only if both are sound and agree. Either alone could be outdated, because the newer one is what was lost.
+ */
+import { decodeText } from '../../../shared/base/text.ts';
+import { RowSum } from '../../../shared/machine/row-sum.ts';
+import type { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
+import type { LogEntry } from '../../../shared/replica/head.ts';
+import { keys, KINDS, logInKey, PREFIX_BYTES } from '../../../shared/replica/rows.ts';
+import { readHead } from '../../../shared/store/head.ts';
+import { leaseOf } from '../../../shared/store/leases.ts';
+import { readRights, ROOT } from '../../../shared/store/rights.ts';
+import { idIn, KIND, readEvent, readKey, rowKeys } from '../../../shared/store/rows.ts';
+import type { KeyState, Place } from '../../../shared/store/rows.ts';
+import type { Recorded } from '../../../shared/store/snapshot.ts';
+import { leaseText } from '../../../shared/view/store/lease.ts';
+import { showName } from '../../../shared/view/text.ts';
+import { Role, User } from '../../../shared/wire/gen-store/etcd/auth.ts';
+import { showKey } from '../store/shown.ts';
+
+export interface Skipped {
+  readonly kind: 'key' | 'lease' | 'role' | 'user' | 'grant';
+  readonly name: string;
+  readonly why: string;
+}
+
+/** What the rows say of one key. */
+interface Traces {
+  /** By its own row, if that is sound. */
+  state?: KeyState;
+  /** Of its sound events. */
+  newest?: Place;
+  isGone?: true;
+}
+
+/** The checksum covers the name, too. */
+const DAMAGED_ROW = 'its row is damaged, and perhaps this name';
+const NOTHING = new Uint8Array(0);
+
+export class Salvage {
+  /** These two are complete once all `records` are read. */
+  readonly skipped: Skipped[] = [];
+  readonly saved = { keys: 0, leases: 0, roles: 0, users: 0 };
+  /** Of keys, history and all else that is the state of the store. */
+  damagedRows = 0;
+  /** The sound rows have the fingerprint that was saved with them: none is missing or outdated. */
+  readonly isWhole: boolean;
+  readonly revision: number;
+  /** Whether users had to log in; null if that may be lost. */
+  readonly auth: boolean | null;
+  readonly #rows: LmdbRows;
+  readonly #log: number;
+  /** By `textOf` the key. */
+  readonly #traces = new Map<string, Traces>();
+  /** Sound rows by `textOf` their keys: head, rights, leases, users, roles, and the events that a lookup misses. */
+  readonly #kept = new Map<string, Uint8Array>();
+  readonly #view = { get: (key: Uint8Array) => this.#kept.get(textOf(key)), range: () => [] };
+  #lastEvent = 0;
+
+  /** Reads the whole file: a search would end at a key that has changed, and miss the sound rows behind it. */
+  constructor(rows: LmdbRows, { number, sum }: LogEntry) {
+    this.#rows = rows;
+    this.#log = number;
+    const found = new RowSum();
+    for (const { key: stored, value } of rows.all()) {
+      if (stored.length <= PREFIX_BYTES || stored[0] !== KINDS.machine || logInKey(stored) !== number) continue;
+      const key = stored.subarray(PREFIX_BYTES);
+      if (value.length === 0) this.#addDamaged(key);
+      else {
+        found.add({ key, value });
+        this.#addSound(key, value);
+      }
+    }
+    this.isWhole = found.equals(sum);
+    this.revision = Math.max(readHead(this.#view).revision, this.#lastEvent);
+    this.auth = this.isWhole || this.#view.get(rowKeys.rights) !== undefined ? readRights(this.#view).isOn : null;
+  }
+
+  #addSound(key: Uint8Array, value: Uint8Array): void {
+    const [kind] = key;
+    if (kind === KIND.key) this.#tracesOf(key.subarray(1)).state = readKey(value);
+    else if (kind === KIND.gone) this.#tracesOf(key.subarray(1)).isGone = true;
+    else if (kind === KIND.event) {
+      const { revision, sub, key: name } = readEvent(value);
+      const traces = this.#tracesOf(name);
+      if (traces.newest === undefined || compare({ revision, sub }, traces.newest) > 0)
+        traces.newest = { revision, sub };
+      this.#lastEvent = Math.max(this.#lastEvent, revision);
+      if (this.#lookUp(key) === undefined) this.#kept.set(textOf(key), value);
+    } else if (kind !== KIND.due && kind !== KIND.attached) this.#kept.set(textOf(key), value);
+  }
+
+  #addDamaged(key: Uint8Array): void {
+    this.damagedRows++;
+    const [kind, rest] = [key[0], key.subarray(1)];
+    if (kind === KIND.key) this.#tracesOf(rest);
+    if (kind === KIND.user) this.#skip('user', showName(decodeText(rest)), DAMAGED_ROW);
+    if (kind === KIND.role) this.#skip('role', showName(decodeText(rest)), DAMAGED_ROW);
+    if (kind === KIND.lease && rest.length === 8) this.#skip('lease', leaseText(idIn(key)), DAMAGED_ROW);
+  }
+
+  /** In the order of a snapshot. Call it once. */
+  *records(): Generator<Recorded, void, undefined> {
+    yield { $case: 'origin', value: { revision: BigInt(this.revision), auth: this.auth ?? true } };
+    for (const { key } of this.#keptOf(KIND.lease)) {
+      const lease = leaseOf(this.#view, idIn(key));
+      if (lease === undefined) continue;
+      this.saved.leases++;
+      // A restore gives every lease its whole time anyway.
+      yield { $case: 'lease', value: { id: idIn(key), grantedTtl: BigInt(lease.ttl), ttl: BigInt(lease.ttl) } };
+    }
+    for (const { value } of this.#keptOf(KIND.role)) {
+      this.saved.roles++;
+      yield { $case: 'role', value: Role.decode(value) };
+    }
+    for (const { value } of this.#keptOf(KIND.user)) {
+      this.saved.users++;
+      yield { $case: 'user', value: this.#withSoundRoles(User.decode(value)) };
+    }
+    for (const text of [...this.#traces.keys()].sort()) {
+      const record = this.#recordOf(bytesOf(text));
+      if (typeof record === 'string') this.#skip('key', showKey(bytesOf(text)), record);
+      if (typeof record !== 'object') continue;
+      this.saved.keys++;
+      yield record;
+    }
+  }
+
+  /** The store that is restored may have a role of the same name as a lost one, with other permissions. */
+  #withSoundRoles(user: User): User {
+    const lost = user.roles.filter((role) => role !== ROOT && this.#view.get(rowKeys.role(role)) === undefined);
+    for (const role of lost)
+      this.#skip('grant', `of role ${showName(role)} to ${showName(decodeText(user.name))}`, 'the role is lost');
+    return { ...user, password: NOTHING, roles: user.roles.filter((role) => !lost.includes(role)) };
+  }
+
+  /** A text says why the key is skipped; undefined if it was deleted. */
+  #recordOf(key: Uint8Array): Recorded | string | undefined {
+    const { state, newest, isGone } = this.#tracesOf(key);
+    if (state === undefined)
+      return newest === undefined
+        ? DAMAGED_ROW
+        : 'its row is damaged or missing, so it may have been changed or deleted';
+    const isOutdated = newest !== undefined && compare(newest, state) > 0;
+    if (state.version === 0 && !isOutdated) return undefined;
+    if (isOutdated || isGone === true) return 'its rows contradict one another';
+    const place = rowKeys.event(state);
+    const row = this.#view.get(place) ?? this.#lookUp(place);
+    // With the checksums of format 1, a row whose key has changed looks sound.
+    const event = row === undefined ? undefined : readEvent(row);
+    if (event === undefined || compare(event, state) !== 0 || textOf(event.key) !== textOf(key))
+      return 'its value is damaged or missing';
+    const { value, lease, create, revision, version } = event;
+    // Without its lease it would never end.
+    if (lease !== 0n && leaseOf(this.#view, lease) === undefined)
+      return `its lease ${leaseText(lease)} is lost or has ended`;
+    const numbers = { createRevision: BigInt(create), modRevision: BigInt(revision), version: BigInt(version) };
+    return { $case: 'key', value: { key, value, lease, ...numbers } };
+  }
+
+  /** Undefined unless a search finds the row, and it is sound. */
+  #lookUp(key: Uint8Array): Uint8Array | undefined {
+    const value = this.#rows.get(keys.machine(this.#log, key));
+    return value?.length === 0 ? undefined : value;
+  }
+
+  *#keptOf(kind: number): Iterable<{ key: Uint8Array; value: Uint8Array }> {
+    for (const [text, value] of this.#kept) if (text.charCodeAt(0) === kind) yield { key: bytesOf(text), value };
+  }
+
+  #tracesOf(key: Uint8Array): Traces {
+    const text = textOf(key);
+    const traces = this.#traces.get(text) ?? {};
+    this.#traces.set(text, traces);
+    return traces;
+  }
+
+  #skip(kind: Skipped['kind'], name: string, why: string): void {
+    this.skipped.push({ kind, name, why });
+  }
+}
+
+function compare(a: Place, b: Place): number {
+  return a.revision - b.revision || a.sub - b.sub;
+}
+
+/** One character for each byte, so that texts sort as keys do. */
+function textOf(key: Uint8Array): string {
+  return Buffer.from(key).toString('latin1');
+}
+
+function bytesOf(text: string): Uint8Array {
+  return Buffer.from(text, 'latin1');
+}
