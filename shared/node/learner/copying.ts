@@ -86,8 +86,8 @@ export class Copying {
   readonly #running = new Map<string, Copy | undefined>();
   /** Logs that wait for their turn. The machine asks for a log again only after a while, and there may be thousands. */
   readonly #queued = new Set<string>();
-  /** Copies that failed one after the other, and how often the log was asked for since. */
-  readonly #failures = new Map<string, { readonly count: number; passed: number }>();
+  /** Copies that failed one after the other, how often the log was asked for since, and which learner's turn is next. */
+  readonly #failures = new Map<string, { readonly count: number; passed: number; readonly turn: number }>();
   /** Learners that do not have more of a log than this one, by log, and what each was asked. */
   readonly #lacking = new Map<string, Map<number, Question>>();
   /** The learner that is asked next for a log: it gave the last copy and keeps the entries that follow, or it has just connected. */
@@ -120,8 +120,11 @@ export class Copying {
     this.#queued.delete(log);
     const { learners, onDone } = this.#ports;
     const among = learners();
-    // Otherwise a different one each time.
-    const learner = among.find((each) => each === this.#givers.get(log)) ?? among[this.#at++ % among.length];
+    const giver = among.find((each) => each === this.#givers.get(log));
+    // Otherwise a different one each time. Logs that fail in step would always get the same one from a common counter.
+    let turn = this.#failures.get(log)?.turn ?? this.#at;
+    const learner = giver ?? among[turn++ % among.length];
+    if (giver === undefined) this.#at++;
     this.#givers.delete(log);
     if (learner === undefined) return;
     this.#running.set(log, undefined);
@@ -137,7 +140,7 @@ export class Copying {
         },
         (error: unknown) => {
           const count = (this.#failures.get(log)?.count ?? 0) + 1;
-          this.#failures.set(log, { count: Math.min(count, FAILURES_MAX), passed: 0 });
+          this.#failures.set(log, { count: Math.min(count, FAILURES_MAX), passed: 0, turn });
           onDone('failed');
           const fields = { log, learner, error: messageOf(error) };
           this.#ports.log.warn(fields, 'a log could not be copied from another learner');

@@ -103,3 +103,27 @@ test('a learner that sends rows up to the same slot may mend a damaged log, so t
   while (done === 0) await new Promise((resolve) => setImmediate(resolve));
   expect(copying.isLost('x', [2])).toBe(false);
 });
+
+test.each([1, 2, 3, 4])('each of %i logs whose copies fail in step is asked of every other learner', async (count) => {
+  const asked = new Set<string>();
+  const fails: (() => void)[] = [];
+  let failed = 0;
+  const copying = new Copying({
+    store: { progress: () => undefined },
+    stopped: { of: () => undefined },
+    newHash: () => createHash('sha256'),
+    log: silentLog,
+    learners: () => [2, 3],
+    open: (learner: number, { log }: CopyQuestion) => {
+      asked.add(`${log} at ${String(learner)}`);
+      return openCopy(fails);
+    },
+    onDone: () => failed++,
+  } as unknown as CopyingPorts);
+  for (const round of [1, 2]) {
+    for (let log = 0; log < count; log++) copying.ask(String(log));
+    for (const fail of fails.splice(0)) fail();
+    while (failed < round * count) await new Promise((resolve) => setImmediate(resolve));
+  }
+  expect(asked.size).toBe(2 * count);
+});
