@@ -3,7 +3,7 @@
  * Method: real gRPC in one process; differences are planted in a store's digests; every wait is for a condition.
  */
 import { once } from 'node:events';
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import type { Io } from '../../services/cli/io.ts';
@@ -251,6 +251,46 @@ test('a learner takes nothing from one of another cluster with the same id, and 
     .unary(service.status, { header: undefined }, { timeoutMs: 300_000 });
   expect(process?.notReady.join()).toContain('no other learner is connected');
   expect(links.filter(({ role }) => role === Role.ROLE_LEARNER).map(({ connected }) => connected)).toEqual([false]);
+});
+
+describe('a log that is damaged at every learner', () => {
+  /** Two learners have stopped the log; then the first starts on an empty folder. `reason`: of the stop at the second. */
+  async function emptied(floor: number): Promise<{ learners: RunningLearner[]; reason: string | undefined }> {
+    cluster = await TestCluster.start(2);
+    const start = async (): Promise<RunningLearner[]> => [await cluster.startLearner(1), await cluster.startLearner(2)];
+    const sound = await start();
+    voteMany(700);
+    await until(() => sound.every((each) => applied(each) === 700));
+    for (const id of [1, 2]) await cluster.stopLearner(id);
+    for (const id of [1, 2]) {
+      const path = join(cluster.folder, `learner-${id}`, 'data.mdb');
+      writeFileSync(path, readFileSync(path, 'latin1').replaceAll('v100', 'w100'), 'latin1');
+    }
+    for (const acceptor of cluster.acceptors) acceptor.floorFor('x', floor);
+    const damaged = await start();
+    await until(() => damaged.every(({ store }) => [...store.stopped()].length === 1));
+    const reason = [...damaged[1]!.store.stopped()][0]?.reason;
+    await cluster.stopLearner(1);
+    rmSync(join(cluster.folder, 'learner-1'), { recursive: true });
+    return { learners: [await cluster.startLearner(1), damaged[1]!], reason };
+  }
+
+  test('goes on at all once one starts on an empty folder, if its floor is 0, as its reason says', async () => {
+    const { learners, reason } = await emptied(0);
+    expect(reason).toMatch(/floor is 0.*log-stopped\.md/);
+    await until(() => learners.every(({ store }) => [...store.stopped()].length === 0));
+    voteMany(710, cluster.acceptors, 'x', 700);
+    await until(() => learners.every((each) => applied(each) === 710));
+    for (const { store } of learners)
+      expect(Buffer.from(store.readBatches('x', 100, 101, 1_000)[0]!.batch.bytes).includes('v100')).toBe(true);
+  });
+
+  test('stays stopped if acceptors have dropped the damaged slot', async () => {
+    const [first, second] = (await emptied(700)).learners;
+    await counted(first!, /outcome="failed"[^}]*\} ([2-9]|\d\d)/);
+    expect(applied(first!)).toBe(0);
+    expect([...second!.store.stopped()]).toMatchObject([{ log: 'x', isDamaged: true }]);
+  });
 });
 
 test('synodctl log --local does not show the stop of a log as its end', async () => {
