@@ -16,6 +16,7 @@ import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
 import { coveredBy, sealed, unsealed } from './checksums.ts';
 import type { Covered } from './checksums.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
+import { endsEarly } from './early-end.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
@@ -70,7 +71,8 @@ export class WriteFailure extends Error {}
 export class LmdbRows implements Rows {
   readonly #db: RootDatabase<Uint8Array, Uint8Array>;
   readonly #options: LmdbRowsOptions;
-  readonly #covered: Covered;
+  /** What the checksums of this folder protect. */
+  readonly covered: Covered;
   /** The last transaction that waits for space; those after it wait for their turn. */
   #waiting: Promise<void> | undefined;
   /** Transactions that have begun and not ended, and the bytes that each may take. The disk does not show them yet. */
@@ -107,7 +109,7 @@ export class LmdbRows implements Rows {
       const code = why === messageOf(error) && diskErrorCode(error) === '' ? 'DATA_LOSS' : 'FAILED_PRECONDITION';
       throw new SynodError(code, `the learner's store in ${folder} cannot be opened: ${why}`, 'none', error);
     }
-    this.#covered = coveredBy(this.#stored(keys.identity()), () => this.#sample());
+    this.covered = coveredBy(this.#stored(keys.identity()), () => this.#sample());
   }
 
   /** The first few rows, with their checksums. */
@@ -205,18 +207,30 @@ export class LmdbRows implements Rows {
     // LMDB skips rows without looking at them. Its own counting cannot be used: it ends the transaction of a snapshot.
     for (const { key } of this.#read({ offset: most, limit: 1, ...range })) return { count: most, next: key };
     let count = 0;
-    for (const _ of this.#db.getKeys(range)) count++;
+    let last: Uint8Array | undefined;
+    for (last of this.#db.getKeys(range)) count++;
+    this.#requireEnd(range, last);
     return { count, next: undefined };
   }
 
   *#read(options: RangeOptions): Generator<Row, void> {
     const rows = (this.#db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
+    let last: Uint8Array | undefined;
     try {
-      for (let row = this.#next(rows); row !== undefined; row = this.#next(rows))
+      for (let row = this.#next(rows); row !== undefined; row = this.#next(rows)) {
+        last = row.key;
         yield { key: row.key, value: this.#checked(row.key, row.value) };
+      }
     } finally {
       rows.return?.();
     }
+    this.#requireEnd(options, last);
+  }
+
+  /** Throws StoreDamage if a range has ended early. Offline, damage must not keep sound logs from a restore, which scans the whole file first. */
+  #requireEnd(range: RangeOptions, last: Uint8Array | undefined): void {
+    if (this.#options.isReadOnly !== true && this.#reading(() => endsEarly(this.#db, range, last)))
+      throw new StoreDamage(this.#options.folder, 'a damaged key in data.mdb hides the rows behind it');
   }
 
   #next(rows: Iterator<Row>): Row | undefined {
@@ -370,7 +384,7 @@ export class LmdbRows implements Rows {
   }
 
   #checked(key: Uint8Array, bytes: Uint8Array): Uint8Array {
-    return unsealed(key, bytes, this.#covered) ?? DAMAGED;
+    return unsealed(key, bytes, this.covered) ?? DAMAGED;
   }
 
   async #write(changes: readonly Change[]): Promise<void> {
@@ -385,8 +399,7 @@ export class LmdbRows implements Rows {
         let handled: Promise<unknown> | undefined;
         for (const { key, value } of changes) {
           // One promise answers for the whole batch; those of its parts end with it.
-          const part =
-            value === undefined ? this.#db.remove(key) : this.#db.put(key, sealed(key, value, this.#covered));
+          const part = value === undefined ? this.#db.remove(key) : this.#db.put(key, sealed(key, value, this.covered));
           if (part !== handled) part.catch(() => undefined);
           handled = part;
         }

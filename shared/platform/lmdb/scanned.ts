@@ -21,10 +21,15 @@ const WITHOUT_SCAN =
   `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
   'The log with the damaged page must be left out, too';
 
+/** The exit code of a scan that has missed rows: lmdb-js takes a key of length 0 for the end. */
+const ENDED_EARLY = 65;
+
 const SCAN = `
 const { open } = require(process.argv[1]);
 const db = open({ path: process.argv[2], readOnly: true, noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync: false });
-for (const row of db.getRange({ start: Buffer.of(0) }));
+let rows = 0;
+for (const row of db.getRange({ start: Buffer.of(0) })) rows++;
+if (rows < db.getStats().entryCount) process.exitCode = ${ENDED_EARLY};
 `;
 
 /**
@@ -40,10 +45,11 @@ export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
       'UNAVAILABLE',
       `the process that scans the learner's store in ${folder} ${error === undefined ? 'was killed' : `could not start: ${error.message}`}. Nothing was changed. Check the memory and the limit on processes, and try again`,
     );
-  throw new SynodError(
-    'DATA_LOSS',
-    `the learner's store in ${folder} cannot be read as a whole: the process that tried ended with ${signal ?? `code ${String(status)}`}. ${remedy}`,
-  );
+  const why =
+    status === ENDED_EARLY
+      ? 'a damaged page hides the rows behind it'
+      : `the process that tried ended with ${signal ?? `code ${String(status)}`}`;
+  throw new SynodError('DATA_LOSS', `the learner's store in ${folder} cannot be read as a whole: ${why}. ${remedy}`);
 }
 
 /** Throws RESOURCE_EXHAUSTED where the holes of the file cannot be read. Call it before the store is opened, which reads some rows. */

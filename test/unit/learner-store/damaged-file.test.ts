@@ -487,3 +487,27 @@ test.each([
 ] as const)('checksums of %s never change, because files hold them (R16)', (covered, sum) => {
   expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value'), covered).subarray(-4)).toString('hex')).toBe(sum);
 });
+
+test.each([
+  ['has length 0', -2, 0],
+  ['has changed to one beyond the range', 0, 0xff],
+])('a key that %s while the learner runs does not pass for the end of a range', async (_, offset, byte) => {
+  const folder = mkdtempSync(join(root, 'early-'));
+  const rows = new LmdbRows({ folder });
+  const keyOf = (number: number): Buffer => Buffer.from(`key-${String(number).padStart(2, '0')}`);
+  await rows.commit(Array.from({ length: 50 }, (__, number) => ({ key: keyOf(number), value: Buffer.of(number) })));
+  const [from, below] = [keyOf(0), keyOf(40)];
+  const reads = [
+    () => [...rows.range(from, below)].length,
+    () => rows.pass(from, below, 1_000).count,
+    () => [...rows.descending(from, keyOf(39))].length,
+  ];
+  expect(reads.map((read) => read())).toEqual([40, 40, 40]);
+  const file = openSync(join(folder, 'data.mdb'), 'r+');
+  // The length of a key stands just before it.
+  writeSync(file, Buffer.of(byte), 0, 1, readFileSync(file).indexOf(keyOf(7)) + offset);
+  closeSync(file);
+  // Going down, a greater key ends nothing.
+  for (const read of reads.slice(0, byte === 0 ? 3 : 2)) expect(read).toThrow('hides the rows behind it');
+  await rows.close();
+});
