@@ -2,8 +2,12 @@
  * Goal: Synod's own client keeps its promises about keys, locks, elections and consumers, also when answers are lost. Method: a store on a log
  * in memory, whose answers the test drops or holds back.
  */
+import { EventEmitter } from 'node:events';
+import { Metadata } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { SynodError } from '../../shared/base/errors.ts';
+import { CALL, checkOptions } from '../../shared/client/arguments.ts';
+import type { CallOptions } from '../../shared/client/types.ts';
 import { ClientError } from '../../shared/client/errors.ts';
 import { CompactedError, connect } from '../../shared/client/index.ts';
 import type { ClientOptions, Consumer, Entry, Stream, SynodClient } from '../../shared/client/index.ts';
@@ -283,6 +287,22 @@ describe('a client with an address of another store that has users', () => {
     // Negative control: its own store does get the password.
     expect(logins.map(({ mock }) => mock.calls.length)).toEqual([Number(isLoggedOut), 0]);
   });
+
+  test('logs in again behind a proxy that fails every stream', async () => {
+    const place = { addresses: [store.address], tls: undefined, user, timeoutMs: LONG_MS, attemptMs: LONG_MS };
+    const root = new StoreClient(place);
+    ends.push(() => root.end());
+    const put = () => root.ask(KVService.put, PutRequest.fromPartial({ key: utf8('k') }), { effect: 'once' });
+    await put();
+    const bidi = jest.spyOn(await root.connection(), 'bidi').mockImplementation(() => {
+      const stream = Object.assign(new EventEmitter(), { write: () => true, cancel: () => undefined });
+      setImmediate(() => stream.emit('error', { code: 14, details: 'bad gateway', metadata: new Metadata() }));
+      return stream as never;
+    });
+    root.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none'), store.address);
+    await put();
+    expect(bidi).toHaveBeenCalledTimes(1);
+  });
 });
 
 test('a client that has had answers hears at once that its store is gone', async () => {
@@ -473,7 +493,13 @@ describe('a consumer', () => {
         streamOf([signal], async function* () {
           for (let slot = from; ; slot++) yield await Promise.resolve(at(slot));
         }),
-      read: (_, { from = 0 }) => (error ? Promise.reject(error) : Promise.resolve({ entries: [at(from)], first: 0 })),
+      read: async (_, { from = 0, to, ...options }) => {
+        checkOptions<CallOptions>('read', options, CALL);
+        expect(to).toBe(from + 1);
+        if (error !== undefined) throw error;
+        // Without a client, the log is trimmed, and a read from slot 0 begins at its first slot.
+        return Promise.resolve(client === '' ? { entries: [], first: 1 } : { entries: [at(from)], first: 0 });
+      },
     };
     const it = new StoredConsumer(raw, logs, name, { log: 'jobs' });
     return { it, entries: it[Symbol.asyncIterator]() };
@@ -506,6 +532,7 @@ describe('a consumer', () => {
     // Negative control: the entry that it committed may be trimmed.
     const trimmed = new ClientError('OUT_OF_RANGE', 'trimmed', 'none');
     expect((await next(consumer('c', 'a', trimmed).entries)).slot).toBe(1);
+    expect((await next(consumer('c', '').entries)).slot).toBe(1);
     await synod.store.put('consumers/jobs/c', '1');
     expect((await next(consumer('c', 'b').entries)).slot).toBe(1);
   });

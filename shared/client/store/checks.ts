@@ -1,20 +1,45 @@
 /** Finding out which store answers at a connection. */
 import type { ServiceError } from '@grpc/grpc-js';
 import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
-import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
+import { ClusterService, WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
+import { ClientError, closedError } from '../errors.ts';
+import { asUnsent, isAway, isOtherStore } from './refusals.ts';
 
 /** Its range is empty, so no watch comes of it. */
 const NO_WATCH = WatchCreateRequest.fromPartial({ key: Uint8Array.of(2), rangeEnd: Uint8Array.of(1) });
 
+type Tuning = Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>;
+
+/** Has a store name itself without a login. Undefined if it will not; rejects if it may do so later, or is of another cluster. */
+export async function headerWithoutLogin(connection: Connection, tuning: Tuning): Promise<ResponseHeader | undefined> {
+  try {
+    return await headerOfWatch(connection, tuning);
+  } catch (error) {
+    if (!(error instanceof ClientError) || isOtherStore(error)) throw error;
+    if (tuning.signal.aborted) throw closedError('none');
+    // A proxy may fail every stream, and pass on other calls.
+    const mayPass = isAway(error) ? !(await answersCalls(connection, tuning)) : error.code === 'RESOURCE_EXHAUSTED';
+    if (mayPass) throw asUnsent(error, connection.address);
+    return undefined;
+  }
+}
+
+/** Whether a call that is no stream gets any answer, also a refusal. */
+function answersCalls(connection: Connection, tuning: CallTuning): Promise<boolean> {
+  return connection
+    .unary(ClusterService.memberList, { linearizable: false }, { ...tuning, headers: { token: '' } })
+    .then(
+      () => true,
+      (error: unknown) => error instanceof ClientError && !isAway(error) && error.code !== 'CANCELLED',
+    );
+}
+
 /**
- * Has a store name itself without a login. With users, it refuses other calls by a bare status, but a watch by an answer with a header. So do etcd and
+ * With users, a store refuses other calls by a bare status, but a watch by an answer with a header. So do etcd and
  * earlier versions. Undefined if the stream ends without an answer.
  */
-export function headerWithoutLogin(
-  connection: Connection,
-  { timeoutMs, signal }: Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>,
-): Promise<ResponseHeader | undefined> {
+function headerOfWatch(connection: Connection, { timeoutMs, signal }: Tuning): Promise<ResponseHeader | undefined> {
   const stream = connection.bidi(WatchService.watch, { timeoutMs, headers: { token: '' } });
   const cancel = (): void => {
     stream.cancel();

@@ -474,10 +474,9 @@ export class StoreClient {
 
   /** Passes if the store does not tell, as behind a proxy that allows no watches: the client must still be able to log in. */
   async #requireSameWithoutLogin(connection: Connection): Promise<void> {
-    const tuning = { timeoutMs: this.#place.timeoutMs, signal: this.#ended.signal };
-    const header = await headerWithoutLogin(connection, tuning).catch((error: unknown) => {
-      if (!(error instanceof ClientError) || isOtherStore(error)) throw error;
-      if (isAway(error)) throw asUnsent(error, connection.address);
+    const header = await headerWithoutLogin(connection, {
+      timeoutMs: this.#place.timeoutMs,
+      signal: this.#ended.signal,
     });
     if (header !== undefined && header.clusterId !== 0n) this.heard(connection, { header });
   }
