@@ -30,6 +30,7 @@ async function takePart(lease) {
 
   const listed = await synod.store.list(WORKERS);
   const workers = new Set(listed.map(({ key }) => nameIn(key)));
+  if (!workers.has(me)) return;
   assign([...workers]);
   const changes = synod.watch(WORKERS, { prefix: true, from: listed.revision + 1, signal: lease.signal });
   for await (const { type, key } of changes) {

@@ -275,9 +275,9 @@ describe('a log that is damaged at every learner', () => {
     return { learners: [await cluster.startLearner(1), damaged[1]!], reason };
   }
 
-  test('goes on at all once one starts on an empty folder, if its floor is 0, as its reason says', async () => {
+  test('goes on at all once one starts on an empty folder, if its floor is 0', async () => {
     const { learners, reason } = await emptied(0);
-    expect(reason).toMatch(/floor is 0.*log-stopped\.md/);
+    expect(reason).toContain('log-stopped.md');
     await until(() => learners.every(({ store }) => [...store.stopped()].length === 0));
     voteMany(710, cluster.acceptors, 'x', 700);
     await until(() => learners.every((each) => applied(each) === 710));

@@ -164,6 +164,22 @@ test.each([4, 5, 7])('the key of event %i, changed on disk, hides no sound row',
   expect(await saved()).toEqual(ALL);
 });
 
+test('a key of length 0, at which a scan ends, does not pass for the end of the store', async () => {
+  const path = join(folder, 'data.mdb');
+  const [bytes, key] = [readFileSync(path), keys.machine(1, eventRow(6))];
+  // The length of a key stands just before it.
+  for (let at = bytes.indexOf(key); at >= 0; at = bytes.indexOf(key, at + 1)) bytes[at - 2] = 0;
+  writeFileSync(path, bytes);
+  expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('hides the rows behind it') });
+  expect(existsSync(file)).toBe(false);
+});
+
+test('a folder without full checksums is refused, because its damage would pass for values', async () => {
+  await write([[keys.identity(), sealed(keys.identity(), utf8('{"format":1,"cluster":"c"}'), 'values')]]);
+  expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('without full checksums') });
+  expect(existsSync(file)).toBe(false);
+});
+
 test('nothing is written while the learner runs, for another store, without its progress, or over a file', async () => {
   const lock = await lockFolder(folder);
   expect((await salvage().finally(() => lock.release())).code).toBe(1);

@@ -174,6 +174,9 @@ function missing({ cluster }: Plan, { without = [] }: RestoreOptions): string[] 
     '- A subscriber that starts from a saved slot beyond these ends misses the new values below it: stop all subscribers, and set',
     '  back the slots that they have saved to these ends.',
     ...(without.includes(RETENTION_LOG) ? [limits] : []),
+    ...without
+      .filter(isStoreLog)
+      .map((log) => `- Without "${log}", that store begins empty at revision 1, so its fencing tokens come again.`),
     'Another learner may hold more: compare with synodctl cluster restore DIR --dry-run, and restore from the one that is furthest.',
     'The old cluster must never run again: its members and this one would go on to different values.',
   ];

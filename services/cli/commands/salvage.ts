@@ -56,6 +56,11 @@ async function salvage(folder: string, log: string, file: string, signal: AbortS
   });
   try {
     requireScannable(folder, 'Nothing can be salvaged from it: try the folder of another learner');
+    if (rows.covered !== 'keys and values')
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `an early version made ${folder} without full checksums, so its damaged rows cannot be told from sound ones: try the folder of another learner`,
+      );
     const { logs, unnamed } = readLogs(rows);
     const entry = logs.get(log);
     if (entry === undefined || entry.stopped !== undefined) {

@@ -65,10 +65,13 @@ async function change(command: StoresCommand, context: Context): Promise<number>
   const learners = isPlaceShown
     ? await askLearners(context, context.io.signal, 'create' in command ? store : undefined)
     : [];
-  if (context.json) context.io.out(JSON.stringify(plain(store, learners)));
+  // After Ctrl-C the outcome is known, but not all learners have said where they serve the store.
+  const isCutShort = context.io.signal.aborted;
+  if (context.json) context.io.out(JSON.stringify(plain(store, isCutShort ? undefined : learners)));
   else if ('delete' in command)
     context.io.out(`store ${store.name} is deleted; learners remove its keys when they end its log`);
   else if ('set' in command) context.io.out(`limits of store ${store.name}: ${limitsText(store)}`);
+  else if (isCutShort) context.io.out(`store ${store.name} is created; synodctl store list shows its addresses`);
   else context.io.out(`store ${store.name}: ${placeText(store, learners)}`);
   return OK;
 }
@@ -80,9 +83,16 @@ function placeText(store: StoreEntry, learners: readonly Learner[]): string {
   return [urls.join(','), ...notServed.map((why) => `(${why})`)].join(' ').trim();
 }
 
-function plain(store: StoreEntry, learners: readonly Learner[]): object {
+function plain(store: StoreEntry, learners: readonly Learner[] | undefined): object {
   const { name, quota = null, keepMs = null, keepRevisions = null } = store;
-  return { name, log: storeLog(store.number), ...placesOf(store, learners), quota, keepMs, keepRevisions };
+  return {
+    name,
+    log: storeLog(store.number),
+    ...(learners && placesOf(store, learners)),
+    quota,
+    keepMs,
+    keepRevisions,
+  };
 }
 
 function cells(store: StoreEntry, learners: readonly Learner[]): string[] {

@@ -146,7 +146,6 @@ export class Salvage {
     if (isOutdated || isGone === true) return 'its rows contradict one another';
     const place = rowKeys.event(state);
     const row = this.#view.get(place) ?? this.#lookUp(place);
-    // With the checksums of format 1, a row whose key has changed looks sound.
     const event = row === undefined ? undefined : readEvent(row);
     if (event === undefined || compare(event, state) !== 0 || textOf(event.key) !== textOf(key))
       return 'its value is damaged or missing';

@@ -7,7 +7,6 @@ import { run } from '../../../services/cli/program.ts';
 import { SynodClient } from '../../../shared/client/client.ts';
 import { encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
-import { untilInterrupted } from '../../../shared/view/reach.ts';
 import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import type { LearnerServiceLogsResponse as Logs } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import {
@@ -38,12 +37,21 @@ function learner(...stoppedLogs: string[]): Promise<string> {
         }),
     },
   );
+  return listening(server);
+}
+
+function listening(server: Server): Promise<string> {
   return new Promise((resolve) => {
     server.bindAsync('127.0.0.1:0', ServerCredentials.createInsecure(), (_, port) => resolve(`127.0.0.1:${port}`));
   });
 }
 
-async function synodctl(line: string, learners: readonly string[], kept: object = { below: 5 }) {
+async function synodctl(
+  line: string,
+  learners: readonly string[],
+  kept: object = { below: 5 },
+  signal = new AbortController().signal,
+) {
   jest.spyOn(SynodClient.prototype, 'ask').mockResolvedValue(encodeJson({}));
   jest.spyOn(SynodClient.prototype, 'execute').mockResolvedValue({ result: encodeJson(kept) } as never);
   const [out, err]: [string[], string[]] = [[], []];
@@ -51,9 +59,9 @@ async function synodctl(line: string, learners: readonly string[], kept: object 
     out: (text: string) => out.push(text),
     err: (text: string) => err.push(text),
     env: { SYNOD_ENDPOINTS: learners.map((address) => `learner=${address}`).join(',') },
-    signal: new AbortController().signal,
+    signal,
   };
-  return { code: await run([...line.split(' '), '--timeout', '60'], io as unknown as Io), lines: out.length, err };
+  return { code: await run([...line.split(' '), '--timeout', '60'], io as unknown as Io), lines: out.length, out, err };
 }
 
 test.each(['log trim x --below 5', 'log keep x --slots 5', 'log trim x --below 5 --json'])(
@@ -62,6 +70,7 @@ test.each(['log trim x --below 5', 'log keep x --slots 5', 'log trim x --below 5
     expect(await synodctl(line, [await learner('x'), await learner('y'), await learner('x')])).toEqual({
       code: 0,
       lines: 1,
+      out: [expect.any(String)],
       err: [expect.stringMatching(/^Warning: log x is stopped at learners 1, 3, so the entries of x may stay there/)],
     });
   },
@@ -83,13 +92,21 @@ test('a stopped log is ended, and its limits are lifted, without a warning', asy
 
 test('a learner that is down changes neither the answer nor the exit code', async () => {
   const learners = [await learner(), deadAddress()];
-  expect(await synodctl('log trim x --below 5', learners)).toEqual({ code: 0, lines: 1, err: [] });
+  expect(await synodctl('log trim x --below 5', learners)).toMatchObject({ code: 0, lines: 1, err: [] });
 });
 
-test('Ctrl-C ends the wait for a silent learner, because the command has its answer', async () => {
+test.each([
+  ['log trim x --below 5', { below: 5 }, 'learners keep only'],
+  ['store create s', { store: { name: 's', number: 2, port: 10 } }, 'store s is created;'],
+])('Ctrl-C after the answer to %s ends the wait for a silent learner, with code 0', async (line, result, said) => {
   const abort = new AbortController();
-  const waiting = untilInterrupted(new Promise(() => undefined), abort.signal);
-  abort.abort();
-  expect(await waiting).toBeUndefined();
-  expect(await untilInterrupted(Promise.resolve(1), new AbortController().signal)).toBe(1);
+  const server = new Server();
+  servers.push(server);
+  const silent = (): void => abort.abort();
+  server.addService({ status: service.status, logs: service.logs }, { status: silent, logs: silent });
+  expect(await synodctl(line, [await listening(server)], result, abort.signal)).toMatchObject({
+    code: 0,
+    out: [expect.stringContaining(said)],
+    err: [],
+  });
 });
