@@ -7,18 +7,27 @@ import { LMDB_KEY_BYTES_MAX } from './misplaced.ts';
 
 type Keys = Pick<RootDatabase<Uint8Array, Uint8Array>, 'getKeys'>;
 
-/** Whether the range has rows behind `last`, the last key that it gave, although it does not go on to them. False for a range with a limit or without an end. */
+/** Whether the range stopped at `last` although more rows lie within its bounds. False for a range with a limit or without an end. */
 export function endsEarly(db: Keys, range: RangeOptions, last: Uint8Array | undefined): boolean {
-  const { end, inclusiveEnd = false, reverse = false, limit } = range;
-  if (limit !== undefined || !(end instanceof Uint8Array) || end.length > LMDB_KEY_BYTES_MAX) return false;
-  const start = last ?? (range.start as Uint8Array);
-  const isRead = last !== undefined;
-  const backwards = { start: end, exclusiveStart: !inclusiveEnd, end: start, inclusiveEnd: !isRead, reverse: !reverse };
-  // The rows may be newer than the range, so it gets another try.
-  return hasKey(db, { ...range, ...backwards }) && !hasKey(db, { ...range, start, exclusiveStart: isRead });
+  const { start, end, inclusiveEnd = false, reverse = false, limit } = range;
+  const reached = last ?? start;
+  if (limit !== undefined || !isBound(end) || !isBound(reached)) return false;
+  const back = { start: end, exclusiveStart: !inclusiveEnd, end: reached, inclusiveEnd: last === undefined };
+  return firstKey(db, { ...range, ...back, reverse: !reverse }) !== undefined;
 }
 
-function hasKey(db: Keys, range: RangeOptions): boolean {
-  for (const _ of db.getKeys({ ...range, limit: 1 })) return true;
-  return false;
+/** Whether a scan from `start` to the end of the file stopped at `last` before that end. */
+export function hasKeyBehind(db: Keys, start: Uint8Array, last: Uint8Array | undefined): boolean {
+  const final = firstKey(db, { reverse: true, end: Uint8Array.of(0), inclusiveEnd: true });
+  if (last === undefined) return final !== undefined && Buffer.compare(final, start) >= 0;
+  return final === undefined || Buffer.compare(final, last) !== 0;
+}
+
+function isBound(key: unknown): key is Uint8Array {
+  return key instanceof Uint8Array && key.length <= LMDB_KEY_BYTES_MAX;
+}
+
+function firstKey(db: Keys, range: RangeOptions): Uint8Array | undefined {
+  for (const key of db.getKeys({ ...range, limit: 1 })) return key;
+  return undefined;
 }

@@ -9,14 +9,14 @@
  */
 import { constants } from 'node:os';
 import { open } from 'lmdb';
-import type { RangeOptions, RootDatabase } from 'lmdb';
+import type { RangeOptions, RootDatabase, Transaction } from 'lmdb';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
 import { coveredBy, sealed, unsealed } from './checksums.ts';
 import type { Covered } from './checksums.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
-import { endsEarly } from './early-end.ts';
+import { endsEarly, hasKeyBehind } from './early-end.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
@@ -64,6 +64,9 @@ const DAMAGE_HINT =
  * then fails the commit (lmdb-js issue 321). With this option, every transaction loads the parts that it needs, and writes all of those.
  */
 export const FREE_PAGE_OPTIONS = { maxFreeSpaceToRetain: 0 };
+
+/** Each `use` needs a `done`. The types of lmdb-js lack it. */
+type Counted = Transaction & { use(): void };
 
 /** The disk did not take a transaction. This says nothing against the rows that were to be written. */
 export class WriteFailure extends Error {}
@@ -178,21 +181,27 @@ export class LmdbRows implements Rows {
 
   /** Returns the key to go on from; undefined after the last one. */
   #checkKeysFrom(start: Uint8Array): Uint8Array | undefined {
-    const some = this.#reading(() => [...this.#db.getKeys({ start, limit: KEYS_AT_ONCE })]);
+    // A search for the first key could jump over a damaged one.
+    const from = Buffer.compare(start, keys.identity()) === 0 ? { start: undefined as never } : { start };
+    const some = this.#reading(() => [...this.#db.getKeys({ ...from, limit: KEYS_AT_ONCE })]);
     let bytes = 0;
     for (const [at, key] of some.entries()) {
       const order = Buffer.compare(some[at - 1] ?? start, key);
       const isInOrder = order < 0 || (order === 0 && at === 0);
       const value = isInOrder ? this.#reading(() => this.#db.getBinaryFast(key)) : undefined;
-      if (value === undefined) {
-        markMisplacedKey(this.#options.folder, start);
-        throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
-      }
+      if (value === undefined) this.#throwMisplaced(start);
       // A lookup reads the value, too.
       bytes += value.length;
       if (order < 0 && bytes >= KEY_CHECK_BYTES) return key;
     }
+    if (some.length < KEYS_AT_ONCE && this.#reading(() => hasKeyBehind(this.#db, start, some.at(-1))))
+      this.#throwMisplaced(start);
     return some[KEYS_AT_ONCE - 1];
+  }
+
+  #throwMisplaced(start: Uint8Array): never {
+    markMisplacedKey(this.#options.folder, start);
+    throw new StoreDamage(this.#options.folder, 'a key in data.mdb is out of order');
   }
 
   #reading<T>(read: () => T): T {
@@ -215,16 +224,20 @@ export class LmdbRows implements Rows {
 
   *#read(options: RangeOptions): Generator<Row, void> {
     const rows = (this.#db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
+    // The range may be read over several turns, and its end must be checked against the same rows.
+    const transaction = options.transaction ?? this.#db.useReadTransaction();
+    if (options.transaction !== undefined) (transaction as Counted).use();
     let last: Uint8Array | undefined;
     try {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows)) {
         last = row.key;
         yield { key: row.key, value: this.#checked(row.key, row.value) };
       }
+      this.#requireEnd({ ...options, transaction }, last);
     } finally {
       rows.return?.();
+      transaction.done();
     }
-    this.#requireEnd(options, last);
   }
 
   /** Throws StoreDamage if a range has ended early. Offline, damage must not keep sound logs from a restore, which scans the whole file first. */

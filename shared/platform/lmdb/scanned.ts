@@ -27,9 +27,10 @@ const ENDED_EARLY = 65;
 const SCAN = `
 const { open } = require(process.argv[1]);
 const db = open({ path: process.argv[2], readOnly: true, noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync: false });
-let rows = 0;
-for (const row of db.getRange({ start: Buffer.of(0) })) rows++;
-if (rows < db.getStats().entryCount) process.exitCode = ${ENDED_EARLY};
+let first, last;
+for (const { key } of db.getRange({ start: Buffer.of(0) })) [first, last] = [first ?? key, key];
+const isOutermost = (key, reverse) => [...db.getKeys({ start: undefined, end: undefined, reverse, limit: 1 })][0]?.toString('hex') === key?.toString('hex');
+if (!isOutermost(first, false) || !isOutermost(last, true) || (first === undefined && db.getStats().entryCount > 0)) process.exitCode = ${ENDED_EARLY};
 `;
 
 /**
