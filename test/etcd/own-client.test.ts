@@ -301,7 +301,7 @@ describe('a client with an address of another store that has users', () => {
     });
     root.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none'), store.address);
     await put();
-    expect(bidi).toHaveBeenCalledTimes(1);
+    expect(bidi).toHaveBeenCalledTimes(2);
   });
 });
 

@@ -12,16 +12,21 @@ const NO_WATCH = WatchCreateRequest.fromPartial({ key: Uint8Array.of(2), rangeEn
 type Tuning = Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>;
 
 /** Has a store name itself without a login. Undefined if it will not; rejects if it may do so later, or is of another cluster. */
-export async function headerWithoutLogin(connection: Connection, tuning: Tuning): Promise<ResponseHeader | undefined> {
+export async function headerWithoutLogin(
+  connection: Connection,
+  tuning: Tuning,
+  isLastTry = false,
+): Promise<ResponseHeader | undefined> {
   try {
     return await headerOfWatch(connection, tuning);
   } catch (error) {
     if (!(error instanceof ClientError) || isOtherStore(error)) throw error;
     if (tuning.signal.aborted) throw closedError('none');
+    if (error.code === 'RESOURCE_EXHAUSTED') throw asUnsent(error, connection.address);
+    if (!isAway(error) || isLastTry) return undefined;
     // A proxy may fail every stream, and pass on other calls.
-    const mayPass = isAway(error) ? !(await answersCalls(connection, tuning)) : error.code === 'RESOURCE_EXHAUSTED';
-    if (mayPass) throw asUnsent(error, connection.address);
-    return undefined;
+    if (!(await answersCalls(connection, tuning))) throw asUnsent(error, connection.address);
+    return headerWithoutLogin(connection, tuning, true);
   }
 }
 
