@@ -34,7 +34,7 @@ export function missingValues(members: readonly Member[]): string | undefined {
     answers.map(unservedBy),
   );
   if (lost.length > 0 && away.length === 0)
-    return `no learner has ${dropped(lost)}. Put back the data folder of a learner that had it`;
+    return `no learner has ${dropped(lost)}. Put back the data folder of a learner that had it, or see docs/salvage.md`;
   // A learner that has only stopped a log, in a dispute for example, may have all of it.
   const lacked = statuses.map((each) => new Set([...each.lost, ...each.lacking]));
   const lacking = atAll([...(lacked[0] ?? [])], lacked);

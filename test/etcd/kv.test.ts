@@ -397,7 +397,7 @@ describe('a whole store', () => {
     // Once more: it is not empty now, unless that is meant.
     expect(await synodctl(['snapshot', 'restore', file], {}, other)).toMatchObject({
       code: 1,
-      err: [expect.stringContaining('has 6 keys already')],
+      err: [expect.stringMatching(/the store at \S+:\d+ has 6 keys already/)],
     });
     await synodctl(['kv', 'put', 'k1', 'changed'], {}, other);
     await synodctl(['kv', 'put', 'more', 'x'], {}, other);

@@ -2,7 +2,7 @@
  * Goal: `synodctl snapshot salvage` saves only what is current, and names all that it leaves out. Method: a learner's folder made by its
  * store, with rows that are changed, removed or put back; the command as it is.
  */
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
@@ -103,7 +103,9 @@ test('a sound store is saved whole, and its folder stays as it was', async () =>
   const before = readFileSync(join(folder, 'data.mdb'));
   const { code, said, skipped } = await salvage();
   expect({ code, skipped }).toEqual({ code: 0, skipped: [] });
-  expect(said).toMatch(/as of revision 9,[^]*fingerprint of the store fits[^]*Users had to log in/);
+  expect(said).toMatch(
+    /learner 1 of cluster c[^]*as of revision 9,[^]*fingerprint of the store fits[^]*Users had to log in/,
+  );
   expect(await saved()).toEqual(ALL);
   expect(readFileSync(join(folder, 'data.mdb')).equals(before)).toBe(true);
 });
@@ -178,6 +180,15 @@ test('a folder without full checksums is refused, because its damage would pass 
   await write([[keys.identity(), sealed(keys.identity(), utf8('{"format":1,"cluster":"c"}'), 'values')]]);
   expect(await salvage()).toMatchObject({ code: 1, said: expect.stringContaining('without full checksums') });
   expect(existsSync(file)).toBe(false);
+});
+
+test('a store that cannot be looked at is not called absent', async () => {
+  const path = join(folder, 'data.mdb');
+  rmSync(path);
+  expect((await salvage()).said).toContain('there is no data.mdb');
+  // A loop stops root, too, unlike missing rights.
+  symlinkSync(path, path);
+  expect((await salvage()).said).toMatch(/cannot be read: .*ELOOP/);
 });
 
 test('nothing is written while the learner runs, for another store, without its progress, or over a file', async () => {

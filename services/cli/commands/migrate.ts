@@ -138,7 +138,7 @@ async function requireRoom(
   if (count > 0n && !replace)
     throw new ClientError(
       'FAILED_PRECONDITION',
-      `the store has ${countText(count, 'key')} already. With --replace, its keys become equal to what is copied, and the others are deleted`,
+      `the store at ${(await client.connection()).address} has ${countText(count, 'key')} already. Check that it is the one you mean. With --replace, its keys become equal to what is copied, and the others are deleted`,
       'none',
     );
   return { isEmpty: count === 0n, store: header?.clusterId ?? 0n, revision: header?.revision ?? 0n };

@@ -4,7 +4,8 @@ import { resolve, sep } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { keepingOwner } from '../../../shared/platform/lmdb/lock-file.ts';
 import { requireScannable, requireSpaceToScan, ScannedRows } from '../../../shared/platform/lmdb/scanned.ts';
-import { readLogs } from '../../../shared/replica/head.ts';
+import { LOST_IDENTITY, readIdentity, readLogs } from '../../../shared/replica/head.ts';
+import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { storeLog, storeNumber } from '../../../shared/store/log.ts';
 import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
@@ -21,6 +22,8 @@ export interface SalvageOptions {
 }
 
 interface Report extends Pick<Salvage, 'revision' | 'saved' | 'skipped' | 'damagedRows' | 'isWhole' | 'auth'> {
+  /** Whose folder it is; null if its identity is lost. */
+  readonly from: StoreIdentity | null;
   readonly file: string;
   readonly bytes: number;
   readonly log: string;
@@ -75,16 +78,32 @@ async function salvage(folder: string, log: string, file: string, signal: AbortS
     const bytes = await saveRecords(found.records(), file, signal);
     const { revision, saved, skipped, damagedRows, isWhole, auth } = found;
     const doubts = { isDisputed, unnamedLogs: unnamed.length };
-    return { file, bytes, log, next: entry.next, revision, saved, damagedRows, isWhole, auth, ...doubts, skipped };
+    const identity = readIdentity(rows) ?? LOST_IDENTITY;
+    const from = identity === LOST_IDENTITY ? null : identity;
+    return {
+      from,
+      file,
+      bytes,
+      log,
+      next: entry.next,
+      revision,
+      saved,
+      damagedRows,
+      isWhole,
+      auth,
+      ...doubts,
+      skipped,
+    };
   } finally {
     await rows.close();
   }
 }
 
 function linesOf(report: Report): string[] {
-  const { file, bytes, log, next, revision, saved, skipped, auth } = report;
+  const { from, file, bytes, log, next, revision, saved, skipped, auth } = report;
   const counts = `${countText(saved.keys, 'key')}, ${countText(saved.leases, 'lease')}, ${countText(saved.users, 'user')} and ${countText(saved.roles, 'role')}`;
   const lines = [
+    ...(from === null ? [] : [`The folder is that of learner ${from.learner} of cluster ${from.cluster}.`]),
     `${file} holds ${counts} of log "${log}": ${bytesText(bytes)}`,
     `They are as of revision ${String(revision)}, from the slots below ${String(next)}. What this learner had not saved is missing: later values, deletions and changes of rights. Another learner may be further.`,
     ...skipped.map(({ kind, name, why }) => `SKIPPED: ${kind} ${name}: ${why}`),

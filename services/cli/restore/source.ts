@@ -5,6 +5,7 @@ import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import type { Disputed } from '../../../shared/platform/disputed.ts';
 import { readList } from '../../../shared/platform/kept-list.ts';
+import { requireStoreIn } from '../../../shared/platform/lmdb/files.ts';
 import { asLeftOut, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
 import { lockToRead } from '../../../shared/platform/journal-lock.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
@@ -66,8 +67,7 @@ export async function holdFolder(folder: string): ReturnType<typeof lockToRead> 
       `${folder} is not a folder: give the data folder of a stopped learner, such as data/learner-1`,
     );
   // Before the lock, which would leave a trace in a folder that is none of ours.
-  if (!existsSync(`${folder}/data.mdb`))
-    throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
+  requireStoreIn(folder);
   return lockToRead(folder);
 }
 

@@ -2,9 +2,10 @@
  * The files of an LMDB store, looked at before LMDB opens them. LMDB maps its file into memory and takes it for whole: a copy that was
  * cut off, a file of another program, or one that cannot be opened would end the process without a word.
  */
-import { closeSync, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { accessSync, closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
+import { messageOf, SynodError } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { isThere, requireFile } from '../whole-file.ts';
@@ -66,6 +67,19 @@ export function checkLmdbFiles(folder: string, isReadOnly: boolean): void {
     if (damage !== undefined) throw new StoreDamage(folder, damage);
   } finally {
     for (const fd of open) closeSync(fd);
+  }
+}
+
+/** Throws NOT_FOUND if the folder has no store, and FAILED_PRECONDITION if that cannot be seen or its file cannot be read. */
+export function requireStoreIn(folder: string): void {
+  try {
+    accessSync(join(folder, 'data.mdb'), constants.R_OK);
+  } catch (error) {
+    const code = diskErrorCode(error);
+    if (code === 'ENOENT' || code === 'ENOTDIR')
+      throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
+    const advice = code === 'EACCES' ? '. Run this as the owner of the folder' : '';
+    throw new SynodError('FAILED_PRECONDITION', `${folder} cannot be read: ${messageOf(error)}${advice}`);
   }
 }
 

@@ -2,10 +2,8 @@
  * The learner's store on disk, in LMDB.
  */
 import { createHash } from 'node:crypto';
-import { existsSync } from 'node:fs';
-import { join } from 'node:path';
 import { SynodError } from '../../base/errors.ts';
-import { forgetSyncedHead, hasEarlyHead } from './files.ts';
+import { forgetSyncedHead, hasEarlyHead, requireStoreIn } from './files.ts';
 import { keepingOwner } from './lock-file.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { checkPages } from './pages.ts';
@@ -66,8 +64,7 @@ export function asLeftOut(log: string): string {
  * NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
  */
 export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {
-  if (!existsSync(join(folder, 'data.mdb')))
-    throw new SynodError('NOT_FOUND', `${folder} holds no learner's store: there is no data.mdb in it`);
+  requireStoreIn(folder);
   const skipsScan = without.includes(UNSCANNED);
   const rows = keepingOwner(folder, () => {
     requireSpaceToScan(folder);

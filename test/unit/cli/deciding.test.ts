@@ -155,7 +155,7 @@ describe('the first line of status', () => {
       'the list of stores is lost',
       { lost: { l1: ['synod.machine.stores'], l2: ['synod.machine.stores'] } },
       true,
-      'VALUES MISSING: no learner has what was dropped or damaged in log synod.machine.stores, which can be neither read nor written. Put back the data folder of a learner that had it. Also, the list of stores is stopped or lost at learner 1 and 2',
+      'VALUES MISSING: no learner has what was dropped or damaged in log synod.machine.stores, which can be neither read nor written. Put back the data folder of a learner that had it, or see docs/salvage.md. Also, the list of stores is stopped or lost at learner 1 and 2',
     ],
     ['a minority is silent', { down: ['a3'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is silent'],
     [
