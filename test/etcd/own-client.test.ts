@@ -301,7 +301,8 @@ describe('a client with an address of another store that has users', () => {
     });
     root.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none'), store.address);
     await put();
-    expect(bidi).toHaveBeenCalledTimes(2);
+    // A proxy that holds streams must leave time for the login.
+    expect(bidi.mock.calls.map(([, tuning]) => tuning?.timeoutMs)).toEqual([LONG_MS / 3, LONG_MS / 3]);
   });
 });
 

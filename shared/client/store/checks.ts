@@ -22,9 +22,8 @@ export async function headerWithoutLogin(
   } catch (error) {
     if (!(error instanceof ClientError) || isOtherStore(error)) throw error;
     if (tuning.signal.aborted) throw closedError('none');
-    if (error.code === 'RESOURCE_EXHAUSTED') throw asUnsent(error, connection.address);
-    if (!isAway(error) || isLastTry) return undefined;
-    // A proxy may fail every stream, and pass on other calls.
+    if (isLastTry) return undefined;
+    // A proxy may fail or hold every stream, and pass on other calls.
     if (!(await answersCalls(connection, tuning))) throw asUnsent(error, connection.address);
     return headerWithoutLogin(connection, tuning, true);
   }
