@@ -302,7 +302,7 @@ describe('a client with an address of another store that has users', () => {
     root.recover(new ClientError('UNAUTHENTICATED', 'invalid auth token', 'none'), store.address);
     await put();
     // A proxy that holds streams must leave time for the login.
-    expect(bidi.mock.calls.map(([, tuning]) => tuning?.timeoutMs)).toEqual([LONG_MS / 3, LONG_MS / 3]);
+    expect(bidi.mock.calls.map(([, tuning]) => tuning?.timeoutMs)).toEqual([LONG_MS / 3]);
   });
 });
 

@@ -1,42 +1,28 @@
 /** Finding out which store answers at a connection. */
 import type { ServiceError } from '@grpc/grpc-js';
 import type { CallTuning, Connection } from '../../platform/grpc/connection.ts';
-import { ClusterService, WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
+import { WatchCreateRequest, WatchService } from '../../wire/gen-store/etcd/rpc.ts';
 import type { ResponseHeader, WatchResponse } from '../../wire/gen-store/etcd/rpc.ts';
 import { ClientError, closedError } from '../errors.ts';
-import { asUnsent, isAway, isOtherStore } from './refusals.ts';
+import { isOtherStore } from './refusals.ts';
 
 /** Its range is empty, so no watch comes of it. */
 const NO_WATCH = WatchCreateRequest.fromPartial({ key: Uint8Array.of(2), rangeEnd: Uint8Array.of(1) });
 
 type Tuning = Required<Pick<CallTuning, 'timeoutMs' | 'signal'>>;
 
-/** Has a store name itself without a login. Undefined if it will not; rejects if it may do so later, or is of another cluster. */
-export async function headerWithoutLogin(
-  connection: Connection,
-  tuning: Tuning,
-  isLastTry = false,
-): Promise<ResponseHeader | undefined> {
+/**
+ * Has a store name itself without a login. Undefined if it does not in time, for whatever reason: a slow link, or a proxy that fails or holds
+ * streams, must never keep the client from logging in. Rejects if the store is of another cluster.
+ */
+export async function headerWithoutLogin(connection: Connection, tuning: Tuning): Promise<ResponseHeader | undefined> {
   try {
     return await headerOfWatch(connection, tuning);
   } catch (error) {
     if (!(error instanceof ClientError) || isOtherStore(error)) throw error;
     if (tuning.signal.aborted) throw closedError('none');
-    if (isLastTry) return undefined;
-    // A proxy may fail or hold every stream, and pass on other calls.
-    if (!(await answersCalls(connection, tuning))) throw asUnsent(error, connection.address);
-    return headerWithoutLogin(connection, tuning, true);
+    return undefined;
   }
-}
-
-/** Whether a call that is no stream gets any answer, also a refusal. */
-function answersCalls(connection: Connection, tuning: CallTuning): Promise<boolean> {
-  return connection
-    .unary(ClusterService.memberList, { linearizable: false }, { ...tuning, headers: { token: '' } })
-    .then(
-      () => true,
-      (error: unknown) => error instanceof ClientError && !isAway(error) && error.code !== 'CANCELLED',
-    );
 }
 
 /**

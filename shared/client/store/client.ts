@@ -474,7 +474,7 @@ export class StoreClient {
 
   /** Passes if the store does not tell, as behind a proxy that allows no watches: the client must still be able to log in. */
   async #requireSameWithoutLogin(connection: Connection): Promise<void> {
-    // Its two tries must fit into one attempt, or the client leaves the connection before it has logged in.
+    // It must leave time for the login, or the client leaves the connection first.
     const timeoutMs = Math.min(this.#place.timeoutMs, this.#place.attemptMs ?? ATTEMPT_MS) / 3;
     const header = await headerWithoutLogin(connection, { timeoutMs, signal: this.#ended.signal });
     if (header !== undefined && header.clusterId !== 0n) this.heard(connection, { header });
