@@ -11,6 +11,8 @@ const UNDO_MS = 20_000;
 
 const abort = new AbortController();
 let undoing = 0;
+/** Of what has interrupted the command: a signal, or the end of its reader. */
+let interruptedCode: number = EXIT.interrupted;
 let isChanging = false;
 let isOutputLost = false;
 for (const [signal, exitCode] of [
@@ -42,6 +44,7 @@ function codeOf(code: number): number {
 
 /** Ends the command after `ms`, or once what is in force is undone. */
 function giveUp(code: number, ms: number): void {
+  interruptedCode = code;
   abort.abort();
   const end = performance.now() + UNDO_MS;
   const look = (): void => {
@@ -75,4 +78,4 @@ for (const stream of [process.stdout, process.stderr])
   await new Promise((resolve) => {
     stream.write('', resolve);
   });
-process.exit(codeOf(code));
+process.exit(codeOf(code === EXIT.interrupted ? interruptedCode : code));

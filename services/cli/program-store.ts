@@ -61,9 +61,12 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
       ]),
     ),
   ).action(store(([file = ''], options, context) => restoreStore(file, options, context)));
-  add(snapshot, 'salvage <dir> <file>', "Save what is sound of a damaged store, from a stopped learner's folder.", [
-    'synodctl snapshot salvage data/learner-1 salvaged.snapshot',
-  ])
+  add(
+    snapshot,
+    'salvage <dir> <file>',
+    "Save what is sound of a damaged store, from a stopped learner's folder. Exit code 1 also if the file is written, but lacks something.",
+    ['synodctl snapshot salvage data/learner-1 salvaged.snapshot'],
+  )
     .option('--store-number <n>', 'N in the name of its log, synod.machine.store.N (default 1, the default store)')
     .option('--json', 'print JSON')
     .action(async (folder: string, file: string, _options: unknown, command: Command) => {

@@ -60,8 +60,8 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   } catch (error) {
     // Commander has printed what is wrong, or the help that was asked for.
     if (error instanceof CommanderError) return error.exitCode === 0 ? EXIT.ok : EXIT.usage;
-    // An interrupted command is silent, unless it may have changed something.
-    if (io.signal.aborted && !change.begun && !(error instanceof PartialError)) return EXIT.ok;
+    // An interrupted command is silent, unless it may have changed something. Those whose usual end is Ctrl-C do not throw.
+    if (io.signal.aborted && !change.begun && !(error instanceof PartialError)) return EXIT.interrupted;
     io.err(errorLine(error, argv.includes('--json')));
     return exitCodeOf(error);
   }
@@ -301,7 +301,7 @@ function storesCommands(program: Command, add: Add, cluster: Cluster): void {
     add(store, 'list', 'List the stores, and where their clients connect.', ['synodctl store list']),
   ).action(cluster((_args, _options, context) => listStores(context)));
   clusterOptions(
-    add(store, 'delete <name>', 'Delete a store with all its keys, for good. The next new store gets its port.', [
+    add(store, 'delete <name>', 'Delete a store with all its keys, for good. A later store may get its port.', [
       'synodctl store delete tests',
     ]),
   ).action(cluster(([name = ''], _options, context) => deleteStore(name, context)));

@@ -24,6 +24,8 @@ const WITHOUT_SCAN =
 /** The exit code of a scan that has missed rows: lmdb-js takes a key of length 0 for the end. */
 const ENDED_EARLY = 65;
 
+const FROM_OUTSIDE: ReadonlySet<string | null> = new Set(['SIGKILL', 'SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']);
+
 const SCAN = `
 const { open } = require(process.argv[1]);
 const db = open({ path: process.argv[2], readOnly: true, noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync: false });
@@ -40,11 +42,11 @@ if (!isOutermost(first, false) || !isOutermost(last, true) || (first === undefin
 export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
   const { status, signal, error } = scan(folder);
   if (status === 0) return;
-  // LMDB does neither, so this says nothing about the store.
-  if (error !== undefined || signal === 'SIGKILL')
+  // LMDB does none of these, so they say nothing about the store. Ctrl-C reaches that process, too.
+  if (error !== undefined || FROM_OUTSIDE.has(signal))
     throw new SynodError(
       'UNAVAILABLE',
-      `the process that scans the learner's store in ${folder} ${error === undefined ? 'was killed' : `could not start: ${error.message}`}. Nothing was changed. Check the memory and the limit on processes, and try again`,
+      `the process that scans the learner's store in ${folder} ${error === undefined ? `was killed (${String(signal)})` : `could not start: ${error.message}`}. Nothing was changed. Unless you ended it, check the memory and the limit on processes; then try again`,
     );
   const why =
     status === ENDED_EARLY

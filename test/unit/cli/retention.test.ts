@@ -110,3 +110,12 @@ test.each([
     err: [],
   });
 });
+
+test('a command that is interrupted before it is done does not end with code 0', async () => {
+  const abort = new AbortController();
+  const server = new Server();
+  servers.push(server);
+  server.addService({ status: service.status }, { status: () => abort.abort() });
+  const learners = [await listening(server)];
+  expect(await synodctl('store list', learners, {}, abort.signal)).toMatchObject({ code: 130, out: [], err: [] });
+});
