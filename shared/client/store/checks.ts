@@ -26,7 +26,7 @@ export async function headerWithoutLogin(connection: Connection, tuning: Tuning)
 }
 
 /**
- * With users, a store refuses other calls by a bare status, but a watch by an answer with a header. So do etcd and
+ * A store with users refuses a watch by an answer that has a header, and other calls only by a status. So do etcd and
  * earlier versions. Undefined if the stream ends without an answer.
  */
 function headerOfWatch(connection: Connection, { timeoutMs, signal }: Tuning): Promise<ResponseHeader | undefined> {

@@ -108,7 +108,7 @@ export class StoreClient {
   #token: string | undefined;
   /** No other answer can stand in for this check: it may have come late, from where the connection led before. */
   readonly #checks = new Checks((connection) => this.#requireSame(connection));
-  /** The same before a login, so that another store does not get the password. */
+  /** The same before a login, so that another store that names itself in time does not get the password. */
   readonly #checksWithoutLogin = new Checks((connection) => this.#requireSameWithoutLogin(connection));
   #first: { readonly address: string; readonly store: bigint } | undefined;
 

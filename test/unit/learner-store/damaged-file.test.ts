@@ -488,7 +488,7 @@ test.each([
   expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value'), covered).subarray(-4)).toString('hex')).toBe(sum);
 });
 
-test('a key whose length is zeroed while the learner runs ends no range early, and the check of keys finds it', async () => {
+test('a key whose length is zeroed in an open store never passes for the end of a range, and the check of keys finds it', async () => {
   const folder = mkdtempSync(join(root, 'early-'));
   const rows = new LmdbRows({ folder });
   const keyOf = (number: number): Buffer => Buffer.from(`key-${String(number).padStart(2, '0')}`);
