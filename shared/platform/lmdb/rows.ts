@@ -16,10 +16,11 @@ import { diskErrorText, fullText, spaceIn } from '../disk-error.ts';
 import { coveredBy, sealed, unsealed } from './checksums.ts';
 import type { Covered } from './checksums.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
-import { endsEarly, hasKeyBehind } from './early-end.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
+import { beginsAt, endsAt, isInOrderAround } from './neighbours.ts';
+import type { KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import { mostTouchedAt, touchedBy } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
@@ -124,7 +125,9 @@ export class LmdbRows implements Rows {
 
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.#stored(key);
-    return value === undefined ? undefined : this.#checked(key, value);
+    if (value !== undefined) return this.#checked(key, value);
+    this.#requireOrder(key, () => isInOrderAround(this.#db, key));
+    return undefined;
   }
 
   #stored(key: Uint8Array): Uint8Array | undefined {
@@ -184,6 +187,7 @@ export class LmdbRows implements Rows {
     // A search for the first key could jump over a damaged one.
     const from = Buffer.compare(start, keys.identity()) === 0 ? { start: undefined as never } : { start };
     const some = this.#reading(() => [...this.#db.getKeys({ ...from, limit: KEYS_AT_ONCE })]);
+    if (!this.#reading(() => isInOrderAround(this.#db, start))) this.#throwMisplaced(start);
     let bytes = 0;
     for (const [at, key] of some.entries()) {
       const order = Buffer.compare(some[at - 1] ?? start, key);
@@ -194,7 +198,7 @@ export class LmdbRows implements Rows {
       bytes += value.length;
       if (order < 0 && bytes >= KEY_CHECK_BYTES) return key;
     }
-    if (some.length < KEYS_AT_ONCE && this.#reading(() => hasKeyBehind(this.#db, start, some.at(-1))))
+    if (some.length < KEYS_AT_ONCE && !this.#reading(() => endsAt(this.#db, { start }, some.at(-1))))
       this.#throwMisplaced(start);
     return some[KEYS_AT_ONCE - 1];
   }
@@ -212,38 +216,43 @@ export class LmdbRows implements Rows {
     }
   }
 
-  #pass(range: RangeOptions, most: number): Passed {
+  #pass(range: KeyRange, most: number): Passed {
+    this.#requireOrder(range.start, () => isInOrderAround(this.#db, range.start, range.transaction));
     // LMDB skips rows without looking at them. Its own counting cannot be used: it ends the transaction of a snapshot.
-    for (const { key } of this.#read({ offset: most, limit: 1, ...range })) return { count: most, next: key };
+    const [next] = this.#reading(() => [...this.#db.getKeys({ offset: most, limit: 1, ...range })]);
+    if (next !== undefined) return { count: most, next };
     let count = 0;
     let last: Uint8Array | undefined;
     for (last of this.#db.getKeys(range)) count++;
-    this.#requireEnd(range, last);
+    this.#requireOrder(last ?? range.start, () => endsAt(this.#db, range, last));
     return { count, next: undefined };
   }
 
-  *#read(options: RangeOptions): Generator<Row, void> {
+  *#read(options: KeyRange & RangeOptions): Generator<Row, void> {
     const rows = (this.#db.getRange(options) as Iterable<Row>)[Symbol.iterator]();
     // The range may be read over several turns, and its end must be checked against the same rows.
     const transaction = options.transaction ?? this.#db.useReadTransaction();
     if (options.transaction !== undefined) (transaction as Counted).use();
+    const range = { ...options, transaction };
     let last: Uint8Array | undefined;
     try {
       for (let row = this.#next(rows); row !== undefined; row = this.#next(rows)) {
-        last = row.key;
-        yield { key: row.key, value: this.#checked(row.key, row.value) };
+        const { key } = row;
+        const value = this.#checked(key, row.value);
+        if (last === undefined) this.#requireOrder(range.start, () => beginsAt(this.#db, range, key));
+        last = key;
+        yield { key, value };
       }
-      this.#requireEnd({ ...options, transaction }, last);
+      this.#requireOrder(last ?? range.start, () => endsAt(this.#db, range, last));
     } finally {
       rows.return?.();
       transaction.done();
     }
   }
 
-  /** Throws StoreDamage if a range has ended early. Offline, damage must not keep sound logs from a restore, which scans the whole file first. */
-  #requireEnd(range: RangeOptions, last: Uint8Array | undefined): void {
-    if (this.#options.isReadOnly !== true && this.#reading(() => endsEarly(this.#db, range, last)))
-      throw new StoreDamage(this.#options.folder, 'a damaged key in data.mdb hides the rows behind it');
+  /** Throws StoreDamage if the keys near `key` hide rows. Offline, damage must not keep sound logs from a restore, which scans the whole file first. */
+  #requireOrder(key: Uint8Array, isInOrder: () => boolean): void {
+    if (this.#options.isReadOnly !== true && !this.#reading(isInOrder)) this.#throwMisplaced(key);
   }
 
   #next(rows: Iterator<Row>): Row | undefined {

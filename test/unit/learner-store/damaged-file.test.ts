@@ -26,6 +26,7 @@ import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { open } from 'lmdb';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { KEY_BYTES_MAX } from '../../../shared/machine/state-machine.ts';
+import type { Row } from '../../../shared/machine/state-machine.ts';
 import { sealed } from '../../../shared/platform/lmdb/checksums.ts';
 import { checkKeysAtStart } from '../../../shared/platform/lmdb/misplaced.ts';
 import { openLearnerStore, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
@@ -488,31 +489,58 @@ test.each([
   expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value'), covered).subarray(-4)).toString('hex')).toBe(sum);
 });
 
-test('a key whose length is zeroed in an open store never passes for the end of a range, and the check of keys finds it', async () => {
-  const folder = mkdtempSync(join(root, 'early-'));
-  const rows = new LmdbRows({ folder });
-  const keyOf = (number: number): Buffer => Buffer.from(`key-${String(number).padStart(2, '0')}`);
-  await rows.commit(Array.from({ length: 50 }, (_, number) => ({ key: keyOf(number), value: Buffer.of(number) })));
-  const lastOf = (): number | undefined | string => {
-    try {
-      return [...rows.range(keyOf(0), keyOf(40))].at(-1)?.value[0];
-    } catch (error) {
-      return messageOf(error).includes('hides the rows behind it') ? 'refused' : messageOf(error);
-    }
-  };
-  const check = (): unknown => [...rows.checkKeys()];
-  expect([lastOf(), check()]).toEqual([39, []]);
-  const file = openSync(join(folder, 'data.mdb'), 'r+');
-  const bytes = readFileSync(file);
-  for (let number = 1; number < 39; number++) {
-    // The length of a key stands just before it.
-    const at = bytes.indexOf(keyOf(number)) - 2;
-    writeSync(file, Buffer.of(0), 0, 1, at);
-    // A search may also jump over the key. Then the range lacks its beginning, which is an open bug.
-    expect([39, 'refused']).toContain(lastOf());
-    expect(check).toThrow('out of order');
-    writeSync(file, bytes, at, 1, at);
+describe('one key that changes in an open store hides no sound row from a read (R16)', () => {
+  const ROWS = 100;
+  const keyOf = (number: number): Buffer => Buffer.from(`key-${String(number).padStart(3, '0')}`);
+  const numbersOf = (rows: Iterable<Row>): (number | undefined)[] => [...rows].map(({ value }) => value[0]);
+  const between = (from: number, below: number): number[] => Array.from({ length: below - from }, (_, at) => from + at);
+
+  /** Reads of the rows from `from` to `to`. Each says whether it has found all of them, other than `changed`. */
+  function readsOf(rows: LmdbRows, from: number, to: number, changed: number): (() => boolean)[] {
+    const sound = between(from, to + 1).filter((number) => number !== changed);
+    const hasAll = (found: (number | undefined)[]): boolean => sound.every((number) => found.includes(number));
+    return [
+      () => hasAll(sound.map((number) => rows.get(keyOf(number))?.[0])),
+      () => hasAll(numbersOf(rows.range(keyOf(from), keyOf(to + 1)))),
+      () => hasAll(numbersOf(rows.descending(keyOf(from), keyOf(to)))),
+      () => rows.pass(keyOf(from), keyOf(to + 1), ROWS).count >= sound.length,
+    ];
   }
-  closeSync(file);
-  await rows.close();
+
+  function outcomeOf(read: () => boolean): string {
+    try {
+      return read() ? 'whole' : 'incomplete';
+    } catch (error) {
+      return messageOf(error).includes('out of order') ? 'refused' : messageOf(error);
+    }
+  }
+
+  // The length of a key stands just before it.
+  test.each([
+    ['its length is zeroed', -2, 0, ['refused', 'whole']],
+    ['it becomes the least', 0, 1, ['refused', 'whole']],
+    ['it becomes the greatest', 0, 255, ['refused', 'whole']],
+    ['negative control: it stays as it is', 0, 'k'.charCodeAt(0), ['whole']],
+  ])('%s, in a leaf or in an inner page', async (_change, offset, byte, expected) => {
+    const folder = mkdtempSync(join(root, 'changed-'));
+    const rows = new LmdbRows({ folder });
+    await rows.commit(between(0, ROWS).map((number) => ({ key: keyOf(number), value: Buffer.alloc(150, number) })));
+    const file = openSync(join(folder, 'data.mdb'), 'r+');
+    const bytes = readFileSync(file);
+    const outcomes = new Set<string>();
+    for (let at = bytes.indexOf('key-'); at >= 0; at = bytes.indexOf('key-', at + 1)) {
+      const changed = Number(bytes.toString('latin1', at + 4, at + 7));
+      writeSync(file, Buffer.of(byte), 0, 1, at + offset);
+      for (const [from, to] of [
+        [changed - 3, changed - 2],
+        [changed + 2, changed + 3],
+        [changed - 2, changed + 2],
+      ] as const)
+        if (from >= 0 && to < ROWS) for (const read of readsOf(rows, from, to, changed)) outcomes.add(outcomeOf(read));
+      writeSync(file, bytes, at + offset, 1, at + offset);
+    }
+    closeSync(file);
+    await rows.close();
+    expect([...outcomes].sort()).toEqual(expected);
+  });
 });
