@@ -1,4 +1,5 @@
 /** The outside of a command, which tests can replace. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { storeUrlAt } from '../../shared/client/own-store.ts';
 import { listens } from '../../shared/platform/listens.ts';
 import type { Surroundings } from '../../shared/view/endpoints.ts';
@@ -20,7 +21,10 @@ export interface Io extends Surroundings {
   readonly signal: AbortSignal;
   /** Something is in force that is to be undone: the first Ctrl-C waits for that. Call what is given once it is done. */
   readonly undoing?: () => () => void;
-  /** Something is being changed, step by step: that nobody reads what is said of it is no reason to leave it half done. */
+  /**
+   * Something is being changed, step by step: that nobody reads what is said of it is no reason to leave it half done. Call it before
+   * the first step. It throws if the command was interrupted by then.
+   */
   readonly changing?: () => void;
   /** The terminal, where both input and output are one. */
   readonly screen?: Screen;
@@ -54,7 +58,7 @@ export function processIo(signal: AbortSignal): Io {
           },
         }),
     env,
-    input: stdin,
+    input: wholeInput(stdin),
     piped: !stdin.isTTY,
     listens,
     storeUrlAt,
@@ -62,6 +66,21 @@ export function processIo(signal: AbortSignal): Io {
     color: stdout.isTTY && (env['NO_COLOR'] ?? '') === '' && env['TERM'] !== 'dumb',
     signal,
   };
+}
+
+/**
+ * Ctrl-C also ends the program that writes to a pipe, so what was read may be cut off. Node can report the end of the input before the
+ * signal. Wait for this before you use such input, and then look at `Io.signal`.
+ */
+export async function signalsHeard(): Promise<void> {
+  // The first turn may be the one that has read the input.
+  await nextTurn();
+  await nextTurn();
+}
+
+async function* wholeInput(input: Io['input']): Io['input'] {
+  yield* input;
+  await signalsHeard();
 }
 
 /** What a person answers: the first line of standard input, trimmed. */

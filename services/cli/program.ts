@@ -50,6 +50,8 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   let code: number = EXIT.ok;
   const change = { begun: false };
   const changing = (): void => {
+    if (!change.begun && io.signal.aborted)
+      throw new PartialError('interrupted, and nothing was done', EXIT.interrupted);
     change.begun = true;
     io.changing?.();
   };

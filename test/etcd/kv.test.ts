@@ -68,6 +68,21 @@ describe('keys', () => {
     expect((await kv('del', 'a/', '--prefix')).out).toEqual(['2 keys deleted']);
   });
 
+  test('are not changed by input that Ctrl-C has cut off, nor by any command after Ctrl-C', async () => {
+    await kv('put', 'a', 'whole');
+    const abort = new AbortController();
+    const cutOff = async function* (): AsyncGenerator<string> {
+      yield 'half';
+      abort.abort();
+    };
+    const refused = { code: 130, err: [expect.stringContaining('nothing was done')] };
+    expect(await synodctl(['kv', 'put', 'a'], { piped: true, input: cutOff(), signal: abort.signal })).toMatchObject(
+      refused,
+    );
+    expect(await synodctl(['kv', 'del', 'a'], { signal: abort.signal })).toMatchObject(refused);
+    expect((await kv('get', 'a')).out).toEqual(['whole']);
+  });
+
   test('take every byte of standard input and of a file, and give it back', async () => {
     const bytes = Buffer.from([0, 255, 13, 10, 10]);
     const parts = async function* (): AsyncGenerator<Uint8Array> {
@@ -312,6 +327,10 @@ describe('what is held', () => {
     expect(await untilSaid('kv', ...args, '--ttl', '600')).toMatchObject({ code: 0, err: [] });
   });
 
+  test('an empty command is a mistake of usage', async () => {
+    expect(await kv('lock', 'l', '--', '')).toMatchObject({ code: 2, err: [expect.stringContaining('is empty')] });
+  });
+
   test('Ctrl-C before the store has answered blames no other holder', async () => {
     const abort = new AbortController();
     store.served.change = () => {
@@ -471,6 +490,11 @@ describe('a whole store', () => {
       expect(await synodctl(['snapshot', 'restore', file], {}, other)).toMatchObject({ code: 1 });
       expect(other.node.head.revision).toBe(1);
     }
+    for (const noFile of [folder, '/dev/null'])
+      expect(await synodctl(['snapshot', 'restore', noFile], {}, other)).toMatchObject({
+        code: 2,
+        err: [expect.stringContaining('must be a file')],
+      });
     // The control: it was the file.
     writeFileSync(file, bytes);
     expect(await synodctl(['snapshot', 'restore', file], {}, other)).toMatchObject({ code: 0 });

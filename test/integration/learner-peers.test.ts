@@ -10,6 +10,7 @@ import type { Io } from '../../services/cli/io.ts';
 import { run } from '../../services/cli/program.ts';
 import { openCopy } from '../../services/learner/copies.ts';
 import { messageOf } from '../../shared/base/errors.ts';
+import { CONNECT_MS } from '../../shared/client/routes.ts';
 import { Connection } from '../../shared/platform/grpc/connection.ts';
 import { readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import { Role } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -299,12 +300,16 @@ test('synodctl log --local does not show the stop of a log as its end', async ()
   voteMany(30);
   await until(() => applied(learner) === 30);
   let endpoints = `learner=${learner.address}`;
+  let stalls = 0;
   const show = async (...flags: string[]): Promise<unknown[]> => {
     const [out, err]: [string[], string[]] = [[], []];
     const [print, warn] = [(line: string) => out.push(line), (line: string) => err.push(line)];
     const io = { out: print, err: warn, env: {}, signal: new AbortController().signal } as unknown as Io;
     const at = ['--endpoints', endpoints, '--timeout', '60'];
+    const began = performance.now();
     const code = await run(['log', '--log', 'x', '--local', ...at, ...flags], io);
+    // If the machine has stalled for so long, a learner may have counted as down.
+    if (code !== 0 && performance.now() - began >= CONNECT_MS && stalls++ < 50) return show(...flags);
     return [out.length, code, err.join().includes('is stopped at slot 30')];
   };
   expect(await show()).toEqual([29, 0, false]);

@@ -1,5 +1,6 @@
 /** Goal: a proposer never takes its ballots from one cluster to another with the same id (R5). Method: real gRPC in one process. */
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { messageOf } from '../../shared/base/errors.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import { Acceptors } from '../../shared/view/configuration/acceptors.ts';
@@ -21,9 +22,17 @@ test('proposers that outlive a wipe of all disks end, and say why', async () => 
   for (const said of cluster.fatals) expect(said).toMatch(/^acceptor \d belongs to a cluster with other disks/);
 });
 
-async function changeQuorums(of = cluster): Promise<void> {
+/** Acceptors refuse a change if they do not hear one another soon enough, however patient the caller is. */
+async function change(of: TestCluster, wish: Parameters<Acceptors['apply']>[0], tries = 50): Promise<Configuration> {
   const addresses = [...of.acceptors.values()].map(({ address }) => address);
-  await new Acceptors({ addresses, timeoutMs: 120_000 }).apply({ quorum: 'sizes:3,2' });
+  return new Acceptors({ addresses, timeoutMs: 120_000 }).apply(wish).catch((error: unknown) => {
+    if (tries === 1 || !/are not ready: .*in time/.test(messageOf(error))) throw error;
+    return change(of, wish, tries - 1);
+  });
+}
+
+async function changeQuorums(of = cluster): Promise<void> {
+  await change(of, { quorum: 'sizes:3,2' });
   await until(() =>
     [...of.acceptors.values()].every(({ sessions, followers }) => sessions.size === 2 && followers.size === 1),
   );
@@ -34,8 +43,7 @@ async function replaceThird(): Promise<Configuration> {
   await cluster.stopAcceptor(3, true);
   await cluster.startAcceptor(3);
   await until(() => cluster.acceptors.get(3)?.configurations.history.length === 1);
-  const addresses = [...cluster.acceptors.values()].map(({ address }) => address);
-  return new Acceptors({ addresses, timeoutMs: 120_000 }).apply({ replace: [{ acceptor: 3 }] });
+  return change(cluster, { replace: [{ acceptor: 3 }] });
 }
 
 test('so do proposers that have followed a change of the acceptors before', async () => {

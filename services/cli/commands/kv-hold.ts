@@ -12,6 +12,7 @@ import type { HeldLease } from '../../../shared/client/store/held.ts';
 import { takeTurn } from '../../../shared/client/store/line.ts';
 import type { Turn } from '../../../shared/client/store/line.ts';
 import type { StoreContext } from '../store/place.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
 import { leaseText, readLease } from '../../../shared/view/store/lease.ts';
 import { formOf, jsonBytes, jsonKey, readBytes, showBytes, showKey } from '../store/shown.ts';
 import type { FormOptions } from '../store/shown.ts';
@@ -35,6 +36,7 @@ export async function lock(
   context: StoreContext,
 ): Promise<number> {
   const { io, json } = context;
+  if (command[0] === '') throw new UsageError('the COMMAND is empty: check the variables of your shell');
   const wish = {
     name: requireKey(name),
     value: new Uint8Array(0),

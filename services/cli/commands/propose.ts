@@ -5,6 +5,7 @@ import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { showName } from '../../../shared/view/text.ts';
 import { linesOf, linesOfFile } from '../../../shared/view/values.ts';
+import { signalsHeard } from '../io.ts';
 import { NO_VALUES, proposeMany, readValue } from './propose-many.ts';
 import type { Given } from './propose-many.ts';
 import { Printer } from './propose-printer.ts';
@@ -29,6 +30,8 @@ export async function propose(values: readonly string[], options: ProposeOptions
   const isDecree = protocol === 'basic' || options.decree === true;
   const given = source(values, options, context);
   const { signal } = context.io;
+  // The file may be a pipe.
+  if (options.file !== undefined) await signalsHeard();
   context.io.changing?.();
   const isLoad = values.length === 0;
   const printer = new Printer(context, options.log, base64, isLoad ? 'line' : 'value', options.quiet);

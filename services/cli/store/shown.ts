@@ -2,6 +2,7 @@
 import { readFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
+import { signalsHeard } from '../io.ts';
 import type { Io } from '../io.ts';
 import { jsonValue, parseValue, showValue, textOf } from '../../../shared/view/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
@@ -46,7 +47,12 @@ export async function givenValue(
 ): Promise<Uint8Array> {
   if (value !== undefined && file !== undefined) throw new UsageError('give a VALUE or --file, not both');
   if (value !== undefined) return readBytes(value, formOf(form));
-  if (file !== undefined && file !== '-') return readBytes(readFile(file), formOf(form));
+  if (file !== undefined && file !== '-') {
+    const bytes = readFile(file);
+    // The file may be a pipe.
+    await signalsHeard();
+    return readBytes(bytes, formOf(form));
+  }
   if (file === undefined && !io.piped)
     throw new UsageError('give a VALUE, or --file F, or the value on standard input');
   const parts: Uint8Array[] = [];

@@ -1,7 +1,7 @@
 /** A snapshot of a store in a file: saved whole or not at all, and read only if nothing in it was changed. */
 import { createHash, randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
+import { access, constants, open, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
@@ -172,16 +172,16 @@ export async function* recordsOfFile(path: string): AsyncGenerator<Recorded, voi
 }
 
 async function sizeOf(path: string): Promise<number> {
-  try {
-    const file = await open(path);
-    try {
-      return (await file.stat()).size;
-    } finally {
-      await file.close();
-    }
-  } catch (error) {
+  const unreadable = (error: unknown): never => {
     throw new UsageError(`the snapshot ${path} cannot be read: ${messageOf(error)}`);
-  }
+  };
+  const found = await stat(path).catch(unreadable);
+  if (!found.isFile())
+    throw new UsageError(
+      `${path} is a folder, a device or a pipe: a snapshot is checked before it is restored, so it must be a file`,
+    );
+  await access(path, constants.R_OK).catch(unreadable);
+  return found.size;
 }
 
 /** The bytes from `from` on, below `below`. */
