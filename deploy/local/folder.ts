@@ -17,6 +17,7 @@ import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
+import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
@@ -148,6 +149,7 @@ function readCluster(folder: string, shape: Shape, quorum: string): string | und
   if (!existsSync(file)) {
     const others = listFolder(folder, refuse).filter((name) => !isNoMatter(name) && !OWN.test(name));
     const members = others.filter((name) => /^(acceptor|learner)-\d+$/.test(name));
+    for (const name of members) requireComplete(join(folder, name));
     if (members.length > 0)
       refuse(
         `has data of members (${members.slice(0, 3).join(', ')}), but no cluster.json. Put that file back, or write it anew: ` +

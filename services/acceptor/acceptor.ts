@@ -15,6 +15,7 @@ import { directoryOf } from '../../shared/platform/discovery/directory-of.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { Host } from '../../shared/platform/host.ts';
 import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/host.ts';
+import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { watchDisk } from '../../shared/platform/watched.ts';
 import type { Member } from '../../shared/platform/member.ts';
@@ -83,6 +84,7 @@ export async function openData(
   onLost: (reason: string) => void = () => undefined,
   log?: Pick<RolePorts['log'], 'error'>,
 ): Promise<Data> {
+  requireComplete(path);
   const folder = await openFolder(path);
   const lock = await lockFolder(path, ({ message }) => {
     onLost(message);

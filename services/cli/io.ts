@@ -26,8 +26,22 @@ export interface Io extends Surroundings {
    * the first step. It throws if the command was interrupted by then.
    */
   readonly changing?: () => void;
+  /** Runs the whole command again in a child process. Missing in that child, and where the command is not a process of its own. */
+  readonly apart?: () => Promise<Ended>;
+  /** In that child: tells the parent what is about to be made. */
+  readonly making?: (paths: readonly string[]) => Promise<void>;
   /** The terminal, where both input and output are one. */
   readonly screen?: Screen;
+}
+
+/** How a child process ended. */
+export interface Ended {
+  /** Its exit code, or the signal. */
+  readonly end: number | NodeJS.Signals;
+  /** Its standard error. */
+  readonly said: string;
+  /** What it last gave to `making`. */
+  readonly made: readonly string[];
 }
 
 /** A terminal that is drawn on as a whole. */

@@ -1,4 +1,6 @@
 /** `synodctl`. */
+import { fileURLToPath } from 'node:url';
+import { APART, asChild, asParent } from './apart.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
 import { processIo } from './io.ts';
 import type { Io } from './io.ts';
@@ -9,22 +11,26 @@ import { terminal } from './terminal.ts';
 const LEAVE_MS = 500;
 const UNDO_MS = 20_000;
 
+const isChild = process.argv[2] === APART;
+const args = process.argv.slice(isChild ? 3 : 2);
 const abort = new AbortController();
 let undoing = 0;
 /** Of what has interrupted the command: a signal, or the end of its reader. */
 let interruptedCode: number = EXIT.interrupted;
 let isChanging = false;
 let isOutputLost = false;
-for (const [signal, exitCode] of [
-  ['SIGINT', EXIT.interrupted],
-  ['SIGTERM', 143],
-  ['SIGHUP', 129],
-] as const)
-  process.once(signal, () => {
-    giveUp(exitCode, LEAVE_MS);
-    // A second Ctrl-C ends at once.
-    process.once(signal, () => leave(exitCode));
-  });
+// A child ends at once, and its parent cleans up.
+if (!isChild)
+  for (const [signal, exitCode] of [
+    ['SIGINT', EXIT.interrupted],
+    ['SIGTERM', 143],
+    ['SIGHUP', 129],
+  ] as const)
+    process.once(signal, () => {
+      giveUp(exitCode, LEAVE_MS);
+      // A second Ctrl-C ends at once.
+      process.once(signal, () => leave(exitCode));
+    });
 process.stdout.on('error', (error: NodeJS.ErrnoException) => {
   // A reader that went away, such as head, is no error; any other error, such as a full disk, has cut off the output.
   const isGone = error.code === 'EPIPE';
@@ -62,6 +68,7 @@ function leave(code: number): never {
 
 const io: Io = {
   ...processIo(abort.signal),
+  ...(isChild ? asChild() : asParent(fileURLToPath(import.meta.url), args, abort.signal)),
   undoing: () => {
     undoing++;
     return () => undoing--;
@@ -72,7 +79,7 @@ const io: Io = {
   ...(process.stdin.isTTY && process.stdout.isTTY ? { screen: terminal(process.stdin, process.stdout) } : {}),
 };
 
-const code = await run(process.argv.slice(2), io);
+const code = await run(args, io);
 // A connection that nobody accepts would keep this process alive for minutes after everything is said.
 for (const stream of [process.stdout, process.stderr])
   await new Promise((resolve) => {

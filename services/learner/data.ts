@@ -10,6 +10,7 @@ import { spaceText } from '../../shared/platform/disk-error.ts';
 import { DISPUTED } from '../../shared/platform/disputed.ts';
 import type { Disputed } from '../../shared/platform/disputed.ts';
 import { KeptList } from '../../shared/platform/kept-list.ts';
+import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { watchFile } from '../../shared/platform/watched.ts';
 import type { FolderLock } from '../../shared/platform/journal-lock.ts';
@@ -71,6 +72,7 @@ export class Data {
       const noLock = { release: () => Promise.resolve() };
       return new Data(store, noLock, undefined, { why: undefined }, { log });
     }
+    requireComplete(data);
     await openFolder(data);
     const lock = await lockFolder(data, (error) => {
       onFatal(error.message, error);

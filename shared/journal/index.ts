@@ -12,7 +12,16 @@ export { readRoster, writeRoster } from './roster-file.ts';
 export { sameIdentity } from './scan.ts';
 export type { JournalIdentity } from './segment.ts';
 export type { Stamp, StampOwner } from './stamp.ts';
-export { checkStamp, hasChanged, lostStampError, markBegun, markChanged, openStamp, readStamp } from './stamp.ts';
+export {
+  INCOMPLETE,
+  checkStamp,
+  hasChanged,
+  lostStampError,
+  markBegun,
+  markChanged,
+  openStamp,
+  readStamp,
+} from './stamp.ts';
 export type { Damage, Refusal, Verdict } from './verdict.ts';
 export { refusalError } from './verdict.ts';
 export type { DumpItem, JournalReport, SegmentReport } from './verify.ts';

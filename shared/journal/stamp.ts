@@ -39,6 +39,8 @@ const FORMAT = 1;
 const CHANGED_FORMAT = 2;
 const NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
+/** The file with which a restore marks a folder until the whole cluster is written. No member starts beside it. */
+export const INCOMPLETE = 'restore.incomplete';
 /** Names that may be in a folder before its stamp: the lock, and the remains of an interrupted first start. */
 const BEFORE_STAMP = /^(lock\.|identity\.new(\.moved-|$))/;
 
@@ -147,9 +149,10 @@ export async function stampRestored(disk: Disk, owner: StampOwner, drawn: Drawn)
   await write(disk, { format: FORMAT, cluster, configuration, role, id: owner.id, ...drawn, begun: true });
 }
 
-/** Rejects with FAILED_PRECONDITION if the folder contains anything unexpected for a first start. */
+/** Rejects with FAILED_PRECONDITION if the folder contains anything unexpected for a restore. */
 export async function requireUnused(disk: Disk, role: string): Promise<void> {
-  refuseUsed(await disk.list(), role);
+  const names = (await disk.list()).filter((name) => name !== INCOMPLETE);
+  refuseUsed(names, role);
 }
 
 /** The folder has a journal, and no stamp that can be read. The stamp never changes after the first start, so an old copy will do. */

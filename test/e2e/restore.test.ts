@@ -301,3 +301,63 @@ test('a restore to a disk that is full says why, leaves nothing, and can be trie
   // The control: there is space, and the same command goes through.
   expect(await restore(args.slice(2))).toMatchObject({ code: 0 });
 });
+
+describe('a restore that does not reach its end', () => {
+  const argsFor = (into: string): string[] => [learnerOf(whole, 1), '--into', into, '--cluster', 'new', '--yes'];
+
+  /** `act` runs in the process that writes, just before or after the restore is complete. That process then does nothing more. */
+  async function endedBy(act: string, into: string, isComplete = false): Promise<[number | null, string]> {
+    const hook = `
+      import fs from 'node:fs';
+      import { syncBuiltinESMExports } from 'node:module';
+      const stop = () => { ${act}; Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0); };
+      const [{ renameSync }, { log }] = [fs, console];
+      if (${isComplete}) console.log = (line) => (line.startsWith('Next:') ? stop() : log(line));
+      else fs.renameSync = (from, to) => (renameSync(from, to), to.endsWith('cluster.json') && stop());
+      syncBuiltinESMExports();`;
+    const flags = ['--import', `data:text/javascript,${encodeURIComponent(hook)}`];
+    // A group of its own, as a terminal gives it.
+    const child = spawn(process.execPath, [...flags, main('cli'), 'cluster', 'restore', ...argsFor(into)], {
+      stdio: ['ignore', 'ignore', 'pipe'],
+      detached: true,
+      timeout: 60_000,
+      killSignal: 'SIGKILL',
+    });
+    let said = '';
+    child.stderr.on('data', (text: Buffer) => (said += text.toString()));
+    return [await new Promise<number | null>((resolve) => child.once('close', resolve)), said];
+  }
+
+  test.each([
+    ['Ctrl-C', "process.kill(0, 'SIGINT')", 130, /interrupted, and nothing was changed/],
+    ['SIGTERM', "process.kill(process.send ? process.ppid : 0, 'SIGTERM')", 143, /nothing was changed/],
+    ['a lack of memory', "process.kill(process.pid, 'SIGKILL')", 1, /killed \(SIGKILL\).*memory.*nothing was changed/],
+  ])('because of %s removes what it made, and says so', async (name, act, code, text) => {
+    const into = join(folder.path, name);
+    expect(await endedBy(act, into)).toEqual([code, expect.stringMatching(text)]);
+    expect(readdirSync(into)).toEqual([]);
+    expect(readdirSync(learnerOf(whole, 1)).filter((each) => each.endsWith('.sock'))).toEqual([]);
+  });
+
+  test('keeps a cluster that is complete, which may run already', async () => {
+    const into = join(folder.path, 'complete');
+    expect(await endedBy("process.kill(0, 'SIGINT')", into, true)).toEqual([3, expect.stringContaining('is complete')]);
+    expect(readdirSync(into)).toHaveLength(5);
+  });
+
+  test('because of kill -9 leaves folders that nobody uses, and each says what to do', async () => {
+    const into = join(folder.path, 'killed');
+    await endedBy("process.kill(0, 'SIGKILL')", into);
+    const advice = /cluster restore has not finished .*delete/;
+    expect((await restore(argsFor(into))).err).toMatch(advice);
+    expect((await restore([learnerOf(into, 1), '--dry-run'])).err).toMatch(advice);
+    await expect(Harness.start({ data: into })).rejects.toThrow(advice);
+    for (const role of ['acceptor', 'learner'] as const) {
+      const flags = ['--id', '1', '--cluster', 'c', '--acceptors', '1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3'];
+      const own = ['--listen', '127.0.0.1:4', '--http', '127.0.0.1:5', '--data', join(into, `${role}-1`)];
+      const peers = role === 'learner' ? ['--proposers', '1=127.0.0.1:6', '--learners', '1=127.0.0.1:4'] : [];
+      const { code, out, err } = await runToEnd([main(role), ...flags, ...own, ...peers]);
+      expect([code, out + err]).toEqual([EXIT.refused, expect.stringMatching(advice)]);
+    }
+  });
+});

@@ -12,6 +12,7 @@ import { UsageError } from '../../../shared/view/usage.ts';
 import { readLine } from '../io.ts';
 import type { Io } from '../io.ts';
 import { START_WITH, USUAL } from '../../../shared/client/local-ports.ts';
+import { seeThrough } from '../restore/ended.ts';
 import { planOf, requireEmpty } from '../restore/plan.ts';
 import type { Plan, RestoreOptions } from '../restore/plan.ts';
 import { RELIST } from '../restore/relist.ts';
@@ -19,7 +20,7 @@ import type { Relisted } from '../restore/relist.ts';
 import { SKIPPED_REVISIONS } from '../restore/revisions.ts';
 import { openSource } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
-import { isLocal, writeCluster } from '../restore/write.ts';
+import { isLocal, undoCluster, writeCluster } from '../restore/write.ts';
 import { table } from '../../../shared/view/table.ts';
 import { shellText, showName } from '../../../shared/view/text.ts';
 
@@ -41,6 +42,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
     );
   if (plan !== undefined && `${resolve(plan.into)}${sep}`.startsWith(`${resolve(folder)}${sep}`))
     throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
+  if (io.apart !== undefined) return seeThrough(io.apart(), io, { folder, undo: undoCluster });
   const source = await openSource(folder, options);
   try {
     const { identity } = source.store;
@@ -64,7 +66,7 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
       for (const line of [...holdings(folder, identity, source), '', ...missing(plan, options)]) io.out(line);
     if (options.yes !== true) await confirm(plan, io);
     io.changing?.();
-    await writeCluster(plan, source, learner);
+    await writeCluster(plan, source, learner, io);
     if (isJson) io.out(JSON.stringify(resultOf(plan, learner, identity, source)));
     else for (const line of ['', ...next(plan, learner)]) io.out(line);
     return EXIT.ok;

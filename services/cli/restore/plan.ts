@@ -7,6 +7,7 @@ import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../../../shared/paxos/quorum/quoru
 import { isQuorumSetting, QUORUM_FORMS, quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 import { newId } from '../../../shared/platform/clock.ts';
 import { configurationId } from '../../../shared/platform/configuration.ts';
+import { requireComplete } from '../../../shared/platform/incomplete.ts';
 import { parseNumber } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 
@@ -99,6 +100,7 @@ export function requireEmpty(plan: Plan, learner: number): void {
       `${folder} is not empty (${what}): give a folder that does not exist yet, or is empty, with --into`,
     );
   };
+  for (const name of namesIn(plan.into)) requireComplete(join(plan.into, name));
   const others = namesIn(plan.into).filter((name) => !own.has(name));
   if (others.length > 0) refuse(plan.into, others);
   for (const folder of folders) {

@@ -4,6 +4,7 @@ import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../../shared/machine/machines.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import type { Disputed } from '../../../shared/platform/disputed.ts';
+import { requireComplete } from '../../../shared/platform/incomplete.ts';
 import { readList } from '../../../shared/platform/kept-list.ts';
 import { requireStoreIn } from '../../../shared/platform/lmdb/files.ts';
 import { asLeftOut, readLearnerStore } from '../../../shared/platform/lmdb/open.ts';
@@ -66,6 +67,7 @@ export async function holdFolder(folder: string): ReturnType<typeof lockToRead> 
     throw new UsageError(
       `${folder} is not a folder: give the data folder of a stopped learner, such as data/learner-1`,
     );
+  requireComplete(folder);
   // Before the lock, which would leave a trace in a folder that is none of ours.
   requireStoreIn(folder);
   return lockToRead(folder);

@@ -1,15 +1,15 @@
 /**
- * Writes the data of a restored cluster. Acceptors come first: a learner that had its logs while acceptors had none would let them
- * decide its slots anew. So what a crash leaves here may be of no use, and is never unsafe.
+ * Writes the data of a restored cluster. All folders are marked as incomplete until the last one is written, so no member starts on what
+ * a crash leaves here.
  */
-import { readdirSync, rmdirSync, rmSync } from 'node:fs';
+import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { bytesEqual } from '../../../shared/base/batch.ts';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { decodeText } from '../../../shared/base/text.ts';
 import { isNoMatter } from '../../../shared/base/no-matter.ts';
-import { writeRestored } from '../../../shared/journal/index.ts';
+import { INCOMPLETE, writeRestored } from '../../../shared/journal/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import {
   MACHINE_LOG_PREFIX,
@@ -25,6 +25,7 @@ import type { Disks, Remembered } from '../../../shared/paxos/membership/introdu
 import { newId } from '../../../shared/platform/clock.ts';
 import { diskErrorText } from '../../../shared/platform/disk-error.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
+import { isIncomplete } from '../../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../../shared/platform/journal-lock.ts';
 import type { FolderLock } from '../../../shared/platform/journal-lock.ts';
 import { makeFolder } from '../../../shared/platform/make-folder.ts';
@@ -39,6 +40,7 @@ import { KINDS } from '../../../shared/replica/rows.ts';
 import type { LearnerStore } from '../../../shared/replica/store.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { withStores } from '../../../shared/store/log.ts';
+import type { Io } from '../io.ts';
 import { dropLimitCommands, endsAfterDropping } from './limits.ts';
 import { foldersOf, requireEmpty } from './plan.ts';
 import type { Plan } from './plan.ts';
@@ -49,28 +51,37 @@ import { shellText } from '../../../shared/view/text.ts';
 
 /** What a supervisor of a local cluster can start: ids from 1 on, and a cluster's id as it draws them. */
 const LOCAL_ID = /^[0-9a-f]{32}$/;
+const CLUSTER_FILE = 'cluster.json';
 const PART_BYTES = 1024 * 1024;
 
 /**
  * Makes the folders of all acceptors and of the learner. Every folder is held until all is done, so that nobody else writes or starts
  * there. What it made is removed again where it fails; what others made meanwhile is not.
  */
-export async function writeCluster(plan: Plan, source: Source, learner: number): Promise<void> {
-  const folders = foldersOf(plan, learner);
+export async function writeCluster(plan: Plan, source: Source, learner: number, io: Pick<Io, 'making'>): Promise<void> {
+  const members = foldersOf(plan, learner);
+  const folders = [...members.acceptors.values(), members.learner];
   const locks: FolderLock[] = [];
-  const began: string[] = [];
+  let hasBegun = false;
   try {
     makeFolder(plan.into);
-    for (const folder of [...folders.acceptors.values(), folders.learner]) {
+    for (const folder of folders) {
       await openFolder(folder);
       locks.push(await lockFolder(folder));
     }
     // Again: a person took time to answer.
     requireEmpty(plan, learner);
-    began.push(...folders.acceptors.values(), folders.learner);
+    hasBegun = true;
+    await io.making?.(folders);
+    for (const folder of folders) writeWhole(join(folder, INCOMPLETE), '');
     await writeAll(plan, source, learner);
+    for (const folder of folders) {
+      const disk = await openFolder(folder);
+      await disk.remove(INCOMPLETE);
+      await disk.syncFolder().finally(() => disk.close());
+    }
   } catch (error) {
-    for (const folder of began) empty(folder);
+    if (hasBegun) removeCluster(folders);
     if (error instanceof SynodError && error.outcome === 'none') throw error;
     // Of what is removed again, the outcome is none, whatever the disk or the store said.
     const why = diskErrorText(error, plan.into);
@@ -78,6 +89,14 @@ export async function writeCluster(plan: Plan, source: Source, learner: number):
   } finally {
     for (const lock of locks) await lock.release();
   }
+}
+
+/** After the end of the process that wrote these folders: removes them, unless the cluster is complete and may run. Then returns its folder. */
+export function undoCluster(folders: readonly string[]): string | undefined {
+  const written = folders.some(isIncomplete) ? undefined : folders.find((each) => existsSync(join(each, 'data.mdb')));
+  if (written !== undefined) return dirname(written);
+  removeCluster(folders);
+  return undefined;
 }
 
 async function writeAll(plan: Plan, source: Source, learner: number): Promise<void> {
@@ -236,19 +255,25 @@ function withinEnds(rows: readonly CopiedRow[], ends: ReadonlyMap<string, number
 
 function writeClusterFile({ into, cluster, acceptors, quorum }: Plan): void {
   const kept = { format: 1, cluster, acceptors: acceptors.length, quorum };
-  writeWhole(join(into, 'cluster.json'), `${JSON.stringify(kept, null, 2)}\n`);
+  writeWhole(join(into, CLUSTER_FILE), `${JSON.stringify(kept, null, 2)}\n`);
 }
 
 /**
- * Removes what is in a folder, and the folder; one that is the root of a file system, or a link to another, stays, and so does what
- * cannot be removed: the next try names it, and the reason for this one is worth more.
+ * Removes the folders of members, and the file beside them. A folder that is the root of a file system, or a link to another, stays, and
+ * so does what cannot be removed: the next try names it, and the reason for this one is worth more.
  */
-function empty(folder: string): void {
-  try {
-    for (const name of readdirSync(folder))
-      if (!isNoMatter(name)) rmSync(join(folder, name), { recursive: true, force: true });
-    rmdirSync(folder);
-  } catch {
-    // See above.
-  }
+function removeCluster(folders: readonly string[]): void {
+  const remove = (path: string): void => {
+    rmSync(path, { recursive: true, force: true });
+  };
+  for (const folder of folders)
+    try {
+      for (const name of [CLUSTER_FILE, `${CLUSTER_FILE}.tmp`]) remove(join(dirname(folder), name));
+      for (const name of readdirSync(folder)) if (!isNoMatter(name) && name !== INCOMPLETE) remove(join(folder, name));
+      // Last, because this can be interrupted, too.
+      remove(join(folder, INCOMPLETE));
+      rmdirSync(folder);
+    } catch {
+      // See above.
+    }
 }

@@ -1,0 +1,39 @@
+/** The parent's part of a command that reads a learner's folder in a child process (`../apart.ts`). */
+import { SynodError } from '../../../shared/base/errors.ts';
+import { EXIT, PartialError } from '../exit.ts';
+import type { Ended, Io } from '../io.ts';
+import { holdFolder } from './source.ts';
+
+interface Work {
+  /** The learner's. */
+  readonly folder: string;
+  /** Removes what the child has made. If that is complete, it stays, and its name is returned. */
+  readonly undo: (made: readonly string[]) => string | undefined;
+}
+
+/** Resolves to the child's exit code. If a signal ends the child, cleans up after it, and rejects with the reason. */
+export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Promise<number> {
+  const undone = io.undoing?.();
+  try {
+    const { end, said, made } = await child;
+    if (typeof end === 'number') {
+      if (said !== '') io.err(said.trimEnd());
+      return end;
+    }
+    const complete = made.length === 0 ? undefined : work.undo(made);
+    // Taking the lock removes that of the dead child.
+    await holdFolder(work.folder).then(
+      (lock) => lock.release(),
+      () => undefined,
+    );
+    if (complete !== undefined)
+      throw new PartialError(`the command ended before its last words, but ${complete} is complete`, EXIT.unknown);
+    if (io.signal.aborted) throw new PartialError('interrupted, and nothing was changed', EXIT.interrupted);
+    throw new SynodError(
+      'UNAVAILABLE',
+      `the process that read ${work.folder} was killed (${end}). Unless you ended it, check the memory; then try again`,
+    );
+  } finally {
+    undone?.();
+  }
+}
