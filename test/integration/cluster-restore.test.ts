@@ -34,6 +34,7 @@ import { readHead, revisionOfTime } from '../../shared/store/head.ts';
 import { storeLog, withStores } from '../../shared/store/log.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { built, main, runToEnd } from '../e2e/cluster.ts';
 import { CLIENT, command, open } from '../support/learner.ts';
 import { applyAll, MemoryDisk, openMemoryStore } from '../../services/embedded/memory-learner-store.ts';
 import { sessionTable } from '../support/session-table.ts';
@@ -682,4 +683,18 @@ test('journal verify finds what a start refuses beside a sound journal', async (
   expect(await verified(2)).toEqual([0, expect.stringContaining('verdict: clean')]);
   rmSync(join(into, 'acceptor-2', 'identity.copy.json'));
   expect(await verified(2)).toEqual([5, expect.stringMatching(/verdict: refused.*identity\.json/s)]);
+});
+
+test('a damaged page that ends the reader is named as the cause, and nothing is left', async () => {
+  await built();
+  const file = join(source, 'data.mdb');
+  const bytes = readFileSync(file);
+  for (let at = bytes.indexOf('value 200'); at >= 0; at = bytes.indexOf('value 200'))
+    bytes.fill(0, at - (at % 4_096), at - (at % 4_096) + 4_096);
+  writeFileSync(file, bytes);
+  // Without the trial scan, the page is met as surely as if that had passed it by chance.
+  const { code, err } = await runToEnd([main('cli'), 'cluster', 'restore', ...whole(), '--without', '#0']);
+  const why = /^synodctl: .* has a damaged page.*SIG.*Restore from another learner.*DATA_LOSS, outcome none.*\n$/;
+  expect([code, err]).toEqual([1, expect.stringMatching(why)]);
+  expect(readdirSync(into)).toEqual([]);
 });

@@ -5,6 +5,7 @@ import { MACHINE_LOG_PREFIX, RETENTION_LOG, STORES_LOG } from '../../../shared/m
 import { DEFAULT_STORE, isStoreLog, lastStoreIn } from '../../../shared/machine/stores.ts';
 import { storeNumber } from '../../../shared/store/log.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
+import { UNSCANNED, WITHOUT_SCAN } from '../../../shared/platform/lmdb/scanned.ts';
 import { LOST_IDENTITY } from '../../../shared/replica/head.ts';
 import type { StoreIdentity } from '../../../shared/replica/types.ts';
 import { EXIT } from '../exit.ts';
@@ -42,7 +43,8 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
     );
   if (plan !== undefined && `${resolve(plan.into)}${sep}`.startsWith(`${resolve(folder)}${sep}`))
     throw new UsageError(`--into ${plan.into} is in the learner's folder, which is not to change`);
-  if (io.apart !== undefined) return seeThrough(io.apart(), io, { folder, undo: undoCluster });
+  if (io.apart !== undefined)
+    return seeThrough(io.apart(), io, { folder, remedy: remedyOf(options), undo: undoCluster });
   const source = await openSource(folder, options);
   try {
     const { identity } = source.store;
@@ -73,6 +75,12 @@ export async function restoreCluster(folder: string, options: RestoreOptions, io
   } finally {
     await source.close();
   }
+}
+
+function remedyOf({ without = [] }: RestoreOptions): string {
+  return without.includes(UNSCANNED)
+    ? 'Restore from another learner, or leave out the log that has this page: --without LOG'
+    : WITHOUT_SCAN;
 }
 
 /** Reads all of the store. Logs that were left out do not count. */

@@ -4,9 +4,14 @@ import { EXIT, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { holdFolder } from './source.ts';
 
+/** How LMDB ends a process that reads a damaged page. */
+const OF_DAMAGE: ReadonlySet<string> = new Set(['SIGSEGV', 'SIGBUS', 'SIGABRT', 'SIGFPE']);
+
 interface Work {
   /** The learner's. */
   readonly folder: string;
+  /** What to do about a damaged page. */
+  readonly remedy: string;
   /** Removes what the child has made. If that is complete, it stays, and its name is returned. */
   readonly undo: (made: readonly string[]) => string | undefined;
 }
@@ -29,11 +34,20 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
     if (complete !== undefined)
       throw new PartialError(`the command ended before its last words, but ${complete} is complete`, EXIT.unknown);
     if (io.signal.aborted) throw new PartialError('interrupted, and nothing was changed', EXIT.interrupted);
-    throw new SynodError(
-      'UNAVAILABLE',
-      `the process that read ${work.folder} was killed (${end}). Unless you ended it, check the memory; then try again`,
-    );
+    throw reasonOf(end, work);
   } finally {
     undone?.();
   }
+}
+
+function reasonOf(signal: string, { folder, remedy }: Work): SynodError {
+  if (OF_DAMAGE.has(signal))
+    return new SynodError(
+      'DATA_LOSS',
+      `the learner's store in ${folder} most likely has a damaged page: the process that read it ended with ${signal}. ${remedy}`,
+    );
+  return new SynodError(
+    'UNAVAILABLE',
+    `the process that read ${folder} was killed (${signal}). Unless you ended it, check the memory; then try again`,
+  );
 }

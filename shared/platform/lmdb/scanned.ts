@@ -17,7 +17,7 @@ import { DAMAGED, LmdbRows } from './rows.ts';
 /** No log has this number. To leave it out is to do without the scan. */
 export const UNSCANNED = '#0';
 
-const WITHOUT_SCAN =
+export const WITHOUT_SCAN =
   `Restore from another learner. Or take only the logs that a search finds, and check that none is missing: --without '${UNSCANNED}'. ` +
   'The log with the damaged page must be left out, too';
 
