@@ -2,7 +2,7 @@
  * Goal: `synodctl snapshot salvage` saves only what is current, and names all that it leaves out. Method: a learner's folder made by its
  * store, with rows that are changed, removed or put back; the command as it is.
  */
-import { existsSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
@@ -17,6 +17,7 @@ import { keys } from '../../shared/replica/rows.ts';
 import { storeLog, withStores } from '../../shared/store/log.ts';
 import { rowKeys } from '../../shared/store/rows.ts';
 import { Request } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
+import { built, main, runToEnd } from '../e2e/cluster.ts';
 import { TestStore, text, utf8 } from '../support/store.ts';
 
 /** The older rows of two keys, as a disk that loses a write would show them. */
@@ -201,4 +202,22 @@ test('nothing is written while the learner runs, for another store, without its 
   writeFileSync(file, 'the last snapshot');
   expect((await salvage()).code).toBe(2);
   expect(readFileSync(file, 'utf8')).toBe('the last snapshot');
+});
+
+test('a heap that is too small is named, with the setting to raise, and no file is left', async () => {
+  await built();
+  const state = made.rows.get(keyRow('plain'))!;
+  const db = openLmdb<Uint8Array, Uint8Array>({ path: folder, encoding: 'binary', keyEncoding: 'binary' });
+  db.transactionSync(() => {
+    // 90 MB of names.
+    for (let i = 0; i < 60_000; i++) {
+      const key = keys.machine(1, keyRow(String(i).padEnd(1_500, 'k')));
+      db.putSync(key, sealed(key, state, 'keys and values'));
+    }
+  });
+  await db.close();
+  const { code, err } = await runToEnd(['--max-old-space-size=64', main('cli'), 'snapshot', 'salvage', folder, file]);
+  const why = /^synodctl: the heap of 64 MiB is too small.*NODE_OPTIONS=--max-old-space-size=.*outcome none.*\n$/;
+  expect([code, err]).toEqual([1, expect.stringMatching(why)]);
+  expect(readdirSync(root)).toEqual(['learner-1']);
 });

@@ -54,7 +54,7 @@ export async function saveStore(path: string, { io, json, place }: StoreContext)
 }
 
 /** Whoever runs this in a script must hear that Ctrl-C or a signal came before it was done. */
-export async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
+async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
   try {
     return await work;
   } catch (error) {

@@ -1,5 +1,5 @@
 /** `synodctl snapshot salvage DIR FILE`: what is sound of a store that is damaged at every learner, from the folder of a stopped one. */
-import { existsSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { resolve, sep } from 'node:path';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { keepingOwner } from '../../../shared/platform/lmdb/lock-file.ts';
@@ -11,10 +11,12 @@ import { bytesText, countText, showLine } from '../../../shared/view/text.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { EXIT } from '../exit.ts';
 import type { Io } from '../io.ts';
+import { seeThrough } from '../restore/ended.ts';
 import { Salvage } from '../restore/salvage.ts';
 import { disputedIn, holdFolder } from '../restore/source.ts';
 import { saveRecords } from '../store/snapshot-file.ts';
-import { aloud } from './migrate.ts';
+
+const REMEDY = 'Nothing can be salvaged from it: try the folder of another learner';
 
 export interface SalvageOptions {
   readonly storeNumber?: string;
@@ -41,24 +43,27 @@ export async function salvageStore(folder: string, file: string, options: Salvag
   if (existsSync(file)) throw new UsageError(`${file} exists: give the name of a new file`);
   if (resolve(file).startsWith(`${resolve(folder)}${sep}`))
     throw new UsageError(`${file} is in the learner's folder, which is not to change`);
+  const undo = (parts: readonly string[]): string | undefined => {
+    for (const part of parts) rmSync(part, { force: true });
+    return existsSync(file) ? `the writing of ${file}` : undefined;
+  };
+  if (io.apart !== undefined) return seeThrough(io.apart(), io, { folder, remedy: REMEDY, undo });
   const lock = await holdFolder(folder);
-  const report = await aloud(io, salvage(folder, storeLog(Number(number)), file, io.signal)).finally(() =>
-    lock.release(),
-  );
+  const report = await salvage(folder, storeLog(Number(number)), file, io).finally(() => lock.release());
   if (json) io.out(JSON.stringify(report));
   else for (const line of linesOf(report)) io.out(showLine(line));
   const { isWhole, isDisputed, unnamedLogs, skipped } = report;
   return isWhole && !isDisputed && unnamedLogs === 0 && skipped.length === 0 ? EXIT.ok : EXIT.refused;
 }
 
-async function salvage(folder: string, log: string, file: string, signal: AbortSignal): Promise<Report> {
+async function salvage(folder: string, log: string, file: string, io: Io): Promise<Report> {
   const isDisputed = disputedIn(folder).some(([each]) => each === log);
   const rows = keepingOwner(folder, () => {
     requireSpaceToScan(folder);
     return new ScannedRows(folder);
   });
   try {
-    requireScannable(folder, 'Nothing can be salvaged from it: try the folder of another learner');
+    requireScannable(folder, REMEDY);
     if (rows.covered !== 'keys and values')
       throw new SynodError(
         'FAILED_PRECONDITION',
@@ -75,7 +80,7 @@ async function salvage(folder: string, log: string, file: string, signal: AbortS
       );
     }
     const found = new Salvage(rows, entry);
-    const bytes = await saveRecords(found.records(), file, signal);
+    const bytes = await saveRecords(found.records(), file, io);
     const { revision, saved, skipped, damagedRows, isWhole, auth } = found;
     const doubts = { isDisputed, unnamedLogs: unnamed.length };
     const identity = readIdentity(rows) ?? LOST_IDENTITY;

@@ -1,5 +1,6 @@
 /** The parent's part of a command that reads a learner's folder in a child process (`../apart.ts`). */
 import { SynodError } from '../../../shared/base/errors.ts';
+import { heapLimit } from '../../../shared/platform/heap.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { holdFolder } from './source.ts';
@@ -12,7 +13,7 @@ interface Work {
   readonly folder: string;
   /** What to do about a damaged page. */
   readonly remedy: string;
-  /** Removes what the child has made. If that is complete, it stays, and its name is returned. */
+  /** Removes what the child has made. If that is complete, it stays, and what to call it is returned. */
   readonly undo: (made: readonly string[]) => string | undefined;
 }
 
@@ -32,15 +33,23 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
       () => undefined,
     );
     if (complete !== undefined)
-      throw new PartialError(`the command ended before its last words, but ${complete} is complete`, EXIT.unknown);
+      throw new PartialError(`the command ended before it had said all, but ${complete} is complete`, EXIT.unknown);
     if (io.signal.aborted) throw new PartialError('interrupted, and nothing was changed', EXIT.interrupted);
-    throw reasonOf(end, work);
+    throw reasonOf(end, said, work);
   } finally {
     undone?.();
   }
 }
 
-function reasonOf(signal: string, { folder, remedy }: Work): SynodError {
+function reasonOf(signal: string, said: string, { folder, remedy }: Work): SynodError {
+  // Node aborts as LMDB does; only its words tell them apart. The child has the flags of this process.
+  if (said.includes('JavaScript heap out of memory')) {
+    const mib = Math.round(heapLimit() / 2 ** 20);
+    return new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `the heap of ${String(mib)} MiB is too small for ${folder}. Raise it as far as the memory allows, such as with NODE_OPTIONS=--max-old-space-size=${String(4 * mib)}; then try again`,
+    );
+  }
   if (OF_DAMAGE.has(signal))
     return new SynodError(
       'DATA_LOSS',

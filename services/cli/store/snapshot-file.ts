@@ -19,6 +19,7 @@ import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { MaintenanceService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import type { SnapshotResponse } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
+import type { Io } from '../io.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 
 const PIECE_BYTES = 1024 * 1024;
@@ -43,8 +44,12 @@ export function saveSnapshot(client: Pick<StoreClient, 'using'>, path: string, s
 }
 
 /** The same for records that are at hand. */
-export function saveRecords(records: Iterable<Recorded>, path: string, signal: AbortSignal): Promise<number> {
-  return saveWhole(path, async (file) => {
+export function saveRecords(
+  records: Iterable<Recorded>,
+  path: string,
+  { signal, making }: Pick<Io, 'signal' | 'making'>,
+): Promise<number> {
+  const write = async (file: FileHandle): Promise<number> => {
     const sum = createHash('sha256');
     let size = 0;
     const add = (bytes: Uint8Array): Promise<void> => {
@@ -64,13 +69,19 @@ export function saveRecords(records: Iterable<Recorded>, path: string, signal: A
     await add(paddingAfter(size));
     await file.appendFile(sum.digest());
     return size + CHECKSUM_BYTES;
-  });
+  };
+  return saveWhole(path, write, making);
 }
 
-async function saveWhole(path: string, write: (file: FileHandle) => Promise<number>): Promise<number> {
+async function saveWhole(
+  path: string,
+  write: (file: FileHandle) => Promise<number>,
+  making?: Io['making'],
+): Promise<number> {
   const place = await placeOf(path);
   // Two may save to one file at the same time: the last one that is whole stays.
   const part = `${place}.${randomBytes(4).toString('hex')}.part`;
+  await making?.([part]);
   // Values may be secret. Append mode makes writes start at the beginning again after `truncate`.
   const file = await open(part, 'a', 0o600).catch((error: unknown) => {
     throw new UsageError(`${part} cannot be written: ${messageOf(error)}`);
