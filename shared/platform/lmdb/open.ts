@@ -3,7 +3,7 @@
  */
 import { createHash } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
-import { forgetSyncedHead, hasEarlyHead, requireStoreIn } from './files.ts';
+import { forgetSyncedHead, hasEarlyHead } from './files.ts';
 import { keepingOwner } from './lock-file.ts';
 import { checkKeysAtStart } from './misplaced.ts';
 import { checkPages } from './pages.ts';
@@ -58,13 +58,12 @@ export function asLeftOut(log: string): string {
 }
 
 /**
- * Opens the store of a learner that does not run, to be read: only LMDB's lock file changes. The caller holds the folder's lock.
+ * Opens the store of a learner that does not run, to be read: only LMDB's lock file changes. The caller has called `requireStoreIn`, and holds the folder's lock.
  * `without`: logs that may be damaged, see `asLeftOut`; `#7` for log number 7, if its name cannot be read; `#0` for those that only a scan of the file finds.
  * A damaged identity is no obstacle: the store then has `LOST_IDENTITY`.
- * NOT_FOUND where the folder holds no store; otherwise errors as `openLearnerStore`.
+ * NOT_FOUND for a store that was never begun; otherwise errors as `openLearnerStore`.
  */
 export async function readLearnerStore(folder: string, without: readonly string[] = []): Promise<LearnerStore> {
-  requireStoreIn(folder);
   const skipsScan = without.includes(UNSCANNED);
   const rows = keepingOwner(folder, () => {
     requireSpaceToScan(folder);
