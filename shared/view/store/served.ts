@@ -16,6 +16,8 @@ export interface Learner {
   readonly stores: readonly StoreAddress[];
   /** Its stopped logs. */
   readonly stopped: readonly { readonly log: string }[];
+  /** The logs of which it lacks values that acceptors have dropped. */
+  readonly lacking: readonly string[];
   /** It is of another cluster with the same id, so its stores are other ones. */
   readonly isStray?: boolean;
 }
@@ -29,10 +31,13 @@ export async function askLearners(reach: Reach, signal: AbortSignal, awaited?: S
     const request = { header: clientHeader() };
     const { status } = LearnerServiceService;
     for (;;) {
-      const { stores, stopped, header } = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
+      const said = await ask(reach, 'learner', address, status, request, reach.timeoutMs);
+      const { stores, stopped, header } = said;
+      // Earlier versions tell only what is lost.
+      const lacking = [...said.lost, ...said.lacking];
       const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
       const origin = Buffer.from(header?.origin ?? []).toString('hex');
-      if (isTried || performance.now() >= end || signal.aborted) return { address, stores, stopped, origin };
+      if (isTried || performance.now() >= end || signal.aborted) return { address, stores, stopped, lacking, origin };
       await sleep(LOOK_MS);
     }
   });
@@ -63,9 +68,14 @@ export function placesOf(store: StoreEntry, learners: readonly Learner[]): { url
   return { urls, notServed };
 }
 
-function placeAt({ stores, stopped, isStray }: Learner, store: StoreEntry): Pick<StoreAddress, 'url' | 'failure'> {
+function placeAt(
+  { stores, stopped, lacking, isStray }: Learner,
+  store: StoreEntry,
+): Pick<StoreAddress, 'url' | 'failure'> {
   if (isStray === true) return { url: '', failure: 'it is of another cluster with the same id' };
   if (stopped.some(({ log }) => log === storeLog(store.number)))
     return { url: '', failure: 'its log is stopped there' };
+  if (lacking.includes(storeLog(store.number)))
+    return { url: '', failure: 'it lacks values of its log that acceptors have dropped' };
   return triedAt(stores, store) ?? { url: '', failure: 'it has not opened the port yet' };
 }

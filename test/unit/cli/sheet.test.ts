@@ -88,14 +88,21 @@ test('a learner that answers and has nothing of a log has applied 0; one that is
 test('a store has no address at a learner that has stopped its log', () => {
   const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
   const at = (...logs: string[]) =>
-    placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: logs.map((log) => ({ log })) }]);
+    placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: logs.map((log) => ({ log })), lacking: [] }]);
   expect(at('other')).toEqual({ urls: ['http://a:2379'], notServed: [] });
   expect(at(storeLog(1))).toEqual({ urls: [], notServed: [expect.stringContaining('its log is stopped')] });
 });
 
+test('a store has no address at a learner that lacks dropped values of its log', () => {
+  const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
+  const at = (log: string) => placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [log] }]);
+  expect(at('other').urls).toEqual(['http://a:2379']);
+  expect(at(storeLog(1))).toEqual({ urls: [], notServed: [expect.stringContaining('it lacks values')] });
+});
+
 test('a store has no address at a learner of another cluster', () => {
   const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
-  expect(placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], isStray: true }])).toEqual({
+  expect(placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [], isStray: true }])).toEqual({
     urls: [],
     notServed: [expect.stringContaining('another cluster')],
   });
