@@ -40,6 +40,7 @@ import type { StreamPorts } from './sessions.ts';
 import { refusedAmong, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
+import { unreachedBy } from './unreached.ts';
 
 /** How often connections to acceptors of earlier configurations are looked for. Milliseconds. */
 const UNUSED_MS = 60_000;
@@ -372,6 +373,13 @@ class AcceptorProcess implements RunningAcceptor {
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
       askLearners: () => this.#learners.later(this.#config['trim.holders']),
+      unreached: async (newcomers) => {
+        const said = await Promise.all([
+          unreachedBy('proposer', this.#proposers.watched(), newcomers, this.#host),
+          unreachedBy('learner', this.#learners.directory, newcomers, this.#host),
+        ]);
+        return said.flat();
+      },
       note: this.#metrics.note,
       recorded: this.#metrics.recorded,
       busy: this.#metrics.busy,

@@ -55,11 +55,12 @@ export function configurationService(own: Configurations, cluster: string, hasLe
       anybody(request.header, call);
       return onPlan(own, request, hasLearner);
     },
-    change: async ({ header, successor }, call) => {
+    change: async ({ header, successor, ifReached }, call) => {
       anybody(header, call);
       // The caller's port is a matter of chance.
       const by = shortened(call.caller?.name ?? call.peer.replace(/:\d+$/, ''), TEXT_MAX);
-      return { chosen: writeConfiguration(await own.changes.change(readConfiguration(successor, 'successor'), by)) };
+      const chosen = await own.changes.change(readConfiguration(successor, 'successor'), by, ifReached);
+      return { chosen: writeConfiguration(chosen) };
     },
     exchange: async ({ header, number, history, reserve }, call) => {
       const from = acceptor(header, call);

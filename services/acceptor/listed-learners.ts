@@ -54,6 +54,10 @@ export class ListedLearners {
     this.#host = host;
   }
 
+  get directory(): Directory | undefined {
+    return this.#directory;
+  }
+
   start(): void {
     for (const [id, address] of this.#directory?.members ?? []) this.#place(id, address);
     this.#directory?.watch({

@@ -1,6 +1,6 @@
 /**
  * Which of two running proposers with one id is meant: the one at the address that `--proposers` gives here. The other one cannot always
- * tell, because it may not reach that address, or list its own. Nobody is called, and DNS is not asked, until two starts claim one id.
+ * tell, because it may not reach that address, or list its own. Nobody is called until two starts claim one id, and DNS is not asked until it is needed.
  */
 import { messageOf } from '../../shared/base/errors.ts';
 import type { Owner } from '../../shared/paxos/ballot.ts';
@@ -29,11 +29,16 @@ export class ListedProposers {
   /** Whether this start was the last to answer at its address. If not, the address is called: a proposer repeats its hello. */
   isAtAddress({ proposer, incarnation }: Owner): boolean {
     if (this.#starts.get(proposer) === incarnation) return true;
-    if (!this.#isWatching) this.#directory?.watch({ onMember: () => undefined, answers: () => false });
-    this.#isWatching = true;
-    const address = this.#directory?.members.get(proposer);
+    const address = this.watched()?.members.get(proposer);
     if (address !== undefined && !this.#asking.has(proposer)) void this.#ask(proposer, address);
     return false;
+  }
+
+  /** The directory, which looks for proposers from now on. */
+  watched(): Directory | undefined {
+    if (!this.#isWatching) this.#directory?.watch({ onMember: () => undefined, answers: () => false });
+    this.#isWatching = true;
+    return this.#directory;
   }
 
   close(): void {

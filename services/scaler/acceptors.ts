@@ -75,7 +75,11 @@ export class Acceptors {
     const { successor } = await asked.unary(Service.plan, wish, { timeoutMs: 2 * ASK_MS });
     if (readConfiguration(successor).previous !== view.present.id)
       throw new SynodError('ABORTED', 'another change came first');
-    const { chosen } = await asked.unary(Service.change, { header, successor }, { timeoutMs: CHANGE_MS });
+    const { chosen } = await asked.unary(
+      Service.change,
+      { header, successor, ifReached: true },
+      { timeoutMs: CHANGE_MS },
+    );
     return readConfiguration(chosen);
   }
 

@@ -22,6 +22,8 @@ const READ: readonly CallerRole[] = ['reader', 'client', 'operator', 'acceptor',
 const WRITE: readonly CallerRole[] = ['client', 'operator', 'learner'];
 /** What changes the cluster itself, or can hurt it. */
 const OPERATE: readonly CallerRole[] = ['operator'];
+/** An acceptor asks before a change that no person watches. */
+const CHANGE: readonly CallerRole[] = ['operator', 'acceptor'];
 
 /** The callers of each method, by its path. */
 export const RIGHTS: Rights = new Map([
@@ -55,7 +57,7 @@ export const RIGHTS: Rights = new Map([
     status: READ,
     logs: READ,
     history: READ,
-    reach: OPERATE,
+    reach: CHANGE,
   }),
   ...rights(PeerServiceService, {
     heartbeats: ['proposer'],
@@ -71,7 +73,7 @@ export const RIGHTS: Rights = new Map([
     logs: READ,
     status: READ,
     forgetLearner: OPERATE,
-    reach: OPERATE,
+    reach: CHANGE,
     sessions: ['proposer'],
     compare: ['learner'],
     catchUp: ['learner'],

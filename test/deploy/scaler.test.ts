@@ -491,6 +491,20 @@ describe('a look', () => {
     expect([seen.unready, open.size]).toEqual([unready, 1]);
   });
 
+  test('is followed by a change that proposers and learners can hold back', async () => {
+    const [seen, next] = [view('123'), view('123', { next: '1234' }).proposed!];
+    const [standing, ...others] = seen.standings.map(writeStanding);
+    const [history, successor] = [[writeConfiguration(seen.present)], writeConfiguration(next)];
+    const requests: object[] = [];
+    const unary = (_: unknown, request: object): Promise<object> => {
+      requests.push(request);
+      return Promise.resolve({ history, standing, others, successor, chosen: successor });
+    };
+    const acceptors = new Acceptors('0', {}, (address) => ({ address, unary }) as unknown as Connection);
+    await acceptors.change(pods(4), await acceptors.look(pods(4)), { add: [4], remove: [] });
+    expect(requests.at(-1)).toMatchObject({ successor, ifReached: true });
+  });
+
   test('takes a view without a quorum if no member has a better one', async () => {
     const { seen, open } = await look(view('123', { down: '23' }), undefined, view('123', { down: '12' }));
     expect([seen.standings.map(({ acceptor }) => acceptor), open]).toEqual([[1], [1]]);

@@ -1,11 +1,12 @@
 /** Acceptors on real processes lose their disks and are replaced, under load (R17). */
-import { rmSync } from 'node:fs';
+import { readFileSync, rmSync } from 'node:fs';
+import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import { ConfigurationServiceService as Service } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import type { GetResponse } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
-import { built, eventually, Harness } from './cluster.ts';
+import { built, eventually, Harness, synodctl } from './cluster.ts';
 import { audit, Load } from './load.ts';
 
 const TEST_MS = 600_000;
@@ -13,7 +14,7 @@ let harness: Harness;
 
 beforeAll(async () => {
   await built();
-  harness = await Harness.start({ roleArguments: { acceptor: ['--replace-after', '1s'] } });
+  harness = await Harness.start({ faults: true, roleArguments: { acceptor: ['--replace-after', '1s'] } });
 }, TEST_MS);
 afterAll(() => harness.stop(), TEST_MS);
 
@@ -68,6 +69,26 @@ test(
       await load.grows(20);
     }
     expect(await audit(harness, load, 100)).toEqual([]);
+  },
+  TEST_MS,
+);
+
+test.each(['proposer', 'learner'] as const)(
+  'a spare waits while a %s does not reach it, and not while that one is down',
+  async (role) => {
+    const { number } = (await get(1))!.standing!;
+    const cut = await synodctl(harness.cluster.portBase, ['fault', 'partition', `${role}-2`, 'from', 'acceptor-3']);
+    expect(cut.code).toBe(0);
+    await loseDisk(3);
+    await eventually('acceptor 1 says why it waits', () =>
+      readFileSync(join(harness.folder, 'logs', 'acceptor-1.log'), 'utf8').includes(
+        `${role} 2 does not reach acceptor 3`,
+      ),
+    );
+    expect((await get(1))?.standing?.number).toBe(number);
+    await harness.end(role, 2);
+    await allComplete(number + 1);
+    await harness.back(role, 2);
   },
   TEST_MS,
 );

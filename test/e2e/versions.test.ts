@@ -76,7 +76,7 @@ function plan(): Promise<PlanResponse> {
 }
 
 function change({ successor }: PlanResponse): Promise<unknown> {
-  return acceptor1().unary(Service.change, { header: clientHeader(), successor }, CALL);
+  return acceptor1().unary(Service.change, { header: clientHeader(), successor, ifReached: false }, CALL);
 }
 
 /** A member that is ready may not have reached acceptor 1 yet. */

@@ -39,7 +39,7 @@ async function changeOnce(harness: Harness): Promise<void> {
   const [header, patience] = [clientHeader(), { timeoutMs: 60_000 }];
   const wish = { header, replace: [], add: [], remove: [], quorum: 'sets:1+2,1+3,2+3/1+2,1+3,2+3/1+2+3' };
   const { successor } = await at.unary(plan, wish, patience);
-  await at.unary(change, { header, successor }, patience);
+  await at.unary(change, { header, successor, ifReached: false }, patience);
   await eventually('all acceptors are complete in configuration 2', async () => {
     const { standing, others } = await at.unary(get, { header }, patience);
     return [standing, ...others].filter((each) => each?.number === 2 && each.complete).length === 3;

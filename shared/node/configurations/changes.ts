@@ -8,6 +8,7 @@ import type { Ballot } from '../../paxos/ballot.ts';
 import {
   hasBothQuorums,
   isSameChange,
+  newcomersOf,
   positionIn,
   quorumOf,
   successorOf,
@@ -33,7 +34,12 @@ export interface ChangesOptions {
   readonly replaceAfterMs: number | undefined;
 }
 
-export interface ChangesPorts extends EarlierPorts {
+export interface ReachPorts {
+  /** For people: the proposers and learners that say that they do not reach one of these. Never rejects. Default: none. */
+  readonly unreached?: (newcomers: readonly ConfigurationMember[]) => Promise<readonly string[]>;
+}
+
+export interface ChangesPorts extends EarlierPorts, ReachPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly log: Log;
@@ -85,9 +91,10 @@ export class Changes {
 
   /**
    * Resolves with the configuration once it is chosen, also if it was before. Rejects with ABORTED if another one is. After an error with
-   * an unknown outcome, the acceptors may still choose it by themselves.
+   * an unknown outcome, the acceptors may still choose it by themselves. `ifReached`: for a change that no person watches.
    */
-  async change(planned: Configuration, by: string): Promise<Configuration> {
+  async change(planned: Configuration, by: string, ifReached = false): Promise<Configuration> {
+    if (ifReached) await this.#requireReached(planned);
     const chosen = this.#chosenAfter(planned.previous) ?? (await this.#propose(planned, by));
     if (isSameChange(chosen, planned)) return chosen;
     throw new SynodError(
@@ -129,7 +136,7 @@ export class Changes {
 
   async #replace(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
-    return this.change(successor, `acceptor ${String(this.#own.acceptor)} (replace.after)`);
+    return this.change(successor, `acceptor ${String(this.#own.acceptor)} (replace.after)`, true);
   }
 
   #present(): Configuration {
@@ -143,6 +150,19 @@ export class Changes {
     if (number > 1) return;
     const acceptors = await earlierAmong(members, this.#contacts);
     refuseEarlier([...acceptors, ...(this.#ports.earlier?.() ?? [])]);
+  }
+
+  /** This may take seconds, again and again. So it is not done `#alone`, where it would keep an operator's change out. */
+  async #requireReached(planned: Configuration): Promise<void> {
+    const present = this.#present();
+    const newcomers = planned.previous === present.id ? newcomersOf(present, planned) : [];
+    if (newcomers.length === 0) return;
+    const [first, ...others] = (await this.#ports.unreached?.(newcomers)) ?? [];
+    if (first === undefined) return;
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${first}${others.length === 0 ? '' : `, and ${String(others.length)} more such connections fail`}. Open the network, or make the change (${planned.change}) with synodctl and --force`,
+    );
   }
 
   #chosenAfter(id: string): Configuration | undefined {

@@ -29,7 +29,7 @@ import type {
 import { Core } from '../acceptor/core.ts';
 import type { CoreOptions, CorePorts } from '../acceptor/core.ts';
 import { Changes } from './changes.ts';
-import type { ChangesOptions } from './changes.ts';
+import type { ChangesOptions, ReachPorts } from './changes.ts';
 import { Contacts } from './contacts.ts';
 import type { Own, Place } from './contacts.ts';
 import { refuseEarlier } from './earlier.ts';
@@ -53,7 +53,7 @@ export interface ConfigurationsOptions
 }
 
 export interface ConfigurationsPorts
-  extends EarlierPorts, FoundingPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
+  extends EarlierPorts, FoundingPorts, ReachPorts, Omit<CorePorts, 'ask' | 'saveRoster' | 'onRefused'> {
   /** Milliseconds since 1970. */
   readonly wallNow: () => number;
   /** Whether the disk is too full for a further journal. Default: it is not. */

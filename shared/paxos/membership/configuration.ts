@@ -112,6 +112,13 @@ export function rosterOf({ members }: Configuration): Disks {
   return new Map(members.map(({ acceptor, disk }) => [acceptor, disk]));
 }
 
+/** The members of a successor that are new, or have another disk or address. */
+export function newcomersOf(present: Configuration, { members }: Configuration): ConfigurationMember[] {
+  return members.filter(
+    ({ disk, address }) => !present.members.some((old) => old.disk === disk && old.address === address),
+  );
+}
+
 /** The position of an acceptor with this disk; −1 if that is no member. */
 export function positionIn(
   { members }: Configuration,

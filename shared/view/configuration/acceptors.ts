@@ -149,7 +149,7 @@ export class Acceptors {
       await this.#pause();
       seen = await this.look();
     }
-    const request = { header: clientHeader(), successor: writeConfiguration(successor) };
+    const request = { header: clientHeader(), successor: writeConfiguration(successor), ifReached: false };
     const timer = setTimeout(() => onSlow?.(), SLOW_MS);
     try {
       return readConfiguration((await this.#askMember(Service.change, request, CHANGE_MS)).chosen);

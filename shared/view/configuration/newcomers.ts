@@ -3,6 +3,7 @@ import { messageOf, SynodError } from '../../base/errors.ts';
 import { clientHeader } from '../../client/client.ts';
 import { errorReader } from '../../client/errors.ts';
 import { securedBy } from '../../client/tls.ts';
+import { newcomersOf } from '../../paxos/membership/configuration.ts';
 import type { ConfigurationMember } from '../../paxos/membership/configuration.ts';
 import { connect } from '../../platform/grpc/connection.ts';
 import { MembershipSecret } from '../../platform/membership-secret.ts';
@@ -24,9 +25,7 @@ export async function checkNewcomers(
   members: readonly Member[],
   ask: AskReach,
 ): Promise<Pick<Plan, 'unreached' | 'unchecked'>> {
-  const newcomers = successor.members.filter(
-    ({ disk, address }) => !present.members.some((old) => old.disk === disk && old.address === address),
-  );
+  const newcomers = newcomersOf(present, successor);
   if (newcomers.length === 0) return {};
   const asked = members.filter(({ place, isOther }) => place.role !== 'acceptor' && isOther !== true);
   const clusters = new Set(

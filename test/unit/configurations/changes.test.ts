@@ -150,4 +150,29 @@ describe('a successor', () => {
     expect(cluster.newest(3)).toMatchObject({ change: 'replace 3', members: [{}, {}, { address: addressOf(3) }] });
     expect(await cluster.find([1, 3])).toBe('v');
   });
+
+  test('does not do that while a proposer or learner does not reach it', async () => {
+    const cluster = await Cluster.formed({ replaceAfterMs: 1_000 });
+    cluster.unreached = ({ acceptor }) => (acceptor === 3 ? ['learner 1 does not reach acceptor 3'] : []);
+    await cluster.wipe(3);
+    await cluster.run(15_000);
+    expect(cluster.newest(1).number).toBe(1);
+    // Control: only newcomers count.
+    cluster.unreached = ({ acceptor }) => (acceptor === 2 ? ['learner 1 does not reach acceptor 2'] : []);
+    await cluster.until(() => cluster.own(3).standing.isComplete);
+  });
+
+  test('that is not reached is refused to the scaler, and not to an operator', async () => {
+    const cluster = await Cluster.formed();
+    cluster.unreached = ({ acceptor }) => [`proposer 2 does not reach acceptor ${acceptor}`];
+    const successor = await cluster.plan({ add: await cluster.newcomers(4) });
+    const change = (ifReached: boolean) => cluster.wait(cluster.own(1).changes.change(successor, 'a test', ifReached));
+    await expect(change(true)).rejects.toMatchObject({
+      message: expect.stringMatching(/^proposer 2 does not reach acceptor 4\. Open the network/),
+      outcome: 'none',
+    });
+    expect((await change(false)).number).toBe(2);
+    // What is chosen is not refused afterwards.
+    expect((await change(true)).number).toBe(2);
+  });
 });

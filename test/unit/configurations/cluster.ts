@@ -13,7 +13,7 @@ import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import type { Wish } from '../../../shared/node/configurations/plan.ts';
 import type { AcceptorEvent, AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { quorumOf } from '../../../shared/paxos/membership/configuration.ts';
-import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
+import type { Configuration, ConfigurationMember } from '../../../shared/paxos/membership/configuration.ts';
 import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -66,6 +66,8 @@ export class Cluster {
   network: (call: Call, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
   /** What the learners say when they are asked for their configuration. */
   learners: () => Promise<LearnersSay> = () => Promise.resolve('first');
+  /** For people: the proposers and learners that say that they do not reach a new acceptor. */
+  unreached: (newcomer: ConfigurationMember) => string[] = () => [];
   readonly #settings: Settings;
   readonly #prng = new Prng(17);
   #count = 0;
@@ -264,6 +266,7 @@ export class Cluster {
       soon,
       peer: (to) => this.#peer(id, to, disk),
       askLearners: () => this.learners(),
+      unreached: (newcomers) => Promise.resolve(newcomers.flatMap((each) => this.unreached(each))),
       proposers: { reply: NOTHING, has: () => false },
       learners: { reply: NOTHING, publish: NOTHING, flush: NOTHING },
       note: NOTHING,

@@ -1,4 +1,5 @@
-# If two processes claim the id of a proposer, an acceptor asks which one is at its address.
+# If two processes claim the id of a proposer, an acceptor asks which one is at its address. Before a change, it asks whether
+# proposers reach the new acceptors.
 apiVersion: networking.k8s.io/v1
 kind: NetworkPolicy
 metadata:

@@ -104,7 +104,11 @@ export interface ChangeRequest {
     | Header
     | undefined;
   /** From Plan. The acceptor fills in `by` and `at_ms`, so the id changes. */
-  successor: Configuration | undefined;
+  successor:
+    | Configuration
+    | undefined;
+  /** Refuse with FAILED_PRECONDITION if a proposer or learner says that it does not reach a new member. Earlier versions ignore this. */
+  ifReached: boolean;
 }
 
 export interface ChangeResponse {
@@ -807,7 +811,7 @@ export const PlanResponse: MessageFns<PlanResponse> = {
 };
 
 function createBaseChangeRequest(): ChangeRequest {
-  return { header: undefined, successor: undefined };
+  return { header: undefined, successor: undefined, ifReached: false };
 }
 
 export const ChangeRequest: MessageFns<ChangeRequest> = {
@@ -817,6 +821,9 @@ export const ChangeRequest: MessageFns<ChangeRequest> = {
     }
     if (message.successor !== undefined) {
       Configuration.encode(message.successor, writer.uint32(18).fork()).join();
+    }
+    if (message.ifReached !== false) {
+      writer.uint32(24).bool(message.ifReached);
     }
     return writer;
   },
@@ -848,6 +855,14 @@ export const ChangeRequest: MessageFns<ChangeRequest> = {
             }
 
             message.successor = Configuration.decode(reader, reader.uint32());
+            continue;
+          }
+          case 3: {
+            if (tag !== 24) {
+              break;
+            }
+
+            message.ifReached = reader.bool();
             continue;
           }
         }
