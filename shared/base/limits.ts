@@ -58,7 +58,12 @@ export const RESERVED_LOG_PREFIX = 'synod.';
  */
 export const RESERVED_CLIENT_PREFIX = 'ffffffffffff';
 
+/** The log of a proposer's probes, after so many of its logs were ended: the name of an ended log is not used again. */
+export function probeLog(proposer: number, ended: number): string {
+  return `${RESERVED_LOG_PREFIX}probe.${String(proposer)}${ended === 0 ? '' : `.${String(ended + 1)}`}`;
+}
+
 /** Whether Synod uses this name only to see that acceptors answer. A sound member has nothing but no-ops chosen there. */
 export function isProbeLog(log: string): boolean {
-  return /^synod\.(?:|probe(?:\.[1-9]\d*)?)$/.test(log);
+  return /^synod\.(?:|probe(?:\.[1-9]\d*){0,2})$/.test(log);
 }

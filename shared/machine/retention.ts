@@ -68,14 +68,15 @@ export interface RetentionList {
 
 /** The logs of state machines from modules. Those of Synod's own machines are never ended. */
 const MODULE_LOG = /^synod\.machine\.(?!(?:counters|retention|stores)$)./s;
-const BUILT_IN_LOG = /^synod\.machine\.(?:counters|retention|stores)$/;
+/** Synod cannot do without these names. A proposer's probes can take another one. */
+const NEEDED_LOG = /^synod\.(?:|probe|machine\.(?:counters|retention|stores))$/;
 const LIST_MAX = 1_000;
 const ENDED: Retention = { below: 0, ended: true };
 
 export const retention: StateMachine = {
   // Version 4 knows "seen", version 5 ends the logs of machines from modules, and version 6 those of reserved names that are not in use.
-  // Version 7 takes "keep" for the log of a module.
-  version: 7,
+  // Version 7 takes "keep" for the log of a module, and version 8 ends the logs of proposers' probes.
+  version: 8,
 
   check(bytes, version) {
     const command = readCommand(bytes);
@@ -131,6 +132,7 @@ export const retention: StateMachine = {
 function versionToEnd(log: string): number {
   if (log.startsWith(STORE_LOG_PREFIX)) return 3;
   if (MODULE_LOG.test(log)) return 5;
+  if (isProbeLog(log)) return 8;
   return log.startsWith(RESERVED_LOG_PREFIX) ? 6 : 2;
 }
 
@@ -201,7 +203,7 @@ function readCommand(bytes: Uint8Array): RetentionCommand {
   const seen = seenIn(given);
   // Learners end the log of a store that was deleted; they refuse that to clients.
   if (typeof end === 'string')
-    return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, !isInUse(end)), ...seen };
+    return { end: end.startsWith(STORE_LOG_PREFIX) ? end : checkLog(end, !NEEDED_LOG.test(end)), ...seen };
   if (typeof trim === 'string') {
     const slot = wholeNumber(below, 0);
     if (slot === undefined) throw refusal(bytes, '"trim" needs a slot in "below"');
@@ -222,11 +224,6 @@ function isOfModule(log: string): boolean {
   return MODULE_LOG.test(log) && !log.startsWith(STORE_LOG_PREFIX);
 }
 
-/** Whether Synod uses this name itself. Only a faulty member makes a log of another reserved name. */
-function isInUse(log: string): boolean {
-  return isProbeLog(log) || BUILT_IN_LOG.test(log);
-}
-
 function checkLog(log: string, mayBeOwn = false): string {
   const { length } = encodeText(log);
   if (length === 0 || length > LIMITS.logNameBytesMax)
@@ -237,7 +234,7 @@ function checkLog(log: string, mayBeOwn = false): string {
   if (!mayBeOwn && log.startsWith(RESERVED_LOG_PREFIX))
     throw new SynodError(
       'INVALID_ARGUMENT',
-      `log "${log}" belongs to Synod itself: it cannot be trimmed, and ended only if it is that of a state machine from a module, or if Synod does not use its name`,
+      `log "${log}" belongs to Synod itself: it cannot be trimmed, and ended only if it is that of a state machine from a module or of a proposer's probes, or if Synod does not use its name`,
     );
   return log;
 }

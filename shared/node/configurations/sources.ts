@@ -160,7 +160,7 @@ function orBroken(
   try {
     return fromClosed(pages, quorum, from, bytesMax);
   } catch (error) {
-    // Nobody can end the log of a probe, and nobody needs its values. So those of any source will do.
+    // Nobody needs the values of probes, and not all of their logs can be ended. So those of any source will do.
     const [page] = pages.values();
     return isProbeLog(log) && page !== undefined ? fromComplete(page, from, bytesMax) : { why: messageOf(error) };
   }

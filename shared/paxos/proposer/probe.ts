@@ -1,5 +1,5 @@
 /** Shows that a quorum works: has a no-op chosen from time to time, in a log in which only this proposer begins rounds of its own accord. */
-import { RESERVED_LOG_PREFIX } from '../../base/limits.ts';
+import { probeLog } from '../../base/limits.ts';
 import type { FromAcceptor } from '../messages.ts';
 import { deliver } from './attempt.ts';
 import { note, type Context } from './types.ts';
@@ -10,7 +10,9 @@ export const FAILED_PROBES_MAX = 2;
 
 export class Probe {
   readonly #ctx: Context;
-  readonly #log: string;
+  #log: string;
+  /** How many of its logs were ended. A proposer stores nothing, so each start finds that out anew. */
+  #ended = 0;
   #round: Round | undefined;
   #next = 0;
   /** When the next round begins. The first one waits for a random part of the interval. */
@@ -20,7 +22,7 @@ export class Probe {
 
   constructor(ctx: Context) {
     this.#ctx = ctx;
-    this.#log = `${RESERVED_LOG_PREFIX}probe.${String(ctx.self.proposer)}`;
+    this.#log = probeLog(ctx.self.proposer, 0);
   }
 
   /** Whether a round is under way in the log. */
@@ -53,6 +55,14 @@ export class Probe {
 
   drop(log: string): void {
     if (log === this.#log) this.#round = undefined;
+  }
+
+  /** An operator ends a log of probes that is damaged or full. They go on in the next one. */
+  onEnded(log: string): void {
+    if (log !== this.#log) return;
+    this.#log = probeLog(this.#ctx.self.proposer, ++this.#ended);
+    this.#next = 0;
+    this.clear();
   }
 
   onTick(): void {

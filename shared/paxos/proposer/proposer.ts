@@ -25,6 +25,7 @@ import {
   bringUp,
   createContext,
   note,
+  noteStopped,
   type Context,
   type Proposal,
   type ProposerEffect,
@@ -33,9 +34,6 @@ import {
 } from './types.ts';
 
 export type { ProposerEvent } from './types.ts';
-
-/** Stopped logs that are remembered for people. */
-const STOPPED_MAX = 1_000;
 
 export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   readonly #ctx: Context;
@@ -377,6 +375,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   #onEnded(log: string): void {
     // A log is ended on purpose, so alerts must not count this as a lost leadership.
     this.#drop(log, 'it was ended', 'resigned');
+    this.#ctx.stopped.delete(log);
+    this.#probe.onEnded(log);
     const message = `log "${log}" was ended: it takes no more values, and no log can have its name again`;
     this.#refuseAll(log, 'NOT_FOUND', message);
     this.#moves.end(log, message);
@@ -384,11 +384,8 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
 
   /** Ends all that is under way in a log that cannot go on here, and says so once. The next proposal tries again. */
   #stop(log: string, why: string): void {
-    const ctx = this.#ctx;
     this.#drop(log, why, 'lost');
-    if (!ctx.stopped.has(log)) note(ctx, { kind: 'stopped', log, why });
-    ctx.stopped.set(log, why);
-    for (const oldest of ctx.stopped.keys()) if (ctx.stopped.size > STOPPED_MAX) ctx.stopped.delete(oldest);
+    noteStopped(this.#ctx, log, why);
     const message = `log "${log}" is stopped: ${why}. What is chosen in it can still be read. Other logs go on: write to another one`;
     this.#refuseAll(log, 'FAILED_PRECONDITION', message);
   }

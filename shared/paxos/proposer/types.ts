@@ -349,3 +349,13 @@ export function backoffMs(ctx: Context, attempt: number): number {
   const { backoffMsMin, backoffMsMax } = ctx.options;
   return Math.ceil(ctx.random * Math.min(backoffMsMax, backoffMsMin * 2 ** Math.min(attempt, 16))) + 1;
 }
+
+/** Stopped logs that are remembered for people. */
+const STOPPED_MAX = 1_000;
+
+/** Remembers that a log cannot go on here, and says so once. */
+export function noteStopped(ctx: Context, log: string, why: string): void {
+  if (!ctx.stopped.has(log)) note(ctx, { kind: 'stopped', log, why });
+  ctx.stopped.set(log, why);
+  for (const oldest of ctx.stopped.keys()) if (ctx.stopped.size > STOPPED_MAX) ctx.stopped.delete(oldest);
+}

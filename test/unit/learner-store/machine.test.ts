@@ -450,15 +450,18 @@ describe('a log that was ended', () => {
       expect(ending(log, 5)).toThrow(/earlier version/);
       expect(ending(log, 6)).not.toThrow();
     }
-    for (const log of [
-      'synod.',
-      'synod.probe',
-      'synod.probe.12',
-      RETENTION_LOG,
-      'synod.machine.stores',
-      'synod.machine.counters',
-    ])
-      expect(ending(log, 6)).toThrow(/belongs to Synod itself/);
+    for (const log of ['synod.', 'synod.probe', RETENTION_LOG, 'synod.machine.stores', 'synod.machine.counters'])
+      expect(ending(log, 8)).toThrow(/belongs to Synod itself/);
+  });
+
+  test('the log of a proposer’s probes can be ended, once all learners know that', async () => {
+    for (const end of ['synod.probe.12', 'synod.probe.12.2']) {
+      expect(() => retention.check(Buffer.from(JSON.stringify({ end })), 7)).toThrow(/earlier version/);
+      expect(() => retention.check(Buffer.from(JSON.stringify({ end })), retention.version!)).not.toThrow();
+    }
+    const store = await openStore(new MemoryDisk());
+    await applyAll(store, batches(RETENTION_LOG, [{ end: 'synod.probe.12' }]));
+    expect([store.isEnded('synod.probe.12'), store.isEnded('synod.probe.12.2')]).toEqual([true, false]);
   });
 
   test.each([

@@ -935,6 +935,7 @@ test('learners with the same damage find that out without a copy of the log', as
 
 test.each([
   ['a probe', 'synod.probe.1', 80],
+  ['a probe after its first log was ended', 'synod.probe.1.2', 80],
   ['control: a client', 'plain', 0],
 ])('only logs of clients keep all their entries: %s', async (_, log, first) => {
   const learners = new Learners();

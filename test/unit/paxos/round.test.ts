@@ -589,6 +589,31 @@ describe('the probe', () => {
     expect(rig.machine.failedProbes).toBe(0);
   });
 
+  test('goes on in the next log of its own as soon as two acceptors say that its log was ended', () => {
+    const { rig, ballot, log } = probing();
+    for (const a of [0, 1]) rig.from(a, promised(ballot, { log, watermark: 5 }));
+    const logsAfter = (ended: string, acceptors: number[]): string[] => {
+      rig.take('prepare');
+      for (const a of acceptors) rig.from(a, rejected(ballot, ballot, { log: ended, reason: 'ended' }));
+      rig.tick(25);
+      return rig.take('prepare').map((each) => `${each.log} ${each.from}`);
+    };
+    // Controls: one acceptor may be faulty, and another proposer's log is another matter.
+    expect(logsAfter(log, [0])).toEqual([]);
+    expect(logsAfter('synod.probe.4', [0, 1])).toEqual([]);
+    expect(logsAfter(log, [1])).toEqual(['synod.probe.3.2 0']);
+    expect(logsAfter(log, [0, 1, 2])).toEqual([]);
+    expect(logsAfter('synod.probe.3.2', [0, 1])).toEqual(['synod.probe.3.3 0']);
+  });
+
+  test('no longer counts its log as stopped once that was ended', () => {
+    const { rig, ballot, log } = probing();
+    rig.from(0, rejected(ballot, ballot, { log, reason: 'conflict' }));
+    expect([...rig.machine.stopped.keys()]).toEqual([log]);
+    for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { log, reason: 'ended' }));
+    expect([...rig.machine.stopped.keys()]).toEqual([]);
+  });
+
   test('moves to the end of its log when a promise or a reject says that its slot is chosen', () => {
     const promise = probing();
     for (const a of [0, 1]) promise.rig.from(a, promised(promise.ballot, { log: promise.log, watermark: a * 5 }));
