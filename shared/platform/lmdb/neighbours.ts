@@ -18,59 +18,77 @@ export interface KeyRange {
   readonly transaction?: Transaction;
 }
 
-/** Whether a search for `start` stops at the right place, so that a row which it does not find is not there. */
-export function isInOrderAround(db: Keys, start: Uint8Array, transaction?: Transaction): boolean {
-  return [true, false].every((reverse) => nearestAfter(db, start, reverse, transaction) !== OUT_OF_ORDER);
+const OUT_OF_ORDER = Symbol('out of order');
+
+/** Whether a search that has not found `start` was right. */
+export function isAbsent(db: Keys, range: KeyRange): boolean {
+  return [true, false].every((reverse) => nearest(db, { ...range, reverse }, 'absent') !== OUT_OF_ORDER);
 }
 
 /** Whether a range that began at `first` has skipped no row. */
-export function beginsAt(db: Keys, { start, reverse = false, transaction }: KeyRange, first: Uint8Array): boolean {
+export function beginsAt(db: Keys, range: KeyRange, first: Uint8Array): boolean {
+  const { start, reverse = false } = range;
   const order = orderOf(first, start, reverse);
-  return order === 0 || (order > 0 && nearestAfter(db, start, !reverse, transaction) !== OUT_OF_ORDER);
+  return order === 0 || (order > 0 && nearest(db, { ...range, reverse: !reverse }, 'absent') !== OUT_OF_ORDER);
+}
+
+/** Whether a key that was found lies between its neighbours. For a key whose checksum is not read. */
+export function isInPlace(db: Keys, range: KeyRange, key: Uint8Array): boolean {
+  return [true, false].every((reverse) => nearest(db, { ...range, start: key, reverse }, 'present') !== OUT_OF_ORDER);
 }
 
 /** Whether a range that stopped at `last` has no more rows. Undefined: it has found none. */
 export function endsAt(db: Keys, range: KeyRange, last: Uint8Array | undefined): boolean {
-  const { start, end, reverse = false, transaction } = range;
-  if (last === undefined) return isInOrderAround(db, start, transaction);
-  const next = nearestAfter(db, last, reverse, transaction);
-  if (next === undefined) return true;
-  if (next === OUT_OF_ORDER || end === undefined) return false;
-  return reverse ? compareBytes(next, end) < 0 : compareBytes(next, end) >= 0;
+  if (last === undefined) return isBeyond(range, range.start) || isAbsent(db, range);
+  const next = nearest(db, { ...range, start: last }, 'present');
+  return next === undefined || (next !== OUT_OF_ORDER && isBeyond(range, next));
 }
 
-const OUT_OF_ORDER = Symbol('out of order');
+/** Whether each key follows the one before it. */
+export function areInOrder(keys: readonly Uint8Array[], reverse = false): boolean {
+  return keys.slice(1).every((key, at) => orderOf(key, keys[at] ?? key, reverse) > 0);
+}
 
-/** The key that follows `key` in this direction, if the one after it is in order, too. Undefined at the end of the file. */
-function nearestAfter(
+function isBeyond({ end, reverse = false }: KeyRange, key: Uint8Array): boolean {
+  return end !== undefined && (reverse ? compareBytes(key, end) < 0 : compareBytes(key, end) >= 0);
+}
+
+/**
+ * The key that follows `start`, if the one after it is in order, too. Undefined at the end of the file. To meet a `start` that was taken
+ * for absent is out of order: a changed key in an inner page sends its search to the page beside it.
+ */
+function nearest(
   db: Keys,
-  key: Uint8Array,
-  reverse: boolean,
-  transaction: Transaction | undefined,
+  range: KeyRange,
+  startIs: 'present' | 'absent',
 ): Uint8Array | undefined | typeof OUT_OF_ORDER {
+  const { start, reverse = false, transaction } = range;
   // Only damage makes such a key, and LMDB cannot look for it.
-  if (key.length > LMDB_KEY_BYTES_MAX) return OUT_OF_ORDER;
-  const keysFrom = (start: Uint8Array | undefined, backwards: boolean, limit: number): Uint8Array[] => [
-    // Without `end`, lmdb-js would put in a bound of its own.
-    ...db.getKeys({
-      start,
-      end: undefined,
-      exclusiveStart: true,
-      reverse: backwards,
-      limit,
-      transaction,
-    } as unknown as RangeOptions),
-  ];
-  const nearest = keysFrom(key, reverse, 2);
-  if (nearest.some((next, at) => orderOf(next, nearest[at - 1] ?? key, reverse) <= 0)) return OUT_OF_ORDER;
-  if (nearest.length === 2) return nearest[0];
+  if (start.length > LMDB_KEY_BYTES_MAX) return OUT_OF_ORDER;
+  const found = keysOf(db, { start, exclusiveStart: startIs === 'present', reverse, limit: 2, transaction });
+  if (!areInOrder([start, ...found], reverse)) return OUT_OF_ORDER;
+  const [next] = found;
+  if (found.length === 2) return next;
   // There are fewer only at the end of the file, or in an empty one.
-  const [outermost] = keysFrom(undefined, !reverse, 1);
-  const isEnd =
-    outermost === undefined
-      ? keysFrom(undefined, reverse, 1).length === 0
-      : orderOf(outermost, nearest[0] ?? key, reverse) <= 0;
-  return isEnd ? nearest[0] : OUT_OF_ORDER;
+  const outermost = outermostKey(db, range, reverse);
+  if (outermost === undefined) return outermostKey(db, range, !reverse) === undefined ? undefined : OUT_OF_ORDER;
+  if (next !== undefined || startIs === 'present')
+    return compareBytes(outermost, next ?? start) === 0 ? next : OUT_OF_ORDER;
+  // All keys lie on the other side, so the nearest one there is the outermost.
+  const [other] = keysOf(db, { start, reverse: !reverse, limit: 1, transaction });
+  return other !== undefined && compareBytes(other, outermost) === 0 && orderOf(other, start, reverse) < 0
+    ? undefined
+    : OUT_OF_ORDER;
+}
+
+/** The key at which the file ends in this direction. No search is needed to find it. */
+function outermostKey(db: Keys, { transaction }: KeyRange, reverse: boolean): Uint8Array | undefined {
+  return keysOf(db, { reverse: !reverse, limit: 1, transaction })[0];
+}
+
+function keysOf(db: Keys, options: { [Name in keyof RangeOptions]: RangeOptions[Name] | undefined }): Uint8Array[] {
+  // Without `start` and `end`, lmdb-js would put in bounds of its own.
+  return [...db.getKeys({ start: undefined, end: undefined, ...options } as unknown as RangeOptions)];
 }
 
 /** Positive if `key` follows `other` in this direction. */

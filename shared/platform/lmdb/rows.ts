@@ -19,7 +19,7 @@ import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
-import { beginsAt, endsAt, isInOrderAround } from './neighbours.ts';
+import { areInOrder, beginsAt, endsAt, isAbsent, isInPlace } from './neighbours.ts';
 import type { KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import { mostTouchedAt, touchedBy } from './touched.ts';
@@ -126,7 +126,7 @@ export class LmdbRows implements Rows {
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.#stored(key);
     if (value !== undefined) return this.#checked(key, value);
-    this.#requireOrder(key, () => isInOrderAround(this.#db, key));
+    this.#requireOrder(key, () => isAbsent(this.#db, { start: key }));
     return undefined;
   }
 
@@ -187,7 +187,8 @@ export class LmdbRows implements Rows {
     // A search for the first key could jump over a damaged one.
     const from = Buffer.compare(start, keys.identity()) === 0 ? { start: undefined as never } : { start };
     const some = this.#reading(() => [...this.#db.getKeys({ ...from, limit: KEYS_AT_ONCE })]);
-    if (!this.#reading(() => isInOrderAround(this.#db, start))) this.#throwMisplaced(start);
+    const [first] = some;
+    if (first !== undefined && !this.#reading(() => beginsAt(this.#db, { start }, first))) this.#throwMisplaced(start);
     let bytes = 0;
     for (const [at, key] of some.entries()) {
       const order = Buffer.compare(some[at - 1] ?? start, key);
@@ -216,11 +217,27 @@ export class LmdbRows implements Rows {
     }
   }
 
+  /** No checksum is read here, so the keys at both ends must be in order with their neighbours. */
   #pass(range: KeyRange, most: number): Passed {
-    this.#requireOrder(range.start, () => isInOrderAround(this.#db, range.start, range.transaction));
     // LMDB skips rows without looking at them. Its own counting cannot be used: it ends the transaction of a snapshot.
-    const [next] = this.#reading(() => [...this.#db.getKeys({ offset: most, limit: 1, ...range })]);
-    if (next !== undefined) return { count: most, next };
+    const keysAt = (offset: number, limit: number): Uint8Array[] =>
+      this.#reading(() => [...this.#db.getKeys({ offset, limit, ...range })]);
+    const begin = keysAt(0, 2);
+    const [first] = begin;
+    if (first !== undefined) {
+      const before = Math.min(most, 1);
+      const near = keysAt(most - before, before + 2);
+      this.#requireOrder(
+        range.start,
+        () =>
+          beginsAt(this.#db, range, first) &&
+          isInPlace(this.#db, range, first) &&
+          areInOrder(begin) &&
+          areInOrder(near),
+      );
+      const next = near[before];
+      if (next !== undefined) return { count: most, next };
+    }
     let count = 0;
     let last: Uint8Array | undefined;
     for (last of this.#db.getKeys(range)) count++;

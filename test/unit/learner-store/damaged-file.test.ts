@@ -231,6 +231,9 @@ test("a lock file that a reader makes belongs to the store's owner, also if the 
   expect(statSync(lock).uid).toBe(statSync(data).uid);
 });
 
+/** Whether this byte of a file lies in an inner page. */
+const isInner = (bytes: Buffer, at: number): boolean => (bytes.readUInt16LE(at - (at % 4_096) + 18) & 0x07) === 1;
+
 describe('a key that changed on disk, so that lookups miss other rows (R16)', () => {
   const keyOf = (name: string): Uint8Array => keys.machine(9, Buffer.from(name));
   const names = Array.from({ length: 2_500 }, (_, at) => `key-${String(at).padStart(4, '0')}`);
@@ -248,12 +251,11 @@ describe('a key that changed on disk, so that lookups miss other rows (R16)', ()
   function misplace(folder: string, name?: string): void {
     const file = join(folder, 'data.mdb');
     const bytes = readFileSync(file);
-    const isInner = (at: number): boolean => (bytes.readUInt16LE(at - (at % 4_096) + 18) & 0x07) === 1;
     const text = name ?? 'key-0';
     // In place: a store that is open has mapped this file.
     const handle = openSync(file, 'r+');
     for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text, at + 1))
-      if (isInner(at) === (name === undefined)) writeSync(handle, '9', at + 'key-'.length);
+      if (isInner(bytes, at) === (name === undefined)) writeSync(handle, '9', at + 'key-'.length);
     closeSync(handle);
   }
 
@@ -495,6 +497,11 @@ describe('one key that changes in an open store hides no sound row from a read (
   const numbersOf = (rows: Iterable<Row>): (number | undefined)[] => [...rows].map(({ value }) => value[0]);
   const between = (from: number, below: number): number[] => Array.from({ length: below - from }, (_, at) => from + at);
 
+  function countOf(rows: LmdbRows, from: Uint8Array, below: Uint8Array, steps = ROWS): number {
+    const { count, next } = rows.pass(from, below, 2);
+    return next === undefined || steps === 0 ? count : count + countOf(rows, next, below, steps - 1);
+  }
+
   /** Reads of the rows from `from` to `to`. Each says whether it has found all of them, other than `changed`. */
   function readsOf(rows: LmdbRows, from: number, to: number, changed: number): (() => boolean)[] {
     const sound = between(from, to + 1).filter((number) => number !== changed);
@@ -503,7 +510,7 @@ describe('one key that changes in an open store hides no sound row from a read (
       () => hasAll(sound.map((number) => rows.get(keyOf(number))?.[0])),
       () => hasAll(numbersOf(rows.range(keyOf(from), keyOf(to + 1)))),
       () => hasAll(numbersOf(rows.descending(keyOf(from), keyOf(to)))),
-      () => rows.pass(keyOf(from), keyOf(to + 1), ROWS).count >= sound.length,
+      () => [sound.length, to + 1 - from].includes(countOf(rows, keyOf(from), keyOf(to + 1))),
     ];
   }
 
@@ -529,14 +536,12 @@ describe('one key that changes in an open store hides no sound row from a read (
     const bytes = readFileSync(file);
     const outcomes = new Set<string>();
     for (let at = bytes.indexOf('key-'); at >= 0; at = bytes.indexOf('key-', at + 1)) {
-      const changed = Number(bytes.toString('latin1', at + 4, at + 7));
+      const near = Number(bytes.toString('latin1', at + 4, at + 7));
+      const changed = isInner(bytes, at) ? -1 : near;
       writeSync(file, Buffer.of(byte), 0, 1, at + offset);
-      for (const [from, to] of [
-        [changed - 3, changed - 2],
-        [changed + 2, changed + 3],
-        [changed - 2, changed + 2],
-      ] as const)
-        if (from >= 0 && to < ROWS) for (const read of readsOf(rows, from, to, changed)) outcomes.add(outcomeOf(read));
+      for (let from = Math.max(0, near - 2); from <= near + 2; from++)
+        for (const to of [from, from + 3].filter((each) => each < ROWS))
+          for (const read of readsOf(rows, from, to, changed)) outcomes.add(outcomeOf(read));
       writeSync(file, bytes, at + offset, 1, at + offset);
     }
     closeSync(file);
