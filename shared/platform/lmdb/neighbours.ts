@@ -54,8 +54,8 @@ function isBeyond({ end, reverse = false }: KeyRange, key: Uint8Array): boolean 
 }
 
 /**
- * The key that follows `start`, if the one after it is in order, too. Undefined at the end of the file. To meet a `start` that was taken
- * for absent is out of order: a changed key in an inner page sends its search to the page beside it.
+ * The key that follows `start`, if the one after it is in order, too. Undefined at the end of the file. This search can be misled as
+ * well, so it must meet `start` exactly if that is present.
  */
 function nearest(
   db: Keys,
@@ -65,20 +65,18 @@ function nearest(
   const { start, reverse = false, transaction } = range;
   // Only damage makes such a key, and LMDB cannot look for it.
   if (start.length > LMDB_KEY_BYTES_MAX) return OUT_OF_ORDER;
-  const found = keysOf(db, { start, exclusiveStart: startIs === 'present', reverse, limit: 2, transaction });
+  const found = keysOf(db, { start, reverse, limit: startIs === 'present' ? 3 : 2, transaction });
+  if (startIs === 'present' && !isSame(found.shift(), start)) return OUT_OF_ORDER;
   if (!areInOrder([start, ...found], reverse)) return OUT_OF_ORDER;
   const [next] = found;
   if (found.length === 2) return next;
   // There are fewer only at the end of the file, or in an empty one.
   const outermost = outermostKey(db, range, reverse);
   if (outermost === undefined) return outermostKey(db, range, !reverse) === undefined ? undefined : OUT_OF_ORDER;
-  if (next !== undefined || startIs === 'present')
-    return compareBytes(outermost, next ?? start) === 0 ? next : OUT_OF_ORDER;
+  if (next !== undefined || startIs === 'present') return isSame(outermost, next ?? start) ? next : OUT_OF_ORDER;
   // All keys lie on the other side, so the nearest one there is the outermost.
   const [other] = keysOf(db, { start, reverse: !reverse, limit: 1, transaction });
-  return other !== undefined && compareBytes(other, outermost) === 0 && orderOf(other, start, reverse) < 0
-    ? undefined
-    : OUT_OF_ORDER;
+  return isSame(other, outermost) && orderOf(outermost, start, reverse) < 0 ? undefined : OUT_OF_ORDER;
 }
 
 /** The key at which the file ends in this direction. No search is needed to find it. */
@@ -89,6 +87,10 @@ function outermostKey(db: Keys, { transaction }: KeyRange, reverse: boolean): Ui
 function keysOf(db: Keys, options: { [Name in keyof RangeOptions]: RangeOptions[Name] | undefined }): Uint8Array[] {
   // Without `start` and `end`, lmdb-js would put in bounds of its own.
   return [...db.getKeys({ start: undefined, end: undefined, ...options } as unknown as RangeOptions)];
+}
+
+function isSame(key: Uint8Array | undefined, other: Uint8Array): boolean {
+  return key !== undefined && compareBytes(key, other) === 0;
 }
 
 /** Positive if `key` follows `other` in this direction. */

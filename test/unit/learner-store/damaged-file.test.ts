@@ -491,7 +491,7 @@ test.each([
   expect(Buffer.from(sealed(Buffer.from('key'), Buffer.from('value'), covered).subarray(-4)).toString('hex')).toBe(sum);
 });
 
-describe('one key that changes in an open store hides no sound row from a read (R16)', () => {
+describe('a key that changes in an open store hides no sound row from a read (R16)', () => {
   const ROWS = 100;
   const keyOf = (number: number): Buffer => Buffer.from(`key-${String(number).padStart(3, '0')}`);
   const numbersOf = (rows: Iterable<Row>): (number | undefined)[] => [...rows].map(({ value }) => value[0]);
@@ -547,5 +547,23 @@ describe('one key that changes in an open store hides no sound row from a read (
     closeSync(file);
     await rows.close();
     expect([...outcomes].sort()).toEqual(expected);
+  });
+
+  test('nor do several keys of length 0, although they mislead the search with which the end of a range is checked', async () => {
+    const folder = mkdtempSync(join(root, 'zeroed-'));
+    const rows = new LmdbRows({ folder });
+    await rows.commit(between(0, ROWS).map((number) => ({ key: keyOf(number), value: Buffer.of(number) })));
+    const file = openSync(join(folder, 'data.mdb'), 'r+');
+    const bytes = readFileSync(file);
+    const outcomes = new Set<string>();
+    for (let from = 0; from + 10 < ROWS; from++) {
+      for (const number of [from + 4, from + 8, from + 9])
+        writeSync(file, Buffer.of(0), 0, 1, bytes.indexOf(keyOf(number)) - 2);
+      outcomes.add(outcomeOf(() => numbersOf(rows.range(keyOf(from), keyOf(from + 10))).includes(from + 7)));
+      writeSync(file, bytes, 0, bytes.length, 0);
+    }
+    closeSync(file);
+    await rows.close();
+    expect([...outcomes]).toEqual(['refused']);
   });
 });
