@@ -44,6 +44,10 @@ export class PartialError extends Error {
   }
 }
 
+export function nothingDone(): PartialError {
+  return new PartialError('interrupted, and nothing was done', EXIT.interrupted);
+}
+
 /** The code of several outcomes together: one that is not known makes all of it unknown. */
 export function worseCode(a: number, b: number): number {
   return a === EXIT.unknown || b === EXIT.unknown ? EXIT.unknown : Math.max(a, b);
@@ -68,7 +72,7 @@ export function errorLine(error: unknown, json: boolean): string {
     const outcome = error.exitCode === EXIT.unknown ? 'unknown' : 'none';
     return json
       ? JSON.stringify({ error: { code: 'PARTIAL', message, outcome, ...error.facts } })
-      : `synodctl: ${message} [PARTIAL]`;
+      : `synodctl: ${message}${error.exitCode === EXIT.interrupted ? '' : ' [PARTIAL]'}`;
   }
   const code = error instanceof SynodError ? error.code : 'INTERNAL';
   const outcome = error instanceof SynodError ? error.outcome : 'unknown';

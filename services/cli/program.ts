@@ -37,7 +37,7 @@ import { VERSION } from '../../shared/platform/version.ts';
 import { SHELLS } from './completion.ts';
 import { contextOf } from './context.ts';
 import type { Context } from './context.ts';
-import { EXIT, EXIT_HELP, PartialError, errorLine, exitCodeOf } from './exit.ts';
+import { EXIT, EXIT_HELP, PartialError, errorLine, exitCodeOf, nothingDone } from './exit.ts';
 import { groupItems } from './help.ts';
 import type { Io } from './io.ts';
 import { changeCommands } from './program-change.ts';
@@ -50,8 +50,7 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   let code: number = EXIT.ok;
   const change = { begun: false };
   const changing = (): void => {
-    if (!change.begun && io.signal.aborted)
-      throw new PartialError('interrupted, and nothing was done', EXIT.interrupted);
+    if (!change.begun && io.signal.aborted) throw nothingDone();
     change.begun = true;
     io.changing?.();
   };

@@ -83,6 +83,27 @@ describe('keys', () => {
     expect((await kv('get', 'a')).out).toEqual(['whole']);
   });
 
+  test('are not deleted if Ctrl-C comes while the client connects', async () => {
+    await kv('put', 'a', 'whole');
+    const abort = new AbortController();
+    const changing = (): void => {
+      queueMicrotask(() => abort.abort());
+    };
+    expect(await synodctl(['kv', 'del', 'a'], { signal: abort.signal, changing })).toMatchObject({ code: 130 });
+    expect((await kv('get', 'a')).out).toEqual(['whole']);
+  });
+
+  test('may have changed if Ctrl-C comes after the request was sent', async () => {
+    const abort = new AbortController();
+    const { change } = store.served;
+    store.served.change = (call, request) => {
+      abort.abort();
+      return change(call, request);
+    };
+    const said = { code: 3, err: [expect.stringContaining('may have taken effect')] };
+    expect(await synodctl(['kv', 'put', 'a', 'b'], { signal: abort.signal })).toMatchObject(said);
+  });
+
   test('take every byte of standard input and of a file, and give it back', async () => {
     const bytes = Buffer.from([0, 255, 13, 10, 10]);
     const parts = async function* (): AsyncGenerator<Uint8Array> {

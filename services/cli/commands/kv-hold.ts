@@ -11,6 +11,7 @@ import { runCommand } from '../store/command.ts';
 import type { HeldLease } from '../../../shared/client/store/held.ts';
 import { takeTurn } from '../../../shared/client/store/line.ts';
 import type { Turn } from '../../../shared/client/store/line.ts';
+import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { leaseText, readLease } from '../../../shared/view/store/lease.ts';
@@ -138,18 +139,17 @@ function untilEnd({ lost }: HeldLease, { signal }: Io): Promise<number> {
 export async function grantLease(ttl: string, id: string | undefined, context: StoreContext): Promise<number> {
   const TTL = BigInt(parseNumber(ttl, 'SECONDS', 1, TTL_MAX));
   const ID = id === undefined ? 0n : readLease(id);
-  context.io.changing?.();
-  const lease = await withStore(context.place, (client) => client.call(LeaseService.leaseGrant, { TTL, ID }));
+  const lease = await changeStore(context, (client) => client.call(LeaseService.leaseGrant, { TTL, ID }));
   const granted = leaseText(lease.ID);
   // Alone, for scripts that use it.
   context.io.out(context.json ? JSON.stringify({ lease: granted, ttl: Number(lease.TTL) }) : granted);
   return OK;
 }
 
-export async function revokeLease(given: string, { io, json, place }: StoreContext): Promise<number> {
+export async function revokeLease(given: string, context: StoreContext): Promise<number> {
+  const { io, json } = context;
   const ID = readLease(given);
-  io.changing?.();
-  await withStore(place, (client) => client.call(LeaseService.leaseRevoke, { ID }));
+  await changeStore(context, (client) => client.call(LeaseService.leaseRevoke, { ID }));
   const lease = leaseText(ID);
   io.out(json ? JSON.stringify({ lease, revoked: true }) : `lease ${lease} is ended, and its keys are deleted`);
   return OK;
@@ -157,8 +157,7 @@ export async function revokeLease(given: string, { io, json, place }: StoreConte
 
 export async function renewLease(given: string, context: StoreContext): Promise<number> {
   const id = readLease(given);
-  context.io.changing?.();
-  const [ttl = 0] = await withStore(context.place, (client) => renewLeases(client, [id], context.place.timeoutMs));
+  const [ttl = 0] = await changeStore(context, (client) => renewLeases(client, [id], context.place.timeoutMs));
   if (ttl === 0) return noLease(id, context);
   const lease = leaseText(id);
   context.io.out(context.json ? JSON.stringify({ lease, ttl }) : `${lease} lives for ${String(ttl)} seconds again`);

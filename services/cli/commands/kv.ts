@@ -15,9 +15,11 @@ import {
 import type { AlarmMember, RequestOp, ResponseOp } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
+import { changeBy } from '../one-change.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import { pagesOf, spanOf } from '../../../shared/client/store/keys.ts';
+import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
 import { readLease } from '../../../shared/view/store/lease.ts';
 import { formOf, givenValue, jsonKey, jsonKeyValue, printValue, readKey, showBytes, showKey } from '../store/shown.ts';
@@ -82,13 +84,12 @@ export async function putKey(
   options: PutOptions,
   context: StoreContext,
 ): Promise<number> {
-  const { io, json, place } = context;
+  const { io, json } = context;
   const key = requireKey(given);
   const lease = options.lease === undefined ? 0n : readLease(options.lease);
   const value = await givenValue(text, options, io);
-  io.changing?.();
   const request = PutRequest.fromPartial({ key, value, lease });
-  const { header } = await withStore(place, (client) => client.call(KVService.put, request));
+  const { header } = await changeStore(context, (client) => client.call(KVService.put, request));
   const revision = Number(header?.revision ?? 0n);
   io.out(
     json ? JSON.stringify({ ...jsonKey(key), revision }) : `${showKey(key)} is set at revision ${String(revision)}`,
@@ -97,7 +98,7 @@ export async function putKey(
 }
 
 export async function deleteKeys(given: string, options: KeysOptions, context: StoreContext): Promise<number> {
-  const { io, json, place } = context;
+  const { io, json } = context;
   const { prefix: isPrefix = false, all = false } = options;
   if (all && given !== '') throw new UsageError('a KEY or --all, not both');
   const key = readKey(given);
@@ -105,8 +106,7 @@ export async function deleteKeys(given: string, options: KeysOptions, context: S
   if (!all && key.length === 0)
     throw new UsageError('a KEY is needed, and it is empty; to delete all keys: synodctl kv del --all');
   const request = DeleteRangeRequest.fromPartial(spanOf(key, all || isPrefix));
-  io.changing?.();
-  const { deleted, header } = await withStore(place, (client) => client.call(KVService.deleteRange, request));
+  const { deleted, header } = await changeStore(context, (client) => client.call(KVService.deleteRange, request));
   const revision = Number(header?.revision ?? 0n);
   io.out(json ? JSON.stringify({ deleted: Number(deleted), revision }) : deletedText(deleted));
   return OK;
@@ -157,9 +157,8 @@ export async function compactStore(
       Number((await client.call(KVService.range, look, { repeatable: true })).header?.revision ?? 0n);
     const first = fixed ?? (await now()) - kept + 1;
     if (first < 1) return undefined;
-    io.changing?.();
     try {
-      await client.call(KVService.compact, { revision: BigInt(first), physical: false });
+      await changeBy(io, client, () => client.call(KVService.compact, { revision: BigInt(first), physical: false }));
     } catch (error) {
       // No more than those are left, as after the last run on an idle store.
       const isDone = error instanceof ClientError && error.message.startsWith('required revision has been compacted');
@@ -179,7 +178,7 @@ export async function compactStore(
 }
 
 export async function transact(options: TxnOptions, context: StoreContext): Promise<number> {
-  const { io, json, place } = context;
+  const { io, json } = context;
   const form = formOf(options);
   const operations = (given: readonly string[] = [], flag: string): RequestOp[] =>
     given.map((each) => readOperation(each, form, flag));
@@ -189,8 +188,7 @@ export async function transact(options: TxnOptions, context: StoreContext): Prom
     failure: operations(options.else, '--else'),
   };
   if (request.success.length + request.failure.length === 0) throw new UsageError('give at least one --then or --else');
-  io.changing?.();
-  const { succeeded, responses, header } = await withStore(place, (client) => client.call(KVService.txn, request));
+  const { succeeded, responses, header } = await changeStore(context, (client) => client.call(KVService.txn, request));
   const revision = Number(header?.revision ?? 0n);
   if (json) io.out(JSON.stringify({ succeeded, revision, results: responses.map((each) => jsonResult(each, form)) }));
   else {

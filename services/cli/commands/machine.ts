@@ -3,6 +3,7 @@ import type { Executed } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
+import { changeBy } from '../one-change.ts';
 import { jsonValue, parseValue, showValue } from '../../../shared/view/values.ts';
 
 export interface MachineOptions {
@@ -34,8 +35,9 @@ export async function ask(
 
 /** Has a command applied, and returns its result. */
 export function executeBytes(machine: string, command: Uint8Array, context: Context): Promise<Executed> {
-  context.io.changing?.();
-  return withClient(context, ['learner'], (client) => client.execute(machine, command));
+  return withClient(context, ['learner'], (client) =>
+    changeBy(context.io, client, () => client.execute(machine, command)),
+  );
 }
 
 /**
@@ -46,8 +48,8 @@ export function executeAsSeen(machine: string, command: object, context: Context
   return withClient(context, ['learner'], async (client) => {
     // A learner of an earlier version has no count, and would refuse the field.
     const { changes } = decodeJson(await client.ask(machine, encodeJson({}))) as { readonly changes?: number };
-    context.io.changing?.();
-    const { result } = await client.execute(machine, encodeJson({ ...command, seen: changes }));
+    const named = encodeJson({ ...command, seen: changes });
+    const { result } = await changeBy(context.io, client, () => client.execute(machine, named));
     return decodeJson(result);
   });
 }

@@ -4,7 +4,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import type { Recorded } from '../../../shared/store/snapshot.ts';
 import { KVService, RangeRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK } from '../context.ts';
-import { EXIT, PartialError, exitCodeOf } from '../exit.ts';
+import { EXIT, nothingDone, PartialError, exitCodeOf } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
@@ -59,7 +59,7 @@ async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
     return await work;
   } catch (error) {
     if (!signal.aborted || error instanceof PartialError) throw error;
-    throw new PartialError('interrupted, and nothing was done', EXIT.interrupted);
+    throw nothingDone();
   }
 }
 

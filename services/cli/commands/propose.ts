@@ -6,6 +6,7 @@ import { UsageError } from '../../../shared/view/usage.ts';
 import { showName } from '../../../shared/view/text.ts';
 import { linesOf, linesOfFile } from '../../../shared/view/values.ts';
 import { signalsHeard } from '../io.ts';
+import { changeBy } from '../one-change.ts';
 import { NO_VALUES, proposeMany, readValue } from './propose-many.ts';
 import type { Given } from './propose-many.ts';
 import { Printer } from './propose-printer.ts';
@@ -56,11 +57,13 @@ export async function propose(values: readonly string[], options: ProposeOptions
   if (protocol !== 'multi' && sound.length > 1) throw new UsageError(ONE_VALUE);
   return withClient(context, ['proposer'], async (client) => {
     if (sound.length > 1) return proposeMany(opener(client), sound, false, printer, signal);
-    if (isDecree && protocol !== 'multi')
-      printer.decided(await client.decide(options.log, only, { ...watched, protocol }));
-    else if (protocol === 'fast')
-      printer.proposed(await client.propose(options.log, only, { ...watched, protocol }), only);
-    else printer.proposed(await client.propose(options.log, only, watched), only);
+    await changeBy(context.io, client, async () => {
+      if (isDecree && protocol !== 'multi')
+        printer.decided(await client.decide(options.log, only, { ...watched, protocol }));
+      else if (protocol === 'fast')
+        printer.proposed(await client.propose(options.log, only, { ...watched, protocol }), only);
+      else printer.proposed(await client.propose(options.log, only, watched), only);
+    });
     return OK;
   });
 }

@@ -1,9 +1,11 @@
 /** What the flags and the environment say about a store. */
-import type { StorePlace } from '../../../shared/client/store/client.ts';
+import { withStore } from '../../../shared/client/store/client.ts';
+import type { StoreClient, StorePlace } from '../../../shared/client/store/client.ts';
 import { findStore, parseUser } from '../../../shared/view/store/place.ts';
 import { timeoutOf, tlsOf } from '../context.ts';
 import type { CommonOptions } from '../context.ts';
 import type { Io } from '../io.ts';
+import { changeBy } from '../one-change.ts';
 
 export interface StoreOptions extends CommonOptions {
   readonly endpoint?: string;
@@ -19,6 +21,11 @@ export interface StoreContext {
 
 export async function storeContextOf(options: StoreOptions, io: Io): Promise<StoreContext> {
   return { io, json: options.json ?? false, place: await placeOf(options, io) };
+}
+
+/** Makes one change to the store: see `changeBy`. */
+export function changeStore<T>({ io, place }: StoreContext, change: (client: StoreClient) => Promise<T>): Promise<T> {
+  return withStore(place, (client) => changeBy(io, client, () => change(client)));
 }
 
 async function placeOf(options: StoreOptions, io: Io): Promise<StorePlace> {

@@ -341,7 +341,7 @@ describe('propose', () => {
     })();
     expect(await synodctl(['propose'], { piped: true, input, signal: interrupt.signal })).toMatchObject({
       code: 130,
-      err: ['synodctl: interrupted; nothing was sent [PARTIAL]'],
+      err: ['synodctl: interrupted; nothing was sent'],
     });
   });
 

@@ -8,7 +8,10 @@ import { closeSync, existsSync, openSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
+import { promisify } from 'node:util';
+import { Server, ServerCredentials } from '@grpc/grpc-js';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { FakeLog, fakeProposer } from '../client/fakes.ts';
 import type { FakeProposer } from '../client/fakes.ts';
 
@@ -68,6 +71,25 @@ test.each([
 });
 
 test('a command for a state machine that Ctrl-C comes into is not called undone either', async () => {
+  const learner = new Server();
+  const isAsked = new Promise((execute) => {
+    learner.addService({ execute: LearnerServiceService.execute }, { execute });
+  });
+  const port = await promisify(learner.bindAsync.bind(learner))('127.0.0.1:0', ServerCredentials.createInsecure());
+  const child = spawn(
+    process.execPath,
+    [SYNODCTL, 'counter', 'add', 'x', '--endpoints', `learner=127.0.0.1:${port}`, '--timeout', '600'],
+    {
+      stdio: 'ignore',
+    },
+  );
+  await isAsked;
+  child.kill('SIGINT');
+  expect(await once(child, 'exit')).toEqual([3, null]);
+  learner.forceShutdown();
+});
+
+test('it is called undone if its connection did not stand yet', async () => {
   // It takes the connection, and says nothing.
   const learner = createServer().listen(0, '127.0.0.1');
   await once(learner, 'listening');
@@ -78,7 +100,7 @@ test('a command for a state machine that Ctrl-C comes into is not called undone 
   const [socket] = (await once(learner, 'connection')) as [Socket];
   socket.on('error', () => undefined);
   child.kill('SIGINT');
-  expect(await once(child, 'exit')).toEqual([3, null]);
+  expect(await once(child, 'exit')).toEqual([130, null]);
   socket.destroy();
   learner.close();
 });
