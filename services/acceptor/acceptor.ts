@@ -373,10 +373,10 @@ class AcceptorProcess implements RunningAcceptor {
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
       askLearners: () => this.#learners.later(this.#config['trim.holders']),
-      unreached: async (newcomers) => {
+      unreached: async (acceptors) => {
         const said = await Promise.all([
-          unreachedBy('proposer', this.#proposers.watched(), newcomers, this.#host),
-          unreachedBy('learner', this.#learners.directory, newcomers, this.#host),
+          unreachedBy('proposer', this.#proposers.watched(), acceptors, this.#host),
+          unreachedBy('learner', this.#learners.directory, acceptors, this.#host),
         ]);
         return said.flat();
       },

@@ -1,5 +1,6 @@
 /** Asks the proposers and the learners whether they reach new acceptors, as synodctl does before an operator's change. */
 import { messageOf, shortened } from '../../shared/base/errors.ts';
+import type { Reached } from '../../shared/node/configurations/changes.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
 import type { ConfigurationMember } from '../../shared/paxos/membership/configuration.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
@@ -15,12 +16,12 @@ const ANSWER_MS = 3_000;
 
 /**
  * For people: the members of a role that say that they do not. One that is down or of an earlier version says nothing, and must not hold
- * a change back for good. Never rejects.
+ * a change back for good. Nor must one that reaches none of the `present` acceptors: the change takes nothing from it. Never rejects.
  */
 export async function unreachedBy(
   role: 'proposer' | 'learner',
   directory: Directory | undefined,
-  newcomers: readonly ConfigurationMember[],
+  { newcomers, present }: Reached,
   host: MemberPorts,
 ): Promise<string[]> {
   if (directory === undefined) return [];
@@ -36,16 +37,24 @@ export async function unreachedBy(
     incarnation: undefined,
   });
   const members = [...directory.members].map(([id, address]) => new Member(role, id, address, host));
-  const ask = async ({ id, connection }: Member, newcomer: ConfigurationMember): Promise<string[]> => {
-    const request = { header, acceptor: writeMember(newcomer) };
+  /** Empty if the member reaches the acceptor, and undefined if it does not say. */
+  const troubleOf = async ({ id, connection }: Member, acceptor: ConfigurationMember): Promise<string | undefined> => {
+    const request = { header, acceptor: writeMember(acceptor) };
     try {
-      const { trouble } = await connection.unary(reach, request, { timeoutMs: ANSWER_MS });
-      if (trouble === '') return [];
-      return [`${role} ${String(id)} does not reach acceptor ${String(newcomer.acceptor)} (${shortened(trouble)})`];
+      return (await connection.unary(reach, request, { timeoutMs: ANSWER_MS })).trouble;
     } catch (error) {
-      log.debug({ [role]: id, error: messageOf(error) }, 'a member does not say whether it reaches a new acceptor');
-      return [];
+      log.debug({ [role]: id, error: messageOf(error) }, 'a member does not say whether it reaches an acceptor');
+      return undefined;
     }
+  };
+  const ask = async (member: Member, newcomer: ConfigurationMember): Promise<string[]> => {
+    const trouble = (await troubleOf(member, newcomer)) ?? '';
+    if (trouble === '') return [];
+    const others = await Promise.all(present.map((acceptor) => troubleOf(member, acceptor)));
+    if (!others.includes('')) return [];
+    return [
+      `${role} ${String(member.id)} does not reach acceptor ${String(newcomer.acceptor)} (${shortened(trouble)})`,
+    ];
   };
   const said = await Promise.all(members.flatMap((member) => newcomers.map((newcomer) => ask(member, newcomer))));
   for (const member of members) member.close();

@@ -92,3 +92,16 @@ test.each(['proposer', 'learner'] as const)(
   },
   TEST_MS,
 );
+
+test(
+  'a learner that reaches no acceptor at all does not keep a spare waiting',
+  async () => {
+    const { number } = (await get(1))!.standing!;
+    const { portBase } = harness.cluster;
+    expect((await synodctl(portBase, ['fault', 'partition', 'learner-2', 'from', 'acceptors'])).code).toBe(0);
+    await loseDisk(3);
+    await allComplete(number + 1);
+    expect((await synodctl(portBase, ['fault', 'heal'])).code).toBe(0);
+  },
+  TEST_MS,
+);

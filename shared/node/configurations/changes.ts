@@ -34,9 +34,15 @@ export interface ChangesOptions {
   readonly replaceAfterMs: number | undefined;
 }
 
+/** The acceptors that proposers and learners are asked about before a change. */
+export interface Reached {
+  readonly newcomers: readonly ConfigurationMember[];
+  readonly present: readonly ConfigurationMember[];
+}
+
 export interface ReachPorts {
-  /** For people: the proposers and learners that say that they do not reach one of these. Never rejects. Default: none. */
-  readonly unreached?: (newcomers: readonly ConfigurationMember[]) => Promise<readonly string[]>;
+  /** For people: the proposers and learners that say that they do not reach a newcomer. Never rejects. Default: none. */
+  readonly unreached?: (acceptors: Reached) => Promise<readonly string[]>;
 }
 
 export interface ChangesPorts extends EarlierPorts, ReachPorts {
@@ -157,7 +163,7 @@ export class Changes {
     const present = this.#present();
     const newcomers = planned.previous === present.id ? newcomersOf(present, planned) : [];
     if (newcomers.length === 0) return;
-    const [first, ...others] = (await this.#ports.unreached?.(newcomers)) ?? [];
+    const [first, ...others] = (await this.#ports.unreached?.({ newcomers, present: present.members })) ?? [];
     if (first === undefined) return;
     throw new SynodError(
       'FAILED_PRECONDITION',

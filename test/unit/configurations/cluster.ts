@@ -266,7 +266,7 @@ export class Cluster {
       soon,
       peer: (to) => this.#peer(id, to, disk),
       askLearners: () => this.learners(),
-      unreached: (newcomers) => Promise.resolve(newcomers.flatMap((each) => this.unreached(each))),
+      unreached: ({ newcomers }) => Promise.resolve(newcomers.flatMap((each) => this.unreached(each))),
       proposers: { reply: NOTHING, has: () => false },
       learners: { reply: NOTHING, publish: NOTHING, flush: NOTHING },
       note: NOTHING,
