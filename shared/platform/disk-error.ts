@@ -77,6 +77,8 @@ export function diskErrorText(error: unknown, folder: string): string {
       return 'this process has as many files and connections open as it may (ulimit -n)';
     case 'ENFILE':
       return 'this machine has as many files and connections open as it may';
+    case 'ENOMEM':
+      return 'this process gets no more memory: check the free memory and its limits (ulimit -v)';
     case 'EIO':
       return (spaceIn(folder)?.free ?? Infinity) < FULL_BELOW_BYTES
         ? fullText(folder)

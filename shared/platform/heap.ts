@@ -109,3 +109,8 @@ export function heapLimit(flags = [process.env['NODE_OPTIONS'] ?? '', ...process
 function isFullCollection(entry: object): boolean {
   return (entry as { detail?: { kind?: number } }).detail?.kind === constants.NODE_PERFORMANCE_GC_MAJOR;
 }
+
+/** Whether the standard error of a process that has aborted blames the memory. LMDB aborts with the same signal at a damaged page. */
+export function blamesMemory(said: string): boolean {
+  return /out of memory|\bOOM\b|bad_alloc|allocation failed|cannot allocate memory/i.test(said);
+}

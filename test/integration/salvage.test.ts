@@ -6,6 +6,8 @@ import { existsSync, mkdtempSync, readdirSync, readFileSync, rmSync, symlinkSync
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import type { Io } from '../../services/cli/io.ts';
+import { seeThrough } from '../../services/cli/restore/ended.ts';
 import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
@@ -202,6 +204,16 @@ test('nothing is written while the learner runs, for another store, without its 
   writeFileSync(file, 'the last snapshot');
   expect((await salvage()).code).toBe(2);
   expect(readFileSync(file, 'utf8')).toBe('the last snapshot');
+});
+
+test.each([
+  ['terminate called after throwing an instance of std::bad_alloc', 'RESOURCE_EXHAUSTED'],
+  ['# Fatal process OOM in CodeRange setup: allocate virtual memory', 'RESOURCE_EXHAUSTED'],
+  ["mdb.c: Assertion 'IS_BRANCH(mp)' failed", 'DATA_LOSS'],
+])('a child that aborts with "%s" gives %s', async (said, code) => {
+  const io = { signal: new AbortController().signal } as Io;
+  const child = Promise.resolve({ end: 'SIGABRT', said, made: [] } as const);
+  await expect(seeThrough(child, io, { folder, remedy: '', undo: () => undefined })).rejects.toMatchObject({ code });
 });
 
 test('a heap that is too small is named, with the setting to raise, and no file is left', async () => {

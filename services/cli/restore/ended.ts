@@ -1,6 +1,6 @@
 /** The parent's part of a command that reads a learner's folder in a child process (`../apart.ts`). */
 import { SynodError } from '../../../shared/base/errors.ts';
-import { heapLimit } from '../../../shared/platform/heap.ts';
+import { blamesMemory, heapLimit } from '../../../shared/platform/heap.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { holdFolder } from './source.ts';
@@ -50,6 +50,11 @@ function reasonOf(signal: string, said: string, { folder, remedy }: Work): Synod
       `the heap of ${String(mib)} MiB is too small for ${folder}. Raise it as far as the memory allows, such as with NODE_OPTIONS=--max-old-space-size=${String(4 * mib)}; then try again`,
     );
   }
+  if (blamesMemory(said))
+    return new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `the process that read ${folder} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
+    );
   if (OF_DAMAGE.has(signal))
     return new SynodError(
       'DATA_LOSS',

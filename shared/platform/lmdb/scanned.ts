@@ -10,6 +10,7 @@ import { SynodError } from '../../base/errors.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../../replica/rows.ts';
 import type { RowSnapshot } from '../../replica/rows.ts';
+import { blamesMemory } from '../heap.ts';
 import { requireLmdbFiles } from './files.ts';
 import { lacksSpaceForHoles, requireSpaceToRead } from './holes.ts';
 import { DAMAGED, LmdbRows } from './rows.ts';
@@ -40,8 +41,13 @@ if (!isOutermost(first, false) || !isOutermost(last, true) || (first === undefin
  * happens, and UNAVAILABLE if the process could not try.
  */
 export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
-  const { status, signal, error } = scan(folder);
+  const { status, signal, error, stderr } = scan(folder);
   if (status === 0) return;
+  if (error === undefined && blamesMemory(stderr.toString()))
+    throw new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `the process that scans the learner's store in ${folder} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
+    );
   // LMDB does none of these, so they say nothing about the store. Ctrl-C reaches that process, too.
   if (error !== undefined || FROM_OUTSIDE.has(signal))
     throw new SynodError(
@@ -64,7 +70,7 @@ export function requireSpaceToScan(folder: string): void {
 
 function scan(folder: string): SpawnSyncReturns<Buffer> {
   const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  return spawnSync(process.execPath, ['-e', SCAN, lmdb, folder], { stdio: 'ignore' });
+  return spawnSync(process.execPath, ['-e', SCAN, lmdb, folder], { stdio: ['ignore', 'ignore', 'pipe'] });
 }
 
 export class ScannedRows extends LmdbRows {

@@ -8,6 +8,7 @@ import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
+import { blamesMemory } from '../heap.ts';
 import { hasEarlyHead, requireLmdbFiles } from './files.ts';
 import { lacksSpaceForHoles, requireSpaceToRead } from './holes.ts';
 import { checkPages } from './pages.ts';
@@ -120,7 +121,8 @@ function readAll(folder: string, msMax: number, { writes }: { readonly writes: b
       clearTimeout(timer);
       process.off('exit', end);
       const line = said.split('\n').find((each) => /MDB_|Assertion/.test(each));
-      const isDamaged = marks.endsWith('<') && (ENDED_BY_LMDB.has(signal) || line !== undefined);
+      const isOfLmdb = line !== undefined || (ENDED_BY_LMDB.has(signal) && !blamesMemory(said));
+      const isDamaged = marks.endsWith('<') && isOfLmdb;
       done(isDamaged ? (line ?? `LMDB ends with ${String(signal)}`) : undefined);
     });
   });
