@@ -35,7 +35,7 @@ export function asParent(main: string, args: readonly string[], signal: AbortSig
   };
 }
 
-/** What the child's `Io` has. The child ends with its parent, so that kill -9 ends the whole command. */
+/** What the child's `Io` has. Once its parent is gone, the child ends at its next pause, so that kill -9 ends the whole command. */
 export function asChild(): Pick<Io, 'making'> {
   const end = (): boolean => process.kill(process.pid, 'SIGKILL');
   if (!process.connected) end();

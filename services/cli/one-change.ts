@@ -5,6 +5,9 @@ import type { Io } from './io.ts';
 
 /** Ctrl-C closes the client. It then rejects with a PartialError that says whether the change may have taken effect. */
 export async function changeBy<T>(io: Io, client: { close(): void }, change: () => Promise<T>): Promise<T> {
+  const isInterrupted = (): boolean => io.signal.aborted;
+  // `changing` refuses only the first change of a command.
+  if (isInterrupted()) throw nothingDone();
   io.changing?.();
   const close = (): void => {
     client.close();
@@ -13,7 +16,7 @@ export async function changeBy<T>(io: Io, client: { close(): void }, change: () 
   try {
     return await change();
   } catch (error) {
-    if (!io.signal.aborted || !(error instanceof SynodError)) throw error;
+    if (!isInterrupted() || !(error instanceof SynodError)) throw error;
     throw error.outcome === 'none' ? nothingDone() : new PartialError(INTERRUPTED, EXIT.unknown);
   } finally {
     io.signal.removeEventListener('abort', close);

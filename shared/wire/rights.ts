@@ -23,7 +23,7 @@ const WRITE: readonly CallerRole[] = ['client', 'operator', 'learner'];
 /** What changes the cluster itself, or can hurt it. */
 const OPERATE: readonly CallerRole[] = ['operator'];
 /** An acceptor asks before a change that no person watches. */
-const CHANGE: readonly CallerRole[] = ['operator', 'acceptor'];
+const REACH: readonly CallerRole[] = ['operator', 'acceptor'];
 
 /** The callers of each method, by its path. */
 export const RIGHTS: Rights = new Map([
@@ -57,7 +57,7 @@ export const RIGHTS: Rights = new Map([
     status: READ,
     logs: READ,
     history: READ,
-    reach: CHANGE,
+    reach: REACH,
   }),
   ...rights(PeerServiceService, {
     heartbeats: ['proposer'],
@@ -73,7 +73,7 @@ export const RIGHTS: Rights = new Map([
     logs: READ,
     status: READ,
     forgetLearner: OPERATE,
-    reach: CHANGE,
+    reach: REACH,
     sessions: ['proposer'],
     compare: ['learner'],
     catchUp: ['learner'],

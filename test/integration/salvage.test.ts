@@ -207,13 +207,15 @@ test('nothing is written while the learner runs, for another store, without its 
 });
 
 test.each([
-  ['terminate called after throwing an instance of std::bad_alloc', 'RESOURCE_EXHAUSTED'],
-  ['# Fatal process OOM in CodeRange setup: allocate virtual memory', 'RESOURCE_EXHAUSTED'],
-  ["mdb.c: Assertion 'IS_BRANCH(mp)' failed", 'DATA_LOSS'],
-])('a child that aborts with "%s" gives %s', async (said, code) => {
+  ['terminate called after throwing an instance of std::bad_alloc', 'ran out of memory'],
+  ['# Fatal process OOM in CodeRange setup: allocate virtual memory', 'ran out of memory'],
+  ['Committing semi space failed. Allocation failed - JavaScript heap out of memory', 'ran out of memory'],
+  ['Reached heap limit Allocation failed - JavaScript heap out of memory', 'is too small'],
+  ["mdb.c: Assertion 'IS_BRANCH(mp)' failed", 'has a damaged page'],
+])('a child that aborts with "%s" is explained by "%s"', async (said, why) => {
   const io = { signal: new AbortController().signal } as Io;
   const child = Promise.resolve({ end: 'SIGABRT', said, made: [] } as const);
-  await expect(seeThrough(child, io, { folder, remedy: '', undo: () => undefined })).rejects.toMatchObject({ code });
+  await expect(seeThrough(child, io, { folder, remedy: '', undo: () => undefined })).rejects.toThrow(why);
 });
 
 test('a heap that is too small is named, with the setting to raise, and no file is left', async () => {

@@ -44,7 +44,8 @@ export async function clearCounters(
   let { value, more } = await execute({ clear: prefix }, context);
   while (more === true) {
     const next = await execute({ clear: prefix }, context).catch((error: unknown) => {
-      const message = `${messageOf(error)}. At least ${String(value)} counters are removed: run the same again`;
+      const why = context.io.signal.aborted ? 'interrupted' : messageOf(error);
+      const message = `${why}. At least ${String(value)} counters are removed: run the same again`;
       throw new PartialError(message, EXIT.unknown);
     });
     value += next.value;

@@ -114,7 +114,6 @@ export async function deleteKeys(given: string, options: KeysOptions, context: S
 
 /** Exit code 1 while there is an alarm. */
 export async function alarms({ off = false }: AlarmOptions, { io, json, place }: StoreContext): Promise<number> {
-  if (off) io.changing?.();
   const on = await withStore(place, async (client) => {
     const ask = async (action: AlarmRequest_AlarmAction, alarm: AlarmMember): Promise<AlarmMember[]> =>
       (
@@ -131,7 +130,12 @@ export async function alarms({ off = false }: AlarmOptions, { io, json, place }:
       },
     );
     if (!off) return present;
-    for (const alarm of present) await ask(AlarmRequest_AlarmAction.DEACTIVATE, alarm);
+    await changeBy(io, client, async () => {
+      for (const [done, alarm] of present.entries())
+        await ask(AlarmRequest_AlarmAction.DEACTIVATE, alarm).catch((error: unknown) => {
+          throw done > 0 && error instanceof ClientError ? error.withOutcome('unknown') : error;
+        });
+    });
     return [];
   });
   const names = on.map(({ memberID, alarm }) => ({ member: memberID.toString(16), alarm: alarmTypeToJSON(alarm) }));

@@ -1,12 +1,10 @@
 /** The parent's part of a command that reads a learner's folder in a child process (`../apart.ts`). */
 import { SynodError } from '../../../shared/base/errors.ts';
 import { blamesMemory, heapLimit } from '../../../shared/platform/heap.ts';
+import { ENDED_BY_LMDB } from '../../../shared/platform/lmdb/trial.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { holdFolder } from './source.ts';
-
-/** How LMDB ends a process that reads a damaged page. */
-const OF_DAMAGE: ReadonlySet<string> = new Set(['SIGSEGV', 'SIGBUS', 'SIGABRT', 'SIGFPE']);
 
 interface Work {
   /** The learner's. */
@@ -17,7 +15,7 @@ interface Work {
   readonly undo: (made: readonly string[]) => string | undefined;
 }
 
-/** Resolves to the child's exit code. If a signal ends the child, cleans up after it, and rejects with the reason. */
+/** Resolves to the child's exit code. If a signal ends the child, cleans up after it, and rejects with the reason. One that exits cleans up by itself. */
 export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Promise<number> {
   const undone = io.undoing?.();
   try {
@@ -43,7 +41,7 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
 
 function reasonOf(signal: string, said: string, { folder, remedy }: Work): SynodError {
   // Node aborts as LMDB does; only its words tell them apart. The child has the flags of this process.
-  if (said.includes('JavaScript heap out of memory')) {
+  if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(said)) {
     const mib = Math.round(heapLimit() / 2 ** 20);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
@@ -55,7 +53,7 @@ function reasonOf(signal: string, said: string, { folder, remedy }: Work): Synod
       'RESOURCE_EXHAUSTED',
       `the process that read ${folder} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
     );
-  if (OF_DAMAGE.has(signal))
+  if (ENDED_BY_LMDB.has(signal))
     return new SynodError(
       'DATA_LOSS',
       `the learner's store in ${folder} most likely has a damaged page: the process that read it ended with ${signal}. ${remedy}`,

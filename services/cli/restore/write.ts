@@ -1,6 +1,6 @@
 /**
- * Writes the data of a restored cluster. All folders are marked as incomplete until the last one is written, so no member starts on what
- * a crash leaves here.
+ * Writes the data of a restored cluster. All folders are marked as incomplete until the last one is written, so no member starts on
+ * half-written data.
  */
 import { existsSync, readdirSync, rmdirSync, rmSync } from 'node:fs';
 import { randomBytes } from 'node:crypto';

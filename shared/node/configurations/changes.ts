@@ -76,6 +76,8 @@ export class Changes {
   /** The greatest round for which an acceptor promised less than was asked for. */
   #liftedIn = 0;
   #isBusy = false;
+  /** Also while it only plans and asks. That keeps the next automatic change out, but not an operator's. */
+  #isReplacing = false;
   /** Since when something is there for this acceptor to do by itself. */
   #dueSince: number | undefined;
   /** Why it could not be done the last time. */
@@ -114,7 +116,7 @@ export class Changes {
    * chosen, nobody should have to wait for the next change to find out.
    */
   tick(voted: Configuration | undefined): void {
-    if (this.#isBusy) return;
+    if (this.#isBusy || this.#isReplacing) return;
     const present = this.#present();
     const lost = this.#lost(present);
     const now = this.#ports.clock.now();
@@ -141,8 +143,13 @@ export class Changes {
   }
 
   async #replace(lost: readonly ConfigurationMember[]): Promise<Configuration> {
-    const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
-    return this.change(successor, `acceptor ${String(this.#own.acceptor)} (replace.after)`, true);
+    this.#isReplacing = true;
+    try {
+      const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
+      return await this.change(successor, `acceptor ${String(this.#own.acceptor)} (replace.after)`, true);
+    } finally {
+      this.#isReplacing = false;
+    }
   }
 
   #present(): Configuration {

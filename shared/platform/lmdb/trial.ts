@@ -41,7 +41,15 @@ Promise.resolve(process.argv[3] === 'true' && opened(true).close()).then(() => {
   writeSync(1, '>');
 });
 `;
-const ENDED_BY_LMDB: ReadonlySet<string | null> = new Set(['SIGABRT', 'SIGSEGV', 'SIGBUS', 'SIGILL', 'SIGTRAP']);
+/** How LMDB ends a process that reads a damaged page. */
+export const ENDED_BY_LMDB: ReadonlySet<string | null> = new Set([
+  'SIGABRT',
+  'SIGSEGV',
+  'SIGBUS',
+  'SIGFPE',
+  'SIGILL',
+  'SIGTRAP',
+]);
 
 /**
  * Counts this start. Rejects with `StoreDamage` if the trial finds damage within a minute, and with RESOURCE_EXHAUSTED if

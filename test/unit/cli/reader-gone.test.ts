@@ -89,7 +89,7 @@ test('a command for a state machine that Ctrl-C comes into is not called undone 
   learner.forceShutdown();
 });
 
-test('it is called undone if its connection did not stand yet', async () => {
+test('a command for a state machine is not sent if Ctrl-C comes before its connection stands', async () => {
   // It takes the connection, and says nothing.
   const learner = createServer().listen(0, '127.0.0.1');
   await once(learner, 'listening');

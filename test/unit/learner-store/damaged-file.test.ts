@@ -549,7 +549,7 @@ describe('a key that changes in an open store hides no sound row from a read (R1
     expect([...outcomes].sort()).toEqual(expected);
   });
 
-  test('nor do several keys of length 0, although they mislead the search with which the end of a range is checked', async () => {
+  test('several keys of length 0 are noticed, although they mislead the search that checks the end of a range', async () => {
     const folder = mkdtempSync(join(root, 'zeroed-'));
     const rows = new LmdbRows({ folder });
     await rows.commit(between(0, ROWS).map((number) => ({ key: keyOf(number), value: Buffer.of(number) })));
