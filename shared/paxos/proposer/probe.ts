@@ -25,6 +25,11 @@ export class Probe {
     this.#log = probeLog(ctx.self.proposer, 0);
   }
 
+  /** Its log, if the last round was not answered by a quorum. */
+  get failingLogs(): string[] {
+    return this.failures === 0 ? [] : [this.#log];
+  }
+
   /** Whether a round is under way in the log. */
   has(log: string): boolean {
     return log === this.#log && this.#round !== undefined;

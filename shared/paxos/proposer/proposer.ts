@@ -359,14 +359,14 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   /**
-   * The other acceptors may be down, or were away and never hear of the end. So if proposals wait, a learner is asked: it names the end
-   * instead of a session table.
+   * The other acceptors may be down, or were away and never hear of the end. So if proposals wait, or probes fail, a learner is asked: it
+   * names the end instead of a session table.
    */
   #askAboutEnds(): void {
     const { now, options, pending, out } = this.#ctx;
     if (this.#endings.isEmpty || now - this.#askedAboutEndsAt < options.resendMs) return;
     this.#askedAboutEndsAt = now;
-    const logs = new Set<string>();
+    const logs = new Set(this.#probe.failingLogs);
     for (const { log, since } of pending.values()) if (now - since >= options.resendMs) logs.add(log);
     for (const log of logs) if (this.#endings.of(log) !== 0) out.push({ kind: 'load-sessions', log, slot: ANY_TABLE });
   }

@@ -606,6 +606,17 @@ describe('the probe', () => {
     expect(logsAfter('synod.probe.3.2', [0, 1])).toEqual(['synod.probe.3.3 0']);
   });
 
+  test('asks a learner if it fails, and one acceptor has said that its log was ended', () => {
+    const askedAfter = (saying: number[]): string[] => {
+      const { rig, ballot, log } = probing();
+      for (const a of saying) rig.from(a, rejected(ballot, ballot, { log, reason: 'ended' }));
+      for (let i = 0; i < 20; i++) rig.tick(1_000);
+      return [...new Set(rig.out.flatMap((each) => (each.kind === 'load-sessions' ? each.log : [])))];
+    };
+    expect(askedAfter([0])).toEqual(['synod.probe.3']);
+    expect(askedAfter([])).toEqual([]);
+  });
+
   test('no longer counts its log as stopped once that was ended', () => {
     const { rig, ballot, log } = probing();
     rig.from(0, rejected(ballot, ballot, { log, reason: 'conflict' }));
