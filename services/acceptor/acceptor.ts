@@ -373,10 +373,10 @@ class AcceptorProcess implements RunningAcceptor {
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
       askLearners: () => this.#learners.later(this.#config['trim.holders']),
-      unreached: async (acceptors) => {
+      unreached: async (change) => {
         const said = await Promise.all([
-          unreachedBy('proposer', this.#proposers.watched(), acceptors, this.#host),
-          unreachedBy('learner', this.#learners.directory, acceptors, this.#host),
+          unreachedBy('proposer', this.#proposers.watched(), change, this.#host),
+          unreachedBy('learner', this.#learners.directory, change, this.#host),
         ]);
         return said.flat();
       },

@@ -75,12 +75,31 @@ export class Acceptors {
     const { successor } = await asked.unary(Service.plan, wish, { timeoutMs: 2 * ASK_MS });
     if (readConfiguration(successor).previous !== view.present.id)
       throw new SynodError('ABORTED', 'another change came first');
-    const { chosen } = await asked.unary(
-      Service.change,
-      { header, successor, ifReached: true },
-      { timeoutMs: CHANGE_MS },
+    // The acceptor that makes the change asks the proposers and learners. One that needs those that leave may be cut off from all others.
+    const leaving = await this.#firstAnswering(
+      remove.map((id) => addressOf(pods, id)),
+      view,
     );
-    return readConfiguration(chosen);
+    try {
+      const request = { header, successor, ifReached: true };
+      return readConfiguration(
+        (await (leaving ?? asked).unary(Service.change, request, { timeoutMs: CHANGE_MS })).chosen,
+      );
+    } finally {
+      leaving?.close();
+    }
+  }
+
+  /** The first member that has all logs, and sees a quorum of the same configuration. */
+  async #firstAnswering(addresses: readonly string[], { present }: View): Promise<Connection | undefined> {
+    for (const address of addresses) {
+      const connection = this.#connect(address, this.#options);
+      const view = await this.#viewOf(connection).catch(() => undefined);
+      if (view?.present.id === present.id && view.standings[0]?.isComplete === true && hasQuorum(view))
+        return connection;
+      connection.close();
+    }
+    return undefined;
   }
 
   /** The network policies let the scaler call only pods. */

@@ -37,7 +37,7 @@ export interface Stranded {
 
 const port = z.object({ name: z.string().optional(), containerPort: z.int() });
 const statefulSet = z.object({
-  metadata: z.object({ deletionTimestamp: z.string().optional() }),
+  metadata: z.object({ namespace: z.string(), deletionTimestamp: z.string().optional() }),
   spec: z.object({
     replicas: z.int().min(0),
     serviceName: z.string(),
@@ -73,7 +73,7 @@ export async function readPods(api: Api, name: string): Promise<Pods> {
     const grpc = spec.template.spec.containers.flatMap(({ ports }) => ports).find((each) => each.name === 'grpc');
     if (grpc === undefined) throw new Error('its pods have no port with the name grpc');
     const replicas = metadata.deletionTimestamp === undefined ? spec.replicas : 0;
-    return { name, service: spec.serviceName, port: grpc.containerPort, replicas };
+    return { name, service: spec.serviceName, namespace: metadata.namespace, port: grpc.containerPort, replicas };
   } catch (error) {
     throw new SynodError('UNAVAILABLE', `the StatefulSet ${name} cannot be read: ${messageOf(error)}`, 'none', error);
   }

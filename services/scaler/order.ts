@@ -11,6 +11,7 @@ import type { Standing } from '../../shared/wire/codec/succession.ts';
 export interface Pods {
   readonly name: string;
   readonly service: string;
+  readonly namespace: string;
   readonly port: number;
   readonly replicas: number;
 }
@@ -116,9 +117,10 @@ export function whyKeepClaims(pods: Pods, view: View, stranded: readonly Configu
   return hasQuorum(view) ? undefined : 'the others are no quorum';
 }
 
-/** Members that run elsewhere are an operator's. */
-export function isPodOf({ name }: Pods, { acceptor, address }: ConfigurationMember): boolean {
-  return address.startsWith(`${name}-${String(acceptor)}.`);
+/** Members that run elsewhere are an operator's. The same manifests give pods the same names in every namespace. */
+export function isPodOf({ name, service, namespace }: Pods, { acceptor, address }: ConfigurationMember): boolean {
+  const pod = `${name}-${String(acceptor)}.${service}`;
+  return [`${pod}:`, `${pod}.${namespace}:`, `${pod}.${namespace}.svc`].some((start) => address.startsWith(start));
 }
 
 export function hasQuorum(view: View): boolean {

@@ -3,7 +3,7 @@ import { describe, expect, test } from '@jest/globals';
 import { Acceptors } from '../../services/scaler/acceptors.ts';
 import { GoneNodes } from '../../services/scaler/gone.ts';
 import type { Answer, Api } from '../../services/scaler/kubernetes.ts';
-import { addressOf, mayStop, nextStep } from '../../services/scaler/order.ts';
+import { addressOf, isPodOf, mayStop, nextStep } from '../../services/scaler/order.ts';
 import type { Pods, Step, View } from '../../services/scaler/order.ts';
 import { Scaler } from '../../services/scaler/scaler.ts';
 import { firstConfiguration, successorOf } from '../../shared/paxos/membership/configuration.ts';
@@ -14,7 +14,7 @@ import { writeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../shared/wire/codec/succession.ts';
 import type { Standing } from '../../shared/wire/codec/succession.ts';
 
-const pods = (replicas: number): Pods => ({ name: 'set', service: 'all', port: 7101, replicas });
+const pods = (replicas: number): Pods => ({ name: 'set', service: 'all', namespace: 'here', port: 7101, replicas });
 const diskOf = (id: number): string => String(id).repeat(32);
 const digits = (ids: string): number[] => Array.from(ids, Number);
 
@@ -61,6 +61,17 @@ describe('the next change', () => {
   ])('%s', (_, ids, replicas, step) => {
     expect(nextStep(pods(replicas), view(ids))).toEqual(step);
   });
+});
+
+test.each([
+  ['set-4.all:7101', true],
+  ['set-4.all.here:7101', true],
+  ['set-4.all.here.svc.cluster.local:7101', true],
+  ['set-4.all.there:7101', false],
+  ['set-4.all.there.svc.cluster.local:7101', false],
+  ['set-4.example.com:7101', false],
+])('whether the member at %s is a pod of this StatefulSet: %s', (address, isOwn) => {
+  expect(isPodOf(pods(3), { acceptor: 4, address, disk: diskOf(4), isPinned: false })).toBe(isOwn);
 });
 
 describe('a pod', () => {
@@ -503,6 +514,29 @@ describe('a look', () => {
     const acceptors = new Acceptors('0', {}, (address) => ({ address, unary }) as unknown as Connection);
     await acceptors.change(pods(4), await acceptors.look(pods(4)), { add: [4], remove: [] });
     expect(requests.at(-1)).toMatchObject({ successor, ifReached: true });
+  });
+
+  test.each([
+    ['one that leaves', '', 4],
+    ['the next one that leaves', '4', 5],
+    ['one that stays, if no other answers', '45', 1],
+  ])('is followed by a removal that is made by %s', async (_, down, maker) => {
+    const seen = view('12345');
+    const [standing, ...others] = seen.standings.map(writeStanding);
+    const successor = writeConfiguration(view('12345', { next: '123' }).proposed!);
+    const answer = { history: [writeConfiguration(seen.present)], standing, others, successor, chosen: successor };
+    const makers: string[] = [];
+    const connectTo = (address: string): Connection => {
+      const unary = async (_method: unknown, request: object): Promise<object> => {
+        if (digits(down).some((id) => address === addressOf(pods(3), id))) throw new Error('down');
+        if ('ifReached' in request) makers.push(address);
+        return answer;
+      };
+      return { address, unary, close: () => undefined } as unknown as Connection;
+    };
+    const acceptors = new Acceptors('0', {}, connectTo);
+    await acceptors.change(pods(3), await acceptors.look(pods(3)), { add: [], remove: [4, 5] });
+    expect(makers).toEqual([addressOf(pods(3), maker)]);
   });
 
   test('takes a view without a quorum if no member has a better one', async () => {

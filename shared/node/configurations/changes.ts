@@ -8,7 +8,6 @@ import type { Ballot } from '../../paxos/ballot.ts';
 import {
   hasBothQuorums,
   isSameChange,
-  newcomersOf,
   positionIn,
   quorumOf,
   successorOf,
@@ -34,15 +33,14 @@ export interface ChangesOptions {
   readonly replaceAfterMs: number | undefined;
 }
 
-/** The acceptors that proposers and learners are asked about before a change. */
-export interface Reached {
-  readonly newcomers: readonly ConfigurationMember[];
-  readonly present: readonly ConfigurationMember[];
+export interface Succession {
+  readonly present: Configuration;
+  readonly planned: Configuration;
 }
 
 export interface ReachPorts {
-  /** For people: the proposers and learners that say that they do not reach a newcomer. Never rejects. Default: none. */
-  readonly unreached?: (acceptors: Reached) => Promise<readonly string[]>;
+  /** For people: the proposers and learners that do not reach a newcomer, or would lose their quorum. Never rejects. Default: none. */
+  readonly unreached?: (change: Succession) => Promise<readonly string[]>;
 }
 
 export interface ChangesPorts extends EarlierPorts, ReachPorts {
@@ -102,7 +100,8 @@ export class Changes {
    * an unknown outcome, the acceptors may still choose it by themselves. `ifReached`: for a change that no person watches.
    */
   async change(planned: Configuration, by: string, ifReached = false): Promise<Configuration> {
-    if (ifReached) await this.#requireReached(planned);
+    const objection = ifReached ? await this.#objectionTo(planned) : undefined;
+    if (objection !== undefined) throw objection;
     const chosen = this.#chosenAfter(planned.previous) ?? (await this.#propose(planned, by));
     if (isSameChange(chosen, planned)) return chosen;
     throw new SynodError(
@@ -145,11 +144,25 @@ export class Changes {
   async #replace(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     this.#isReplacing = true;
     try {
-      const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
-      return await this.change(successor, `acceptor ${String(this.#own.acceptor)} (replace.after)`, true);
+      return await this.change(
+        await this.#replacementOf(lost),
+        `acceptor ${String(this.#own.acceptor)} (replace.after)`,
+      );
     } finally {
       this.#isReplacing = false;
     }
+  }
+
+  /** Of all these members, or else of one: a spare that is not reached must not keep the others waiting. */
+  async #replacementOf(lost: readonly ConfigurationMember[]): Promise<Configuration> {
+    const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
+    const objection = await this.#objectionTo(successor);
+    if (objection === undefined) return successor;
+    for (const member of lost.length > 1 ? lost : []) {
+      const single = await this.#replacementOf([member]).catch(() => undefined);
+      if (single !== undefined) return single;
+    }
+    throw objection;
   }
 
   #present(): Configuration {
@@ -166,15 +179,14 @@ export class Changes {
   }
 
   /** This may take seconds, again and again. So it is not done `#alone`, where it would keep an operator's change out. */
-  async #requireReached(planned: Configuration): Promise<void> {
+  async #objectionTo(planned: Configuration): Promise<SynodError | undefined> {
     const present = this.#present();
-    const newcomers = planned.previous === present.id ? newcomersOf(present, planned) : [];
-    if (newcomers.length === 0) return;
-    const [first, ...others] = (await this.#ports.unreached?.({ newcomers, present: present.members })) ?? [];
-    if (first === undefined) return;
-    throw new SynodError(
+    if (planned.previous !== present.id) return undefined;
+    const [first, ...others] = (await this.#ports.unreached?.({ present, planned })) ?? [];
+    if (first === undefined) return undefined;
+    return new SynodError(
       'FAILED_PRECONDITION',
-      `${first}${others.length === 0 ? '' : `, and ${String(others.length)} more such connections fail`}. Open the network, or make the change (${planned.change}) with synodctl and --force`,
+      `${first}${others.length === 0 ? '' : `, and ${String(others.length)} more such objections were made`}. Open the network, or make the change (${planned.change}) with synodctl and --force`,
     );
   }
 

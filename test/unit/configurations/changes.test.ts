@@ -162,6 +162,18 @@ describe('a successor', () => {
     await cluster.until(() => cluster.own(3).standing.isComplete);
   });
 
+  test('that is not reached keeps no other one waiting', async () => {
+    const cluster = await Cluster.formed({ replaceAfterMs: 1_000 });
+    const grown = await cluster.plan({ add: await cluster.newcomers(4, 5) });
+    await cluster.wait(cluster.own(1).changes.change(grown, 'a test'));
+    await cluster.until(() => [1, 2, 3, 4, 5].every((id) => cluster.own(id).standing.isComplete));
+    cluster.unreached = ({ acceptor }) => (acceptor === 4 ? ['learner 1 does not reach acceptor 4'] : []);
+    await Promise.all([cluster.wipe(4), cluster.wipe(5)]);
+    await cluster.until(() => cluster.own(5).standing.isComplete);
+    await cluster.run(15_000);
+    expect(cluster.newest(1)).toMatchObject({ number: 3, change: 'replace 5' });
+  });
+
   test('that is not reached is refused to the scaler, and not to an operator', async () => {
     const cluster = await Cluster.formed();
     cluster.unreached = ({ acceptor }) => [`proposer 2 does not reach acceptor ${acceptor}`];

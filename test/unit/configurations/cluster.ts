@@ -12,7 +12,7 @@ import { CALL_MS } from '../../../shared/node/configurations/peer.ts';
 import type { Peer } from '../../../shared/node/configurations/peer.ts';
 import type { Wish } from '../../../shared/node/configurations/plan.ts';
 import type { AcceptorEvent, AcceptorOptions } from '../../../shared/paxos/acceptor/acceptor.ts';
-import { quorumOf } from '../../../shared/paxos/membership/configuration.ts';
+import { quorumOf, newcomersOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../../shared/paxos/membership/configuration.ts';
 import type { Accept, Prepare } from '../../../shared/paxos/messages.ts';
 import { Phase1 } from '../../../shared/paxos/phase1.ts';
@@ -266,7 +266,8 @@ export class Cluster {
       soon,
       peer: (to) => this.#peer(id, to, disk),
       askLearners: () => this.learners(),
-      unreached: ({ newcomers }) => Promise.resolve(newcomers.flatMap((each) => this.unreached(each))),
+      unreached: ({ present, planned }) =>
+        Promise.resolve(newcomersOf(present, planned).flatMap((each) => this.unreached(each))),
       proposers: { reply: NOTHING, has: () => false },
       learners: { reply: NOTHING, publish: NOTHING, flush: NOTHING },
       note: NOTHING,

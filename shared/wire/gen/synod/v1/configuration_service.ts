@@ -107,7 +107,7 @@ export interface ChangeRequest {
   successor:
     | Configuration
     | undefined;
-  /** Refuse with FAILED_PRECONDITION if a proposer or learner says that it does not reach a new member. Earlier versions ignore this. */
+  /** Refuse with FAILED_PRECONDITION if a proposer or learner does not reach a new member, or would lose its quorum. Earlier versions ignore this. */
   ifReached: boolean;
 }
 
