@@ -254,10 +254,12 @@ export class Agreement {
     const groups = groupsOf(mine, theirs);
     const own = hex(mine);
     const right = this.#majorityOf(dispute);
-    const where = `log "${log}": at slot ${String(slot)} the state of this learner has digest ${own}`;
+    const isClear = new Set([...groups.keys()].map((name) => name.slice(0, SHOWN_DIGITS))).size === groups.size;
+    const shown = (name: string): string => (isClear ? name.slice(0, SHOWN_DIGITS) : name);
+    const where = `log "${log}": at slot ${String(slot)} the state of this learner has digest ${shown(own)}`;
     const said = [...groups]
       .map(([name, who]) => [name, who.filter((learner) => learner !== undefined)] as const)
-      .flatMap(([name, who]) => (who.length === 0 ? [] : [`${name} at learner ${who.join(' and ')}`]))
+      .flatMap(([name, who]) => (who.length === 0 ? [] : [`${shown(name)} at learner ${who.join(' and ')}`]))
       .join(', ');
     if (right !== undefined && right !== own)
       return {
@@ -288,6 +290,9 @@ export class Agreement {
   }
 }
 
+/** Of a digest in a message, if they tell all digests apart. */
+const SHOWN_DIGITS = 16;
+
 /** The learners with the same state, by their digest. Undefined stands for this one. */
 type Groups = ReadonlyMap<string, readonly (number | undefined)[]>;
 
@@ -298,5 +303,5 @@ function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Gr
 }
 
 function hex(digest: Uint8Array): string {
-  return Buffer.from(digest.buffer, digest.byteOffset, Math.min(digest.length, 8)).toString('hex');
+  return Buffer.from(digest.buffer, digest.byteOffset, digest.length).toString('hex');
 }

@@ -92,6 +92,14 @@ describe('R11, among learners', () => {
     expect(agreement.agreed('x', 900)).toBe(0);
   });
 
+  test('two whose digests differ only in the last byte have no majority, and both are shown whole', () => {
+    const agreement = new Agreement(2);
+    const [mine, theirs] = [Buffer.alloc(32), Buffer.alloc(32).fill(1, 31)];
+    agreement.compare(2, 'x', 256, mine, theirs);
+    const text = expect.stringContaining(theirs.toString('hex'));
+    expect(agreement.verdicts().get('x')).toEqual({ kind: 'disputed', text });
+  });
+
   test('one that differs from a majority is outvoted, once that majority has spoken', () => {
     const agreement = new Agreement(3);
     agreement.compare(2, 'x', 256, A, B);
