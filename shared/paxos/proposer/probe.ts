@@ -47,6 +47,8 @@ export class Probe {
   #settle(round: Round): void {
     if (round.result === undefined) return;
     this.#round = undefined;
+    // A refusal is an answer, too. One log that is full must not keep the proposer from all others.
+    this.failures = 0;
     if (round.result.kind !== 'chosen') return;
     this.#next = round.result.from + round.result.batch.count;
     this.#note('chosen', round);
@@ -58,8 +60,11 @@ export class Probe {
     this.#at = this.#ctx.now;
   }
 
+  /** The log is stopped or ended, so its rounds say nothing about the quorum. */
   drop(log: string): void {
-    if (log === this.#log) this.#round = undefined;
+    if (log !== this.#log) return;
+    this.#round = undefined;
+    this.failures = 0;
   }
 
   /** An operator ends a log of probes that is damaged or full. They go on in the next one. */

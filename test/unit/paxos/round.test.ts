@@ -589,6 +589,19 @@ describe('the probe', () => {
     expect(rig.machine.failedProbes).toBe(0);
   });
 
+  test.each(['space', 'logs', 'conflict'] as const)(
+    'forgets its failures when acceptors refuse its log (%s)',
+    (reason) => {
+      const { rig, log } = probing();
+      for (let i = 0; i < 3; i++) rig.tick(5_100);
+      rig.tick(25);
+      expect(rig.machine.failedProbes).toBe(2);
+      const { ballot } = rig.take('prepare').at(-1) ?? prepare(classic(0));
+      for (const a of [0, 1]) rig.from(a, rejected(ballot, ballot, { log, reason }));
+      expect(rig.machine.failedProbes).toBe(0);
+    },
+  );
+
   test('goes on in the next log of its own as soon as two acceptors say that its log was ended', () => {
     const { rig, ballot, log } = probing();
     for (const a of [0, 1]) rig.from(a, promised(ballot, { log, watermark: 5 }));
