@@ -1,4 +1,4 @@
-/** Asks the proposers and the learners what a change would take from them, as synodctl does before an operator's change. */
+/** Asks the proposers and the learners what a change would take from them. */
 import { messageOf, shortened } from '../../shared/base/errors.ts';
 import type { Succession } from '../../shared/node/configurations/changes.ts';
 import { pause, setOf } from '../../shared/node/configurations/peer.ts';
@@ -26,9 +26,19 @@ interface Asking {
   readonly timeoutMs: number;
 }
 
+/** What a change would mean for one member. */
+interface Effect {
+  readonly who: string;
+  /** One for each new acceptor that it does not reach. */
+  readonly troubles: readonly string[];
+  readonly heard: readonly number[];
+  readonly hasQuorum: boolean;
+  readonly keepsQuorum: boolean;
+}
+
 /**
- * For people: the members of a role that do not reach a new acceptor, or would lose their quorum. One that is down or of an earlier version
- * says nothing, and must not hold a change back for good. Never rejects.
+ * For people: the members of a role that do not reach a new acceptor; or those that would lose their quorum, if none would keep one. The pods
+ * that leave cannot wait long, so one member must not hold their removal back. Nor does one that is down. Never rejects.
  */
 export async function unreachedBy(
   role: Asking['role'],
@@ -48,11 +58,15 @@ export async function unreachedBy(
     id: 0,
     incarnation: undefined,
   });
-  const ask = async ([id, address]: readonly [number, string]): Promise<string[]> => {
+  const ask = async ([id, address]: readonly [number, string]): Promise<Effect[]> => {
     const member = new Member(role, id, address, host);
     try {
-      const objections = await objectionsOf({ role, connection: member.connection, header, timeoutMs }, change);
-      return objections.map((objection) => `${role} ${String(id)} ${objection}`);
+      return [
+        {
+          who: `${role} ${String(id)}`,
+          ...(await effectOn({ role, connection: member.connection, header, timeoutMs }, change)),
+        },
+      ];
     } catch (error) {
       log.debug({ [role]: id, error: messageOf(error) }, 'a member does not say which acceptors it reaches');
       return [];
@@ -60,22 +74,37 @@ export async function unreachedBy(
       member.close();
     }
   };
-  return (await Promise.all([...directory.members].map(ask))).flat();
+  const effects = (await Promise.all([...directory.members].map(ask))).flat();
+  const losing = effects.some(({ keepsQuorum }) => keepsQuorum) ? [] : effects.filter(({ hasQuorum }) => hasQuorum);
+  return [
+    ...losing.map(
+      ({ who, heard }) =>
+        `${who} hears only acceptors ${heard.join(', ')}, and no ${role} would have a quorum after the change`,
+    ),
+    ...effects.flatMap(({ who, troubles }) => troubles.map((trouble) => `${who} ${trouble}`)),
+  ];
 }
 
-async function objectionsOf(asking: Asking, { present, planned }: Succession): Promise<string[]> {
+async function effectOn(asking: Asking, { present, planned }: Succession): Promise<Omit<Effect, 'who'>> {
   const heard = await heardBy(asking);
-  // The change takes nothing from it.
-  if (heard.length === 0) return [];
   const newcomers = newcomersOf(present, planned);
-  const hasQuorum = (of: Configuration): boolean => {
+  const isQuorum = (of: Configuration): boolean => {
     const counts = (member: ConfigurationMember): boolean =>
       heard.includes(member.acceptor) || newcomers.includes(member);
     return hasBothQuorums(quorumOf(of), setOf(of.members.flatMap((member, at) => (counts(member) ? [at] : []))));
   };
-  if (hasQuorum(present) && !hasQuorum(planned))
-    return [`hears only acceptors ${heard.join(', ')}, which would be no quorum after the change`];
-  return (await Promise.all(newcomers.map((newcomer) => troubleWith(asking, newcomer)))).flat();
+  const said = await Promise.all(newcomers.map((newcomer) => troubleWith(asking, newcomer)));
+  const troubles = newcomers.flatMap(({ acceptor }, at) => {
+    const trouble = said[at] ?? '';
+    return trouble === '' ? [] : [`does not reach acceptor ${String(acceptor)} (${shortened(trouble)})`];
+  });
+  // The change takes nothing from a member that is cut off from all. One that has just started has no links yet.
+  const matters = troubles.length > 0 && (heard.length > 0 || (await reachesAny(asking, present)));
+  return { troubles: matters ? troubles : [], heard, hasQuorum: isQuorum(present), keepsQuorum: isQuorum(planned) };
+}
+
+async function reachesAny(asking: Asking, { members }: Configuration): Promise<boolean> {
+  return (await Promise.all(members.map((member) => troubleWith(asking, member)))).includes('');
 }
 
 /** By the links in use: a member that can open no new connection may still work over its old ones. */
@@ -87,9 +116,12 @@ async function heardBy({ role, connection, header, timeoutMs }: Asking): Promise
   return said.status.links.filter((link) => link.role === ON_WIRE.acceptor && isHeard(said, link)).map(({ id }) => id);
 }
 
-async function troubleWith(asking: Asking, newcomer: ConfigurationMember): Promise<string[]> {
+/** Empty if the member reaches that acceptor. Undefined if it does not say, as one of an earlier version. */
+function troubleWith(asking: Asking, acceptor: ConfigurationMember): Promise<string | undefined> {
   const { role, connection, header, timeoutMs } = asking;
   const { reach } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;
-  const { trouble } = await connection.unary(reach, { header, acceptor: writeMember(newcomer) }, { timeoutMs });
-  return trouble === '' ? [] : [`does not reach acceptor ${String(newcomer.acceptor)} (${shortened(trouble)})`];
+  return connection.unary(reach, { header, acceptor: writeMember(acceptor) }, { timeoutMs }).then(
+    ({ trouble }) => trouble,
+    () => undefined,
+  );
 }

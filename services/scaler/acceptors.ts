@@ -75,11 +75,9 @@ export class Acceptors {
     const { successor } = await asked.unary(Service.plan, wish, { timeoutMs: 2 * ASK_MS });
     if (readConfiguration(successor).previous !== view.present.id)
       throw new SynodError('ABORTED', 'another change came first');
-    // The acceptor that makes the change asks the proposers and learners. One that needs those that leave may be cut off from all others.
-    const leaving = await this.#firstAnswering(
-      remove.map((id) => addressOf(pods, id)),
-      view,
-    );
+    // A proposer or learner that depends on the leaving acceptors may be reachable only from them, so one of them makes the change.
+    const addresses = add.length === 0 ? remove.map((id) => addressOf(pods, id)) : [];
+    const leaving = await this.#firstAbleTo(readConfiguration(successor), addresses);
     try {
       const request = { header, successor, ifReached: true };
       return readConfiguration(
@@ -90,13 +88,13 @@ export class Acceptors {
     }
   }
 
-  /** The first member that has all logs, and sees a quorum of the same configuration. */
-  async #firstAnswering(addresses: readonly string[], { present }: View): Promise<Connection | undefined> {
+  /** The first of these members that has all logs, and sees a quorum before and after the change. */
+  async #firstAbleTo(successor: Configuration, addresses: readonly string[]): Promise<Connection | undefined> {
     for (const address of addresses) {
       const connection = this.#connect(address, this.#options);
       const view = await this.#viewOf(connection).catch(() => undefined);
-      if (view?.present.id === present.id && view.standings[0]?.isComplete === true && hasQuorum(view))
-        return connection;
+      const isCurrent = view?.present.id === successor.previous && view.standings[0]?.isComplete === true;
+      if (isCurrent && hasQuorum(view) && hasQuorum({ ...view, present: successor })) return connection;
       connection.close();
     }
     return undefined;

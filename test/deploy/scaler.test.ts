@@ -516,21 +516,23 @@ describe('a look', () => {
     expect(requests.at(-1)).toMatchObject({ successor, ifReached: true });
   });
 
-  test.each([
-    ['one that leaves', '', 4],
-    ['the next one that leaves', '4', 5],
-    ['one that stays, if no other answers', '45', 1],
-  ])('is followed by a removal that is made by %s', async (_, down, maker) => {
-    const seen = view('12345');
-    const [standing, ...others] = seen.standings.map(writeStanding);
+  test.each<[string, State | undefined, number]>([
+    ['one that leaves', {}, 4],
+    ['one that stays, if those that leave are down', undefined, 1],
+    ['one that stays, if those that leave still copy logs', { copying: '45' }, 1],
+    ['one that stays, if those that leave see no quorum of those that stay', { down: '12' }, 1],
+  ])('is followed by a removal that is made by %s', async (_, ofLeaving, maker) => {
     const successor = writeConfiguration(view('12345', { next: '123' }).proposed!);
-    const answer = { history: [writeConfiguration(seen.present)], standing, others, successor, chosen: successor };
     const makers: string[] = [];
     const connectTo = (address: string): Connection => {
+      const id = Number(/\d/.exec(address)?.[0]);
       const unary = async (_method: unknown, request: object): Promise<object> => {
-        if (digits(down).some((id) => address === addressOf(pods(3), id))) throw new Error('down');
+        if (id > 3 && ofLeaving === undefined) throw new Error('down');
         if ('ifReached' in request) makers.push(address);
-        return answer;
+        const { present, standings } = view('12345', id > 3 ? ofLeaving : {});
+        const standing = writeStanding(standings.find(({ acceptor }) => acceptor === id)!);
+        const others = standings.filter(({ acceptor }) => acceptor !== id).map(writeStanding);
+        return { history: [writeConfiguration(present)], standing, others, successor, chosen: successor };
       };
       return { address, unary, close: () => undefined } as unknown as Connection;
     };

@@ -81,12 +81,13 @@ test.each(['proposer', 'learner'] as const)(
     expect(cut.code).toBe(0);
     const log = join(harness.folder, 'logs', 'acceptor-1.log');
     const isChanged = async (): Promise<boolean> => ((await get(1))?.standing?.number ?? 0) > number;
-    const saysWhy = (): boolean => readFileSync(log, 'utf8').includes(`${role} 2 does not reach acceptor 3`);
+    const saysWhy = (from: number): boolean => readFileSync(log).includes(`${role} 2 does not reach acceptor 3`, from);
     // If the machine stalls, that member answers too late, and counts as down.
     for (let tries = 1; ; tries++) {
+      const from = readFileSync(log).length;
       await loseDisk(3);
-      await eventually('acceptor 1 says why it waits', async () => saysWhy() || (await isChanged()));
-      if (saysWhy()) break;
+      await eventually('acceptor 1 says why it waits', async () => saysWhy(from) || (await isChanged()));
+      if (!(await isChanged())) break;
       expect(tries).toBeLessThan(5);
       await allComplete(++number);
     }

@@ -1,7 +1,7 @@
-/** Goal: only a member that would lose something holds an automatic change back. Method: a fake proposer over real gRPC. */
+/** Goal: only a member that would lose something holds an automatic change back. Method: fake proposers over real gRPC. */
 import { promisify } from 'node:util';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
-import type { sendUnaryData } from '@grpc/grpc-js';
+import type { sendUnaryData, ServerUnaryCall } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
 import { unreachedBy } from '../../services/acceptor/unreached.ts';
 import { firstConfiguration } from '../../shared/paxos/membership/configuration.ts';
@@ -29,9 +29,9 @@ const HOST = {
 /** The test must not depend on how soon the fake answers. Milliseconds. */
 const ANSWER_MS = 300_000;
 
-let server: Server;
+const servers: Server[] = [];
 afterEach(() => {
-  server.forceShutdown();
+  for (const server of servers.splice(0)) server.forceShutdown();
 });
 
 /** `ids`: such as '123'. */
@@ -41,33 +41,50 @@ function configurationOf(ids: string): Configuration {
   return firstConfiguration('0'.repeat(16), 'majority', addresses, disks);
 }
 
-test.each([
-  ['works over old connections, and reaches no newcomer', '123', '1234', '12', [/does not reach acceptor 4/]],
-  ['hears no acceptor at all', '123', '1234', '', []],
-  ['would lose its quorum', '12345', '123', '345', [/hears only acceptors 3, 4, 5/]],
-  ['keeps its quorum', '12345', '123', '2345', []],
-  ['has no quorum to lose', '12345', '123', '45', []],
-])('what a proposer objects to a change if it %s', async (_, before, after, heard, objections) => {
-  const links = Array.from(before, (id) =>
-    messageOf(Link, {
-      role: Role.ROLE_ACCEPTOR,
-      id: Number(id),
-      connected: true,
-      roundTripUs: 1,
-      heardMsAgo: heard.includes(id) ? 0 : 60_000,
-    }),
-  );
-  server = new Server();
-  server.addService(
-    { reach: ProposerServiceService.reach, status: ProposerServiceService.status },
-    {
-      reach: (_call: unknown, answer: sendUnaryData<object>) => answer(null, { trouble: 'no connection' }),
-      status: (_call: unknown, answer: sendUnaryData<object>) =>
-        answer(null, messageOf(ProposerServiceStatusResponse, { links })),
-    },
-  );
-  const port = await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure());
-  const directory = { isAsked: true, members: new Map([[1, `127.0.0.1:${port}`]]) } as unknown as Directory;
+/** The acceptors whose links are alive, those to which a new connection succeeds, and those of which it says nothing. */
+type Fake = Partial<Record<'hears' | 'reaches' | 'silent', string>>;
+
+async function addressOf({ hears = '', reaches = '', silent = '' }: Fake): Promise<string> {
+  const links = Array.from('12345', (id) => {
+    const heardMsAgo = hears.includes(id) ? 0 : 60_000;
+    return messageOf(Link, { role: Role.ROLE_ACCEPTOR, id: Number(id), connected: true, roundTripUs: 1, heardMsAgo });
+  });
+  const reach = (
+    { request }: ServerUnaryCall<{ acceptor: { acceptor: number } }, object>,
+    answer: sendUnaryData<object>,
+  ): void => {
+    const id = String(request.acceptor.acceptor);
+    answer(silent.includes(id) ? new Error('too late') : null, {
+      trouble: reaches.includes(id) ? '' : 'no connection',
+    });
+  };
+  const status = (_call: unknown, answer: sendUnaryData<object>): void =>
+    answer(null, messageOf(ProposerServiceStatusResponse, { links }));
+  const server = new Server();
+  servers.push(server);
+  server.addService({ reach: ProposerServiceService.reach, status: ProposerServiceService.status }, { reach, status });
+  return `127.0.0.1:${await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure())}`;
+}
+
+test.each<[string, string, string, Fake[], RegExp[]]>([
+  ['one reaches the newcomer', '123', '1234', [{ hears: '123', reaches: '4' }], []],
+  ['one works over old connections only', '123', '1234', [{ hears: '12' }], [/does not reach acceptor 4/]],
+  ['one has just started', '123', '1234', [{ reaches: '123' }], [/does not reach acceptor 4/]],
+  ['one is cut off from all acceptors', '123', '1234', [{}], []],
+  ['one tells of only one newcomer', '123', '12345', [{ hears: '123', silent: '5' }], [/does not reach acceptor 4/]],
+  [
+    'all would lose their quorum',
+    '12345',
+    '123',
+    [{ hears: '345' }, { hears: '45' }],
+    [/1 hears only acceptors 3, 4, 5/],
+  ],
+  ['one would keep its quorum', '12345', '123', [{ hears: '345' }, { hears: '2345' }], []],
+  ['none has a quorum to lose', '12345', '123', [{ hears: '45' }], []],
+])('the objections of proposers if %s', async (_, before, after, fakes, objections) => {
+  const addresses = await Promise.all(fakes.map(addressOf));
+  const members = new Map(addresses.map((address, at) => [at + 1, address]));
+  const directory = { isAsked: true, members } as unknown as Directory;
   const change = { present: configurationOf(before), planned: configurationOf(after) };
   expect(await unreachedBy('proposer', directory, change, HOST, ANSWER_MS)).toEqual(
     objections.map((each) => expect.stringMatching(each)),

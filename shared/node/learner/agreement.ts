@@ -290,7 +290,7 @@ export class Agreement {
   }
 }
 
-/** Of a digest in a message, if they tell all digests apart. */
+/** Hex digits of a digest that a message shows, if these are enough to tell the digests apart. */
 const SHOWN_DIGITS = 16;
 
 /** The learners with the same state, by their digest. Undefined stands for this one. */

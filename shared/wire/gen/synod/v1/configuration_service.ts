@@ -107,7 +107,10 @@ export interface ChangeRequest {
   successor:
     | Configuration
     | undefined;
-  /** Refuse with FAILED_PRECONDITION if a proposer or learner does not reach a new member, or would lose its quorum. Earlier versions ignore this. */
+  /**
+   * Refuse with FAILED_PRECONDITION if a proposer or learner does not reach a new member, or if none of a role would keep its
+   * quorum. Earlier versions ignore this.
+   */
   ifReached: boolean;
 }
 
