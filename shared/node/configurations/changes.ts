@@ -186,7 +186,7 @@ export class Changes {
     if (first === undefined) return undefined;
     return new SynodError(
       'FAILED_PRECONDITION',
-      `${first}${others.length === 0 ? '' : `, and ${String(others.length)} more such objections were made`}. Open the network, or make the change (${planned.change}) with synodctl and --force`,
+      `${first}${others.length === 0 ? '' : ` (one of ${String(others.length + 1)} objections)`}. Open the network, or make the change (${planned.change}) with synodctl and --force`,
     );
   }
 
