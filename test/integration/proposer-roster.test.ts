@@ -98,15 +98,18 @@ test('a learner in a later configuration that names its roster and no origin is 
 
 test('a learner names its origin in its status, as proposers do', async () => {
   const connection = connect(cluster.at('learners', 1));
-  const { header } = await connection.unary(
-    LearnerServiceService.status,
-    { header: undefined },
-    { timeoutMs: 120_000 },
-  );
+  let origin = '';
+  // It has none until it has heard an acceptor.
+  for (const end = performance.now() + 120_000; origin === '' && performance.now() < end;) {
+    const { header } = await connection.unary(
+      LearnerServiceService.status,
+      { header: undefined },
+      { timeoutMs: 120_000 },
+    );
+    origin = Buffer.from(header?.origin ?? []).toString('hex');
+  }
   connection.close();
-  expect(Buffer.from(header?.origin ?? []).toString('hex')).toBe(
-    cluster.acceptors.get(1)?.configurations.history[0]?.origin,
-  );
+  expect(origin).toBe(cluster.acceptors.get(1)?.configurations.history[0]?.origin);
 });
 
 test('proposers go on after a change if the acceptors keep their disks (negative control)', async () => {
