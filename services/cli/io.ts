@@ -84,7 +84,7 @@ export function processIo(signal: AbortSignal): Io {
 
 /**
  * Ctrl-C also ends the program that writes to a pipe, so what was read may be cut off. Node can report the end of the input before the
- * signal. Wait for this before you use such input, and then look at `Io.signal`.
+ * signal. Wait for this before you use such input, and then check `Io.signal`.
  */
 export async function signalsHeard(): Promise<void> {
   // The first turn may be the one that has read the input.

@@ -40,7 +40,7 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
 }
 
 function reasonOf(signal: string, said: string, { folder, remedy }: Work): SynodError {
-  // Node aborts as LMDB does; only its words tell them apart. The child has the flags of this process.
+  // Node and LMDB abort with the same signal; only the standard error tells them apart. The child has the heap limit of this process.
   if (/heap limit Allocation failed|CALL_AND_RETRY_LAST/.test(said)) {
     const mib = Math.round(heapLimit() / 2 ** 20);
     return new SynodError(

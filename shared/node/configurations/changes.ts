@@ -74,7 +74,7 @@ export class Changes {
   /** The greatest round for which an acceptor promised less than was asked for. */
   #liftedIn = 0;
   #isBusy = false;
-  /** Also while it only plans and asks. That keeps the next automatic change out, but not an operator's. */
+  /** True from the plan of an automatic replacement to its end. It keeps the next one from starting, but not an operator's change. */
   #isReplacing = false;
   /** Since when something is there for this acceptor to do by itself. */
   #dueSince: number | undefined;
@@ -97,7 +97,8 @@ export class Changes {
 
   /**
    * Resolves with the configuration once it is chosen, also if it was before. Rejects with ABORTED if another one is. After an error with
-   * an unknown outcome, the acceptors may still choose it by themselves. `ifReached`: for a change that no person watches.
+   * an unknown outcome, the acceptors may still choose it by themselves. With `ifReached`, it rejects with FAILED_PRECONDITION if a proposer
+   * or learner objects; that is for automatic changes.
    */
   async change(planned: Configuration, by: string, ifReached = false): Promise<Configuration> {
     const objection = ifReached ? await this.#objectionTo(planned) : undefined;
@@ -153,7 +154,7 @@ export class Changes {
     }
   }
 
-  /** Of all these members, or else of one: a spare that is not reached must not keep the others waiting. */
+  /** Plans to replace all these members, or else one of them: a spare that is not reached must not keep the others waiting. */
   async #replacementOf(lost: readonly ConfigurationMember[]): Promise<Configuration> {
     const { successor } = await this.plan({ replace: lost.map(({ acceptor }) => ({ acceptor })) });
     const objection = await this.#objectionTo(successor);

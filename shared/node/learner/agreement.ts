@@ -6,6 +6,7 @@
  * differ, a majority of all learners decides: a learner whose state differs from the majority's stops the log. Without a majority it is
  * unknown which state is right, so every learner that differs stops the log. Other logs continue.
  */
+import { toHex } from '../../machine/bytes.ts';
 import { bytesEqual } from '../../base/batch.ts';
 import { copyOf } from '../../base/bytes.ts';
 import { CHECKPOINT_SLOTS } from '../../replica/types.ts';
@@ -252,7 +253,7 @@ export class Agreement {
   #judge(log: string, dispute: Dispute): Verdict {
     const { slot, mine, theirs } = dispute;
     const groups = groupsOf(mine, theirs);
-    const own = hex(mine);
+    const own = toHex(mine);
     const right = this.#majorityOf(dispute);
     const isClear = new Set([...groups.keys()].map((name) => name.slice(0, SHOWN_DIGITS))).size === groups.size;
     const shown = (name: string): string => (isClear ? name.slice(0, SHOWN_DIGITS) : name);
@@ -297,11 +298,7 @@ const SHOWN_DIGITS = 16;
 type Groups = ReadonlyMap<string, readonly (number | undefined)[]>;
 
 function groupsOf(mine: Uint8Array, theirs: ReadonlyMap<number, Uint8Array>): Groups {
-  const groups = new Map<string, (number | undefined)[]>([[hex(mine), [undefined]]]);
-  for (const [learner, digest] of theirs) groups.set(hex(digest), [...(groups.get(hex(digest)) ?? []), learner]);
+  const groups = new Map<string, (number | undefined)[]>([[toHex(mine), [undefined]]]);
+  for (const [learner, digest] of theirs) groups.set(toHex(digest), [...(groups.get(toHex(digest)) ?? []), learner]);
   return groups;
-}
-
-function hex(digest: Uint8Array): string {
-  return Buffer.from(digest.buffer, digest.byteOffset, digest.length).toString('hex');
 }
