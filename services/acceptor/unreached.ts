@@ -24,6 +24,7 @@ interface Asking {
   readonly connection: Connection;
   readonly header: Header;
   readonly timeoutMs: number;
+  readonly onSilence: (error: unknown) => void;
 }
 
 /** What a change would mean for one member. */
@@ -37,8 +38,9 @@ interface Effect {
 }
 
 /**
- * For people: the members of a role that do not reach a new acceptor; or those that would lose their quorum, if none would keep one. The pods
- * that leave cannot wait long, so one member must not hold their removal back. Nor does one that is down. Never rejects.
+ * For people: the members of a role that do not reach a new acceptor; or those that would lose their quorum, if none would keep one and they
+ * outnumber those that do not answer. The pods that leave cannot wait long, so one of several members must not hold their removal back. Never
+ * rejects.
  */
 export async function unreachedBy(
   role: Asking['role'],
@@ -60,26 +62,28 @@ export async function unreachedBy(
   });
   const ask = async ([id, address]: readonly [number, string]): Promise<Effect[]> => {
     const member = new Member(role, id, address, host);
-    try {
-      return [
-        {
-          who: `${role} ${String(id)}`,
-          ...(await effectOn({ role, connection: member.connection, header, timeoutMs }, change)),
-        },
-      ];
-    } catch (error) {
+    const onSilence = (error: unknown): void => {
       log.debug({ [role]: id, error: messageOf(error) }, 'a member does not say which acceptors it reaches');
+    };
+    try {
+      const effect = await effectOn({ role, connection: member.connection, header, timeoutMs, onSilence }, change);
+      return [{ who: `${role} ${String(id)}`, ...effect }];
+    } catch (error) {
+      onSilence(error);
       return [];
     } finally {
       member.close();
     }
   };
-  const effects = (await Promise.all([...directory.members].map(ask))).flat();
+  const asked = [...directory.members];
+  const effects = (await Promise.all(asked.map(ask))).flat();
   const losing = effects.some(({ keepsQuorum }) => keepsQuorum) ? [] : effects.filter(({ hasQuorum }) => hasQuorum);
+  // A member that this acceptor cannot ask may work well with those that stay.
+  const objecting = losing.length > asked.length - effects.length ? losing : [];
   return [
-    ...losing.map(
+    ...objecting.map(
       ({ who, heard }) =>
-        `${who} hears only acceptors ${heard.join(', ')}, and no ${role} would have a quorum after the change`,
+        `${who} hears only acceptors ${heard.join(', ')}, and no ${role} that answers would have a quorum after the change`,
     ),
     ...effects.flatMap(({ who, troubles }) => troubles.map((trouble) => `${who} ${trouble}`)),
   ];
@@ -88,11 +92,8 @@ export async function unreachedBy(
 async function effectOn(asking: Asking, { present, planned }: Succession): Promise<Omit<Effect, 'who'>> {
   const heard = await heardBy(asking);
   const newcomers = newcomersOf(present, planned);
-  const isQuorum = (of: Configuration): boolean => {
-    const counts = (member: ConfigurationMember): boolean =>
-      heard.includes(member.acceptor) || newcomers.includes(member);
-    return hasBothQuorums(quorumOf(of), setOf(of.members.flatMap((member, at) => (counts(member) ? [at] : []))));
-  };
+  const countedIn = ({ members }: Configuration): number =>
+    setOf(members.flatMap((member, at) => (heard.includes(member.acceptor) || newcomers.includes(member) ? [at] : [])));
   const said = await Promise.all(newcomers.map((newcomer) => troubleWith(asking, newcomer)));
   const troubles = newcomers.flatMap(({ acceptor }, at) => {
     const trouble = said[at] ?? '';
@@ -100,7 +101,13 @@ async function effectOn(asking: Asking, { present, planned }: Succession): Promi
   });
   // The change takes nothing from a member that is cut off from all. One that has just started has no links yet.
   const matters = troubles.length > 0 && (heard.length > 0 || (await reachesAny(asking, present)));
-  return { troubles: matters ? troubles : [], heard, hasQuorum: isQuorum(present), keepsQuorum: isQuorum(planned) };
+  return {
+    troubles: matters ? troubles : [],
+    heard,
+    // A leader goes on with phase 2 alone, but after the change every log needs phase 1 again.
+    hasQuorum: quorumOf(present).isPhase2(countedIn(present)),
+    keepsQuorum: hasBothQuorums(quorumOf(planned), countedIn(planned)),
+  };
 }
 
 async function reachesAny(asking: Asking, { members }: Configuration): Promise<boolean> {
@@ -118,10 +125,13 @@ async function heardBy({ role, connection, header, timeoutMs }: Asking): Promise
 
 /** Empty if the member reaches that acceptor. Undefined if it does not say, as one of an earlier version. */
 function troubleWith(asking: Asking, acceptor: ConfigurationMember): Promise<string | undefined> {
-  const { role, connection, header, timeoutMs } = asking;
+  const { role, connection, header, timeoutMs, onSilence } = asking;
   const { reach } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;
   return connection.unary(reach, { header, acceptor: writeMember(acceptor) }, { timeoutMs }).then(
     ({ trouble }) => trouble,
-    () => undefined,
+    (error: unknown) => {
+      onSilence(error);
+      return undefined;
+    },
   );
 }

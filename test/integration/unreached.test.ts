@@ -34,17 +34,18 @@ afterEach(() => {
   for (const server of servers.splice(0)) server.forceShutdown();
 });
 
-/** `ids`: such as '123'. */
-function configurationOf(ids: string): Configuration {
+/** `text`: such as '123', or '1234 sizes:3,2'. */
+function configurationOf(text: string): Configuration {
+  const [ids = '', quorum = 'majority'] = text.split(' ');
   const addresses = new Map(Array.from(ids, (id) => [Number(id), `acceptor-${id}:7101`]));
   const disks = new Map(Array.from(ids, (id) => [Number(id), id.repeat(32)]));
-  return firstConfiguration('0'.repeat(16), 'majority', addresses, disks);
+  return firstConfiguration('0'.repeat(16), quorum, addresses, disks);
 }
 
 /** The acceptors whose links are alive, those to which a new connection succeeds, and those of which it says nothing. */
-type Fake = Partial<Record<'hears' | 'reaches' | 'silent', string>>;
+type Fake = Partial<Record<'hears' | 'reaches' | 'silent', string>> & { readonly isMute?: boolean };
 
-async function addressOf({ hears = '', reaches = '', silent = '' }: Fake): Promise<string> {
+async function addressOf({ hears = '', reaches = '', silent = '', isMute = false }: Fake): Promise<string> {
   const links = Array.from('12345', (id) => {
     const heardMsAgo = hears.includes(id) ? 0 : 60_000;
     return messageOf(Link, { role: Role.ROLE_ACCEPTOR, id: Number(id), connected: true, roundTripUs: 1, heardMsAgo });
@@ -59,7 +60,7 @@ async function addressOf({ hears = '', reaches = '', silent = '' }: Fake): Promi
     });
   };
   const status = (_call: unknown, answer: sendUnaryData<object>): void =>
-    answer(null, messageOf(ProposerServiceStatusResponse, { links }));
+    answer(isMute ? new Error('too late') : null, messageOf(ProposerServiceStatusResponse, { links }));
   const server = new Server();
   servers.push(server);
   server.addService({ reach: ProposerServiceService.reach, status: ProposerServiceService.status }, { reach, status });
@@ -80,6 +81,21 @@ test.each<[string, string, string, Fake[], RegExp[]]>([
     [/1 hears only acceptors 3, 4, 5/],
   ],
   ['one would keep its quorum', '12345', '123', [{ hears: '345' }, { hears: '2345' }], []],
+  ['one would lose its quorum, and one does not answer', '12345', '123', [{ hears: '345' }, { isMute: true }], []],
+  [
+    'two would lose their quorum, and one does not answer',
+    '12345',
+    '123',
+    [{ hears: '345' }, { hears: '345' }, { isMute: true }],
+    [/^proposer 1 .* no proposer that answers/, /^proposer 2 /],
+  ],
+  [
+    'a leader works with phase 2 alone',
+    '12345 sizes:4,2',
+    '1234 sizes:3,2',
+    [{ hears: '15' }],
+    [/only acceptors 1, 5/],
+  ],
   ['none has a quorum to lose', '12345', '123', [{ hears: '45' }], []],
 ])('the objections of proposers if %s', async (_, before, after, fakes, objections) => {
   const addresses = await Promise.all(fakes.map(addressOf));

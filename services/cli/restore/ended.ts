@@ -2,7 +2,7 @@
 import { SynodError } from '../../../shared/base/errors.ts';
 import { blamesMemory, heapLimit } from '../../../shared/platform/heap.ts';
 import { ENDED_BY_LMDB } from '../../../shared/platform/lmdb/trial.ts';
-import { EXIT, PartialError } from '../exit.ts';
+import { EXIT, nothingDone, PartialError } from '../exit.ts';
 import type { Ended, Io } from '../io.ts';
 import { holdFolder } from './source.ts';
 
@@ -32,7 +32,7 @@ export async function seeThrough(child: Promise<Ended>, io: Io, work: Work): Pro
     );
     if (complete !== undefined)
       throw new PartialError(`the command ended before it had said all, but ${complete} is complete`, EXIT.unknown);
-    if (io.signal.aborted) throw new PartialError('interrupted, and nothing was changed', EXIT.interrupted);
+    if (io.signal.aborted) throw nothingDone();
     throw reasonOf(end, said, work);
   } finally {
     undone?.();

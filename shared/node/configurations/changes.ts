@@ -120,8 +120,13 @@ export class Changes {
     const present = this.#present();
     const lost = this.#lost(present);
     const now = this.#ports.clock.now();
-    this.#dueSince = voted === undefined && lost.length === 0 ? undefined : (this.#dueSince ?? now);
-    if (now - (this.#dueSince ?? now) < (positionIn(present, this.#own) + 1) * TURN_MS) return;
+    if (voted === undefined && lost.length === 0) {
+      this.#dueSince = undefined;
+      this.#failure = '';
+      return;
+    }
+    this.#dueSince ??= now;
+    if (now - this.#dueSince < (positionIn(present, this.#own) + 1) * TURN_MS) return;
     this.#dueSince = undefined;
     const work = voted === undefined ? this.#replace(lost) : this.#alone(() => this.#decide(present, voted));
     work.catch((error: unknown) => {

@@ -47,7 +47,7 @@ export class Probe {
   #settle(round: Round): void {
     if (round.result === undefined) return;
     this.#round = undefined;
-    // A refusal is an answer, too. One log that is full must not keep the proposer from all others.
+    // Refusals that rule a quorum out are an answer, too: the acceptors may have space for other logs.
     this.failures = 0;
     if (round.result.kind !== 'chosen') return;
     this.#next = round.result.from + round.result.batch.count;

@@ -162,6 +162,19 @@ describe('a successor', () => {
     await cluster.until(() => cluster.own(3).standing.isComplete);
   });
 
+  test('that is not reached is warned of each time that it has to wait', async () => {
+    const cluster = await Cluster.formed({ replaceAfterMs: 1_000 });
+    for (let times = 0; times < 2; times++) {
+      cluster.unreached = () => ['learner 1 does not reach acceptor 3'];
+      await cluster.wipe(3);
+      cluster.warnings.length = 0;
+      await cluster.run(15_000);
+      expect(cluster.warnings).toContainEqual({ error: expect.stringContaining('does not reach acceptor 3') });
+      cluster.unreached = () => [];
+      await cluster.until(() => cluster.own(3).standing.isComplete);
+    }
+  });
+
   test('that is not reached keeps no other one waiting', async () => {
     const cluster = await Cluster.formed({ replaceAfterMs: 1_000 });
     const grown = await cluster.plan({ add: await cluster.newcomers(4, 5) });

@@ -68,6 +68,8 @@ export class Cluster {
   learners: () => Promise<LearnersSay> = () => Promise.resolve('first');
   /** For people: the proposers and learners that say that they do not reach a new acceptor. */
   unreached: (newcomer: ConfigurationMember) => string[] = () => [];
+  /** The fields of all acceptors' warnings. */
+  readonly warnings: object[] = [];
   readonly #settings: Settings;
   readonly #prng = new Prng(17);
   #count = 0;
@@ -261,7 +263,7 @@ export class Cluster {
     return {
       clock: this.clock,
       random: this.#prng,
-      log: silentLog,
+      log: { ...silentLog, warn: (fields: object) => void this.warnings.push(fields) },
       wallNow: () => this.clock.now(),
       soon,
       peer: (to) => this.#peer(id, to, disk),
