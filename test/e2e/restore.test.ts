@@ -330,7 +330,7 @@ describe('a restore that does not reach its end', () => {
 
   test.each([
     ['Ctrl-C', "process.kill(0, 'SIGINT')", 130, /interrupted, and nothing was done/],
-    ['SIGTERM', "process.kill(process.send ? process.ppid : 0, 'SIGTERM')", 143, /nothing was changed/],
+    ['SIGTERM', "process.kill(process.send ? process.ppid : 0, 'SIGTERM')", 143, /nothing was done/],
     ['a lack of memory', "process.kill(process.pid, 'SIGKILL')", 1, /killed \(SIGKILL\).*memory.*nothing was changed/],
   ])('because of %s removes what it made, and says so', async (name, act, code, text) => {
     const into = join(folder.path, name);
