@@ -56,7 +56,7 @@ export function storeCommands(program: Command, add: Add, io: Io, done: (code: n
   ).action(store(([file = ''], _options, context) => saveStore(file, context)));
   replaceOption(
     storeOptions(
-      add(snapshot, 'restore <file>', 'Write a snapshot into an empty store.', [
+      add(snapshot, 'restore <file>', 'Write a snapshot into an empty store; with --replace, into any.', [
         'synodctl snapshot restore store.snapshot',
       ]),
     ),

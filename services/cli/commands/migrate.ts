@@ -212,7 +212,7 @@ function print(done: Written, { io, json }: StoreContext): number {
     ...(leases === 0
       ? []
       : [
-          'the order in locks whose keys are not NAME/LEASE, or that had waiters here before: two may hold such a lock',
+          'the order in a lock, if its keys are not NAME/LEASE or it had waiters here before: restart the programs that use such a lock, or two may hold it',
         ]),
     ...(ended === 0 ? [] : [`${countText(ended, 'key')} whose lease ended meanwhile`]),
     ...(longer.length === 0

@@ -170,8 +170,10 @@ function outText(silent: readonly number[], losses: number): string {
 }
 
 /** What a change waits for before it is agreed. The acceptors say why only when they give up, so the likely causes come from the plan. */
-export function agreeingText({ fullThen, silentNow, silentThen }: Plan): string {
-  const silent = [...new Set([...silentNow, ...silentThen])].sort((a, b) => a - b);
+export function agreeingText({ successor, fullThen, silentNow, silentThen }: Plan): string {
+  // An id that stays may be silent now only because its old disk is gone.
+  const leaving = silentNow.filter((id) => !successor.members.some(({ acceptor }) => acceptor === id));
+  const silent = [...leaving, ...silentThen].sort((a, b) => a - b);
   return [
     'waiting for the acceptors to make their new journals and to agree, which can take a minute or more',
     ...(fullThen.length === 0 ? [] : [`no space at ${names(fullThen)}`]),
@@ -209,13 +211,16 @@ export function membersText(members: readonly MemberProgress[]): string {
 function memberText({ acceptor, state, copied, logs, trouble }: MemberProgress): string {
   const doing =
     state === 'copying'
-      ? logs === 0
-        ? 'is asking which logs to copy'
-        : `has copied ${String(copied)} of ${String(logs)} logs`
+      ? copyingText(copied, logs)
       : state === 'silent'
         ? 'does not answer on its disk'
         : 'does not take part yet';
   return `acceptor ${String(acceptor)} ${doing}${trouble === '' ? '' : ` (${trouble})`}`;
+}
+
+function copyingText(copied: number, logs: number): string {
+  if (logs === 0) return 'is asking which logs to copy';
+  return `has copied ${String(copied)} of ${String(logs)} logs${copied === logs ? ' listed so far' : ''}`;
 }
 
 /** A cluster of `npm start`. */

@@ -301,9 +301,11 @@ describe('a change that is not agreed at once', () => {
   test('says what it waits for, and which members may be the cause', () => {
     const waits = 'waiting for the acceptors to make their new journals and to agree, which can take a minute or more';
     expect(agreeingText(plan)).toBe(waits);
-    expect(agreeingText({ ...plan, fullThen: [2], silentNow: [1, 3], silentThen: [1] })).toBe(
-      `${waits}; no space at acceptor 2; no answer from acceptors 1, 3`,
+    expect(agreeingText({ ...plan, fullThen: [2], silentNow: [1, 4], silentThen: [1] })).toBe(
+      `${waits}; no space at acceptor 2; no answer from acceptors 1, 4`,
     );
+    // The disk that is replaced is gone, but the new one answers.
+    expect(agreeingText({ ...plan, silentNow: [3] })).toBe(waits);
   });
 });
 
