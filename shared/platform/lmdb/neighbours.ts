@@ -20,9 +20,22 @@ export interface KeyRange {
 
 const OUT_OF_ORDER = Symbol('out of order');
 
-/** Whether a search that has not found `start` was right. */
-export function isAbsent(db: Keys, range: KeyRange): boolean {
-  return [true, false].every((reverse) => nearest(db, { ...range, reverse }, 'absent') !== OUT_OF_ORDER);
+/** Two keys with no row between them. Undefined: the end of the file on that side. */
+export interface Gap {
+  readonly before: Uint8Array | undefined;
+  readonly behind: Uint8Array | undefined;
+}
+
+/** The gap in which a search for `start` has ended without finding it. Undefined if that search was misled. */
+export function gapAt(db: Keys, range: KeyRange): Gap | undefined {
+  const [before, behind] = [true, false].map((reverse) => nearest(db, { ...range, reverse }, 'absent'));
+  return before === OUT_OF_ORDER || behind === OUT_OF_ORDER ? undefined : { before, behind };
+}
+
+export function isInGap(key: Uint8Array, { before, behind }: Gap): boolean {
+  return (
+    (before === undefined || compareBytes(before, key) < 0) && (behind === undefined || compareBytes(key, behind) < 0)
+  );
 }
 
 /** Whether a range that began at `first` has skipped no row. */
@@ -39,7 +52,7 @@ export function isInPlace(db: Keys, range: KeyRange, key: Uint8Array): boolean {
 
 /** Whether a range that stopped at `last` has no more rows. Undefined: it has found none. */
 export function endsAt(db: Keys, range: KeyRange, last: Uint8Array | undefined): boolean {
-  if (last === undefined) return isBeyond(range, range.start) || isAbsent(db, range);
+  if (last === undefined) return isBeyond(range, range.start) || gapAt(db, range) !== undefined;
   const next = nearest(db, { ...range, start: last }, 'present');
   return next === undefined || (next !== OUT_OF_ORDER && isBeyond(range, next));
 }

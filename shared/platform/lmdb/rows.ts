@@ -19,8 +19,8 @@ import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
 import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
-import { areInOrder, beginsAt, endsAt, isAbsent, isInPlace } from './neighbours.ts';
-import type { KeyRange } from './neighbours.ts';
+import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace } from './neighbours.ts';
+import type { Gap, KeyRange } from './neighbours.ts';
 import { keepTail, TAIL_BYTES, tailOf } from './tail.ts';
 import { mostTouchedAt, touchedBy } from './touched.ts';
 import type { Passed, Row } from '../../machine/state-machine.ts';
@@ -88,6 +88,8 @@ export class LmdbRows implements Rows {
   #hasMadeSpace = false;
   /** While one is open, the pages that became free since it began cannot be used again. */
   readonly #snapshots = new Set<Pinned>();
+  /** Of the last lookup that found nothing, until the next commit. Every put looks up a new row of history, and these share one gap. */
+  #gap: Gap | undefined;
 
   constructor(options: LmdbRowsOptions) {
     this.#options = options;
@@ -126,8 +128,13 @@ export class LmdbRows implements Rows {
   get(key: Uint8Array): Uint8Array | undefined {
     const value = this.#stored(key);
     if (value !== undefined) return this.#checked(key, value);
-    this.#requireOrder(key, () => isAbsent(this.#db, { start: key }));
+    this.#requireOrder(key, () => this.#isAbsent(key));
     return undefined;
+  }
+
+  #isAbsent(key: Uint8Array): boolean {
+    if (this.#gap === undefined || !isInGap(key, this.#gap)) this.#gap = gapAt(this.#db, { start: key });
+    return this.#gap !== undefined;
   }
 
   #stored(key: Uint8Array): Uint8Array | undefined {
@@ -445,6 +452,8 @@ export class LmdbRows implements Rows {
       });
     } catch (error) {
       throw await this.#writeError(error, DAMAGE_CODES);
+    } finally {
+      this.#gap = undefined;
     }
     this.#keepTail();
   }

@@ -531,6 +531,8 @@ describe('a key that changes in an open store hides no sound row from a read (R1
   ])('%s, in a leaf or in an inner page', async (_change, offset, byte, expected) => {
     const folder = mkdtempSync(join(root, 'changed-'));
     const rows = new LmdbRows({ folder });
+    // What this lookup has found out does not hold after the commit.
+    expect(rows.get(keyOf(0))).toBeUndefined();
     await rows.commit(between(0, ROWS).map((number) => ({ key: keyOf(number), value: Buffer.alloc(150, number) })));
     const file = openSync(join(folder, 'data.mdb'), 'r+');
     const bytes = readFileSync(file);
