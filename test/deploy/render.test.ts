@@ -13,6 +13,7 @@ import { ROOT } from '../tidy/source.ts';
 import {
   APPLIED,
   COMPONENTS,
+  copyOfProduction,
   KUBERNETES,
   kept,
   kustomize,
@@ -24,6 +25,7 @@ import {
   renderedFile,
 } from './kustomize.ts';
 import type { Applied, KubeObject } from './kustomize.ts';
+import { statefulSet } from './pod-cluster.ts';
 
 /** As far as it is looked at. */
 interface PodMonitor {
@@ -119,6 +121,33 @@ rendering('the component etcd', () => {
       // Out of the pods of clients, proposers, synodctl and the console, and from each of them into those of learners.
       ...Array.from({ length: 8 }, () => 'port: 2379'),
     ]);
+  });
+
+  /** The addresses that the first learner is given for the list of members, as the kubelet fills them in. */
+  function urlsOf(objects: readonly KubeObject[]): string[] {
+    const { metadata, spec } = statefulSet(objects, 'learner');
+    const fields = new Map([
+      ['metadata.name', `${metadata!.name}-1`],
+      ['metadata.namespace', metadata!.namespace],
+      ['status.podIP', '10.0.0.1'],
+    ]);
+    const known = new Map<string, string | undefined>();
+    return spec!.template.spec!.containers[0]!.env!.flatMap(({ name, value, valueFrom }) => {
+      const filled = value?.replaceAll(/\$\((\w+)\)/g, (whole, each: string) => known.get(each) ?? whole);
+      known.set(name, filled ?? fields.get(valueFrom!.fieldRef?.fieldPath ?? ''));
+      return name === 'SYNOD_ETCD_URL' ? [filled!] : [];
+    });
+  }
+
+  test('lists a learner by its IP address, and with TLS by a name that its certificate has', () => {
+    const names = { namePrefix: 'team-', namespace: 'blue' };
+    expect(urlsOf(copyOfProduction(names, ['etcd']))).toEqual(['10.0.0.1:2379']);
+    const secured = copyOfProduction(names, ['cert-manager', 'tls', 'etcd']);
+    const domain = 'team-synod-learners.blue.svc.cluster.local';
+    expect(urlsOf(secured)).toEqual([`team-synod-learner-1.${domain}:2379`]);
+    expect(secured.find((each) => nameOf(each) === 'Certificate/team-synod-learner-tls')).toMatchObject({
+      spec: { dnsNames: expect.arrayContaining([`*.${domain}`]) },
+    });
   });
 });
 

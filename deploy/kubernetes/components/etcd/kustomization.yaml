@@ -12,17 +12,40 @@ patches:
     patch: |-
       - op: add
         path: /spec/template/spec/containers/0/env/-
-        value: { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
         value: { name: SYNOD_ETCD_LISTEN, value: '0.0.0.0:2379' }
-      # What clients hear of the members. With TLS they check the name, so put one of the certificate here.
-      - op: add
-        path: /spec/template/spec/containers/0/env/-
-        value: { name: SYNOD_ETCD_URL, value: '$(POD_IP):2379' }
       - op: add
         path: /spec/template/spec/containers/0/ports/-
         value: { name: etcd, containerPort: 2379 }
+  # The address in the list of members. An IP address holds whatever the domain of the cluster is.
+  - target:
+      kind: StatefulSet
+      name: synod-learner
+      annotationSelector: '!synod/tls'
+    patch: |-
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: POD_IP, valueFrom: { fieldRef: { fieldPath: status.podIP } } }
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: SYNOD_ETCD_URL, value: '$(POD_IP):2379' }
+  # With TLS, clients check the address against the certificate, which has the names of the pods.
+  - target:
+      kind: StatefulSet
+      name: synod-learner
+      annotationSelector: synod/tls
+    patch: |-
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: POD_NAME, valueFrom: { fieldRef: { fieldPath: metadata.name } } }
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: POD_SERVICE, value: synod-learners }
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: POD_NAMESPACE, valueFrom: { fieldRef: { fieldPath: metadata.namespace } } }
+      - op: add
+        path: /spec/template/spec/containers/0/env/-
+        value: { name: SYNOD_ETCD_URL, value: '$(POD_NAME).$(POD_SERVICE).$(POD_NAMESPACE).svc.cluster.local:2379' }
   - target:
       kind: Service
       name: synod-read

@@ -23,6 +23,9 @@ apiVersion: apps/v1
 kind: StatefulSet
 metadata:
   name: synod-learner
+  annotations:
+    # The component etcd looks for this.
+    synod/tls: 'true'
 spec:
   template:
     spec:
