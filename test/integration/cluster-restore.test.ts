@@ -32,6 +32,7 @@ import { LmdbRows, WriteFailure } from '../../shared/platform/lmdb/rows.ts';
 import { keys } from '../../shared/replica/rows.ts';
 import { readHead, revisionOfTime } from '../../shared/store/head.ts';
 import { storeLog, withStores } from '../../shared/store/log.ts';
+import { shellText } from '../../shared/view/text.ts';
 import { PutRequest, RangeRequest, RangeResponse } from '../../shared/wire/gen-store/etcd/rpc.ts';
 import { Command } from '../../shared/wire/gen-store/synod/store/v1/store.ts';
 import { built, main, runToEnd } from '../e2e/cluster.ts';
@@ -625,7 +626,7 @@ describe('a restore', () => {
 
   test('says how to start it with the restored learner, and what to do for TLS and subscribers', async () => {
     const { out } = await restore([source, '--into', into, '--cluster', 'new', '--learner', '3', '--yes']);
-    expect(out).toContain(`Next: npm start -- --data ${into} --acceptors 3 --learners 3`);
+    expect(out).toContain(`Next: npm start -- --data ${shellText(into)} --acceptors 3 --learners 3`);
     expect(out).toContain('add --tls');
     expect(out).toContain('stop all subscribers');
   });
