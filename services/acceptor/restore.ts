@@ -3,6 +3,7 @@ import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import {
   hasChanged,
   isObsolete,
+  clearReserve,
   isSpoiledReserve,
   journalsOn,
   lostConfigurationsError,
@@ -87,7 +88,9 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
           else await prepared;
         });
       const part = await open().catch(async (error: unknown) => {
-        if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
+        if (number === 1 || !(error instanceof SynodError)) throw error;
+        if (create && (await clearReserve(disk, saved, number))) return open();
+        if (error.code !== 'DATA_LOSS') throw error;
         if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
         // It is left over from a change that did not happen.

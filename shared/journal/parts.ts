@@ -7,6 +7,7 @@
 import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
 import { isTemporary, removeIfThere, segmentNumber } from './segment.ts';
+import { isNoFile } from './small-file.ts';
 import { dumpJournal } from './verify.ts';
 
 /** What the names of a configuration's files begin with. */
@@ -56,6 +57,30 @@ export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationSt
     if (kind === 'entry') entries++;
   });
   return entries === 0 && verdict.kind === 'refused' && !['foreign', 'newer-format'].includes(verdict.damage);
+}
+
+/**
+ * Takes folders, pipes and broken links out of the way of a journal that nobody has relied on. Says whether there were any. In a listed journal
+ * they may stand for a file that is lost, so they stay.
+ */
+export async function clearReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
+  if (number === 1 || journals.some((journal) => journal.number === number)) return false;
+  const part = partOf(disk, number);
+  const strays: string[] = [];
+  for (const name of await part.list())
+    if ((name === 'roster' || segmentNumber(name) !== undefined) && !(await isFile(part, name))) strays.push(name);
+  for (const name of strays) await part.remove(name);
+  return strays.length > 0;
+}
+
+async function isFile(disk: Disk, name: string): Promise<boolean> {
+  try {
+    await (await disk.open(name, 'read')).close();
+    return true;
+  } catch (error) {
+    if (isNoFile(error)) return false;
+    throw error;
+  }
 }
 
 /** A text about one configuration's journal, with the names that its segments have in the folder. */

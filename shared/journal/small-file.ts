@@ -83,12 +83,16 @@ async function makeSpare(disk: Disk, temporary: string): Promise<void> {
 /** Opens a file that is renamed once it is written. Whatever else has its name gives way, also a file that may not be written. */
 export function openDraft(disk: Disk, name: string): Promise<DiskFile> {
   return disk.open(name, 'create').catch(async (error: unknown) => {
-    const isNoFile = error instanceof SynodError && error.code === 'FAILED_PRECONDITION';
-    if (!isNoFile && !isDenied(error)) throw error;
+    if (!isNoFile(error) && !isDenied(error)) throw error;
     // If this fails, the second try says what to do.
     await disk.remove(name).catch(() => undefined);
     return disk.open(name, 'create');
   });
+}
+
+/** Whether `Disk.open` has failed because something other than a file has the name. */
+export function isNoFile(error: unknown): boolean {
+  return error instanceof SynodError && error.code === 'FAILED_PRECONDITION';
 }
 
 async function replaceBytes(disk: Disk, temporary: string, bytes: Uint8Array, syncs: boolean): Promise<void> {

@@ -116,8 +116,16 @@ class FolderDisk implements Disk {
     }
   }
 
-  rename(from: string, to: string): Promise<void> {
-    return fs.promises.rename(join(this.#folder, from), join(this.#folder, to));
+  /** A folder that has the new name gives way, as for `remove`. */
+  async rename(from: string, to: string): Promise<void> {
+    const rename = (): Promise<void> => fs.promises.rename(join(this.#folder, from), join(this.#folder, to));
+    try {
+      await rename();
+    } catch (error) {
+      if (diskErrorCode(error) !== 'EISDIR') throw error;
+      await this.remove(to);
+      await rename();
+    }
   }
 
   /** A folder with this name is somebody else's, so it only gets another name. */

@@ -3,8 +3,10 @@ import { execFileSync } from 'node:child_process';
 import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { afterAll, beforeAll, expect, test } from '@jest/globals';
+import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
+import { openFolderOf } from '../../../services/acceptor/restore.ts';
 import { readSmallFile, writeSmallFile } from '../../../shared/journal/small-file.ts';
+import type { ConfigurationState } from '../../../shared/paxos/membership/successor.ts';
 import { folderError } from '../../../shared/platform/disk-error.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { holdsData, makeFolder } from '../../../shared/platform/make-folder.ts';
@@ -48,6 +50,40 @@ test('a broken link in place of the draft of a small file is replaced, and a fol
   expect(await readSmallFile(disk, 'other', (record) => [...record])).toEqual([8]);
   const moved = (await disk.list()).filter((name) => name.startsWith('other.new.moved-'));
   expect(moved.map((name) => isThere(join(folder, name, 'kept')))).toEqual([true]);
+});
+
+test('a folder with the name that a new file is to get is moved aside', async () => {
+  mkdirSync(join(folder, 'next'));
+  await writeSmallFile(disk, 'next', Uint8Array.of(9));
+  expect(await readSmallFile(disk, 'next', (record) => [...record])).toEqual([9]);
+  expect((await disk.list()).filter((name) => name.startsWith('next.moved-'))).toHaveLength(1);
+});
+
+describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named configuration-2.%s', (name) => {
+  /** Opens the journal of configuration 2 in a new data folder that has that folder. */
+  async function opened(journals: ConfigurationState['journals']): Promise<void> {
+    const path = mkdtempSync(join(folder, 'acceptor-'));
+    const own = await openFolder(path);
+    const sizes = { segmentBytes: 2 ** 20, bytesMax: 2 ** 24, reserveBytes: 2 ** 21 };
+    const options = { cluster: 'c'.repeat(32), configuration: '0'.repeat(16), id: 1, ...sizes, machine: {} };
+    const ports = { newId: () => 'd'.repeat(32), newKey: () => 'key', onOpened: jest.fn(), onJournalFailed: jest.fn() };
+    try {
+      const acceptor = await openFolderOf(own, options, ports);
+      mkdirSync(join(path, `configuration-2.${name}`));
+      await acceptor.save({ ...acceptor.state, journals });
+      await (await acceptor.open(2, true)).journal.close();
+    } finally {
+      await own.close();
+    }
+  }
+
+  test('does not keep an acceptor from making that journal', async () => {
+    await expect(opened([])).resolves.toBeUndefined();
+  });
+
+  test('is refused if that journal is in use (negative control)', async () => {
+    await expect(opened([{ number: 2, isComplete: true }])).rejects.toThrow(name);
+  });
 });
 
 test('a name that the system cannot look up is not taken for missing', () => {
