@@ -83,6 +83,8 @@ const code = await run(args, io);
 // A connection that nobody accepts would keep this process alive for minutes after everything is said.
 for (const stream of [process.stdout, process.stderr])
   await new Promise((resolve) => {
-    stream.write('', resolve);
+    // Even an empty write fails on a full device. The error of an earlier write is reported within a turn.
+    if (stream.writableLength === 0) setImmediate(resolve);
+    else stream.write('', resolve);
   });
 process.exit(codeOf(code === EXIT.interrupted ? interruptedCode : code));

@@ -8,6 +8,7 @@ import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
 import { filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
 import { claimPortBase } from '../../deploy/local/layout.ts';
+import { shellText } from '../../shared/view/text.ts';
 import { Harness, ROOT, built, eventually, main, runToEnd, scratch, synodctl } from './cluster.ts';
 import type { Ended } from './cluster.ts';
 
@@ -23,8 +24,10 @@ async function output(running: Promise<Ended>): Promise<string> {
 
 describe('synodctl', () => {
   let harness: Harness;
-  const ctl = (line: string, input?: string) => synodctl(harness.cluster.portBase, line.split(' '), input);
-  const change = (line: string) => output(ctl(`${line} --yes --data ${harness.folder}`));
+  /** DATA stands for the cluster's folder, whose path may have spaces. */
+  const wordsOf = (line: string): string[] => line.split(' ').map((word) => (word === 'DATA' ? harness.folder : word));
+  const ctl = (line: string, input?: string) => synodctl(harness.cluster.portBase, wordsOf(line), input);
+  const change = (line: string) => output(ctl(`${line} --yes --data DATA`));
   const calmStatus = (): Promise<string> =>
     eventually('status has no complaints', async () => {
       const { out } = await ctl('status');
@@ -45,7 +48,7 @@ describe('synodctl', () => {
     });
     const unsure = await ctl(`quorum set sizes:3,1 --secret ${harness.cluster.secret}`, 'no\n');
     expect(unsure).toMatchObject({ code: 1, out: expect.stringMatching(/^after .* no loss/m) });
-    const whole = await ctl(`acceptor replace 3 --yes --data ${harness.folder}`);
+    const whole = await ctl('acceptor replace 3 --yes --data DATA');
     expect(whole).toMatchObject({ code: 1, err: expect.stringContaining('with an empty data folder first') });
     expect((await output(ctl('configuration history --json'))).trim().split('\n')).toHaveLength(1);
   });
@@ -58,7 +61,7 @@ describe('synodctl', () => {
     expect(before).toContain(
       `\n  npx synodctl acceptor replace 1 --port-base ${harness.cluster.portBase} --data FOLDER\n`,
     );
-    const said = await output(ctl(`acceptor replace 1 --data ${harness.folder}`, 'yes\n'));
+    const said = await output(ctl('acceptor replace 1 --data DATA', 'yes\n'));
     expect(said).toMatch(/^before .* acceptor 1 is out; survives no further loss\n[^]*^agreed [^]*^closed [^]*^done /m);
     expect(await change('acceptor replace 1')).toMatch(/^That was the last change: configuration 2[^]*^done /m);
     expect(await calmStatus()).toMatch(/^configuration 2 \(replace 1\) +acceptors 1, 2, 3; /m);
@@ -73,7 +76,7 @@ describe('synodctl', () => {
       `\n  synodctl acceptor add 5 --address ${grpc} --endpoints ${named}\n`,
     );
     await output(ctl('fault partition proposer-2 from acceptor-5'));
-    const refused = await ctl(`acceptor add 5 --quorum sizes:3,2 --yes --data ${harness.folder}`);
+    const refused = await ctl('acceptor add 5 --quorum sizes:3,2 --yes --data DATA');
     expect(refused).toMatchObject({ code: 1, err: expect.stringContaining('proposer 2 does not reach acceptor 5') });
     await output(ctl('fault heal'));
     expect(await change('acceptor add 5 --quorum sizes:3,2')).not.toContain('No disk');
@@ -87,7 +90,7 @@ describe('synodctl', () => {
     expect(await change('acceptor remove 2')).toContain('npm start keeps acceptor 2 running as a spare');
     expect(await calmStatus()).toMatch(/^acceptor 2 .* spare /m);
     const through = `--endpoints acceptor=${harness.member('acceptor', 2).grpc}`;
-    const unsent = await ctl(`acceptor add 2 --yes --data ${harness.folder} ${through}`);
+    const unsent = await ctl(`acceptor add 2 --yes --data DATA ${through}`);
     expect(unsent).toMatchObject({ code: 1, err: expect.stringContaining('the secret is sent to no others') });
     expect(await output(ctl(`configuration history ${through}`))).toMatch(
       /^1 .*\n2 .* 127\.0\.0\.1 +replace 1 .*\n3 .* add 5, set the quorum system .*\n4 .*\n5 .* remove 2 +1, 3, 5 +majority/m,
@@ -108,10 +111,12 @@ describe('synodctl', () => {
     expect(await output(ctl('log'))).toMatch(/first[^]*second/);
     await output(ctl('demo learner --fast'));
     const folder = harness.member('acceptor', 5).data ?? '';
-    expect(await output(ctl(`journal verify ${folder}`))).toMatch(
+    expect(await output(synodctl(harness.cluster.portBase, ['journal', 'verify', folder]))).toMatch(
       /^the journal of configuration 5\n.*acceptor 5 of cluster/m,
     );
-    expect(await output(ctl(`journal dump ${folder} --json`))).toContain('{"configuration":5,');
+    expect(await output(synodctl(harness.cluster.portBase, ['journal', 'dump', folder, '--json']))).toContain(
+      '{"configuration":5,',
+    );
     await harness.end('learner', 2, 'SIGTERM');
     expect(await output(ctl('learner forget 2 --force'))).toContain('is forgotten by the acceptors 1, 3, 5');
   });
@@ -181,8 +186,10 @@ test('npm start says what to do about a deleted folder, runs a further acceptor,
     );
     expect(out).toContain('Synod is ready');
   };
-  const obey = async (text: RegExp): Promise<string> =>
-    output(synodctl(claim.base, [...((await says(text))[1] ?? '').split(' '), '--yes']));
+  const obey = async (text: RegExp): Promise<string> => {
+    const words = ((await says(text))[1] ?? '').replace(shellText(data), 'DATA').split(' ');
+    return output(synodctl(claim.base, [...words.map((word) => (word === 'DATA' ? data : word)), '--yes']));
+  };
   // In one step: an acceptor that runs may make a new file while its folder is being emptied.
   const lose = (id: number): void => {
     const lost = `${data}-lost-${id}`;

@@ -4,8 +4,10 @@
  * Method: real processes under load, partitions and delays through the command line, then every learner is read.
  */
 import { afterAll, beforeAll, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { processIo } from '../../services/cli/io.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { synodctl as inProcess } from '../etcd/synodctl.ts';
 import { Harness, built, eventually, synodctl } from './cluster.ts';
 import type { Ended } from './cluster.ts';
 import { Load, audit } from './load.ts';
@@ -103,6 +105,17 @@ describe('messages that come late or not at all', () => {
     expect(await fault('list')).toContain('No faults are in force.');
   });
 });
+
+test.each(['trace --propose v', 'fault delay 1ms proposers to acceptors', 'fault heal'])(
+  'synodctl %s says that it begins a change, so that Ctrl-C is not taken to have come before it',
+  async (line) => {
+    const changing = jest.fn();
+    const { listens } = processIo(new AbortController().signal);
+    const args = [...line.split(' '), '--port-base', String(harness.cluster.portBase)];
+    expect(await inProcess('', args, { changing, listens })).toMatchObject({ code: 0 });
+    expect(changing).toHaveBeenCalled();
+  },
+);
 
 describe('a cluster without --faults', () => {
   test('makes none, and says which setting would allow it', async () => {

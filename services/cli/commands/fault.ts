@@ -108,6 +108,7 @@ async function make(
   requireSomebody(context);
   // A member that is on the way in and out of it makes two faults; the second has an id of its own.
   const seen = new Set<string>();
+  context.io.changing?.();
   const replies = await Promise.all(
     parts.map(({ at, peers, direction }) => {
       const fault: NewFault = { id: seen.has(at.name) ? `${id}.in` : id, action, peers, direction, forMs };
@@ -148,14 +149,11 @@ function report({ io, json }: Context, made: Made, failed: readonly Reply<unknow
 
 /** `heal [id…]`: everywhere at once. A member that is down has no faults any more. */
 export async function heal(ids: readonly string[], context: Context): Promise<number> {
-  const asked = await askAll(context, (address) =>
-    faults.heal(
-      address,
-      ids.flatMap((id) => [id, `${id}.in`]),
-      context.timeoutMs,
-      context.tls,
-    ),
-  );
+  const all = ids.flatMap((id) => [id, `${id}.in`]);
+  const asked = await askAll(context, (address) => {
+    context.io.changing?.();
+    return faults.heal(address, all, context.timeoutMs, context.tls);
+  });
   const rows = asked.answered.map(({ name, answer }) => ({
     member: name,
     healed: [...new Set(answer.map(({ id }) => id))],

@@ -12,6 +12,7 @@ import { openTo } from '../../../shared/view/reach.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { ageText, showLine, showName } from '../../../shared/view/text.ts';
+import { changeBy } from '../one-change.ts';
 import { TextChart } from '../trace/chart.ts';
 import { droppedLine, jsonLine } from '../../../shared/view/trace/recording.ts';
 import { timelineLine } from '../trace/line.ts';
@@ -134,7 +135,7 @@ async function proposeTraced(
   let proposed: Proposed | undefined;
   let failure: Error | undefined;
   const proposing = withClient(context, ['proposer'], async (client) => {
-    proposed = await client.propose(log, value);
+    proposed = await changeBy(context.io, client, () => client.propose(log, value));
     realClock.after(APPLY_MS, end);
   }).catch((error: unknown) => {
     failure = error instanceof Error ? error : new Error(messageOf(error));

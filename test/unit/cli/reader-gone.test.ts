@@ -108,6 +108,16 @@ test('a command for a state machine is not sent if Ctrl-C comes before its conne
 const FULL = '/dev/full';
 const testWithFullDevice = existsSync(FULL) ? test : test.skip;
 
+testWithFullDevice('a command that prints nothing misses no output on a full disk', () => {
+  const full = openSync(FULL, 'w');
+  const { status, stderr } = spawnSync(process.execPath, [SYNODCTL, 'no-command'], {
+    stdio: ['ignore', full, 'pipe'],
+    encoding: 'utf8',
+  });
+  closeSync(full);
+  expect([status, stderr]).toEqual([2, expect.not.stringContaining('standard output')]);
+});
+
 testWithFullDevice('output that a full disk cuts off is a failure, and the same output elsewhere is none', () => {
   const full = openSync(FULL, 'w');
   const run = (stdout: number | 'ignore') =>
