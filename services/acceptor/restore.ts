@@ -87,10 +87,12 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
           // A later configuration is chosen next, and clients then wait for every sync.
           else await prepared;
         });
-      const part = await open().catch(async (error: unknown) => {
-        if (number === 1 || !(error instanceof SynodError)) throw error;
-        if (create && (await clearReserve(disk, saved, number))) return open();
-        if (error.code !== 'DATA_LOSS') throw error;
+      const cleared = open().catch(async (error: unknown) => {
+        if (create && error instanceof SynodError && (await clearReserve(disk, saved, number))) return open();
+        throw error;
+      });
+      const part = await cleared.catch(async (error: unknown) => {
+        if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
         if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
         // It is left over from a change that did not happen.

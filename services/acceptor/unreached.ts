@@ -101,12 +101,13 @@ async function effectOn(asking: Asking, { present, planned }: Succession): Promi
   });
   // The change takes nothing from a member that is cut off from all. One that has just started has no links yet.
   const matters = troubles.length > 0 && (heard.length > 0 || (await reachesAny(asking, present)));
+  const [quorum, counted] = [quorumOf(planned), countedIn(planned)];
   return {
     troubles: matters ? troubles : [],
     heard,
-    // A leader goes on with phase 2 alone, but after the change every log needs phase 1 again.
     hasQuorum: quorumOf(present).isPhase2(countedIn(present)),
-    keepsQuorum: hasBothQuorums(quorumOf(planned), countedIn(planned)),
+    // Leaders and learners go on with phase 2 alone, but after the change every leader needs phase 1 again.
+    keepsQuorum: asking.role === 'proposer' ? hasBothQuorums(quorum, counted) : quorum.isPhase2(counted),
   };
 }
 

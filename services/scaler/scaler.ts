@@ -111,6 +111,7 @@ export class Scaler {
   async #change(pods: Pods, view: View): Promise<void> {
     const { acceptors, gone, clock, log } = this.#ports;
     const step = nextStep(pods, view) ?? gone?.nextStep(view);
+    if (step === undefined) this.#logged.delete('change');
     if (step === undefined || clock.now() < this.#changeAt) return;
     this.#changeAt = Infinity;
     this.#adding = [...step.add, ...(step.replace ?? [])];

@@ -51,7 +51,7 @@ export function isObsolete({ history, journals }: ConfigurationState, number: nu
 export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;
   const part = partOf(disk, number);
-  if ((await part.list()).some((name) => name === 'roster' || (segmentNumber(name) ?? 0) > 0)) return false;
+  if ((await part.list()).some(showsUse)) return false;
   let entries = 0;
   const { verdict } = await dumpJournal(part, ({ kind }) => {
     if (kind === 'entry') entries++;
@@ -61,16 +61,24 @@ export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationSt
 
 /**
  * Takes folders, pipes and broken links out of the way of a journal that nobody has relied on. Says whether there were any. In a listed journal
- * they may stand for a file that is lost, so they stay.
+ * they may stand for a file that is lost, so they stay. In case the list is an old copy, a real roster or later segment keeps them, too.
  */
 export async function clearReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;
   const part = partOf(disk, number);
   const strays: string[] = [];
-  for (const name of await part.list())
-    if ((name === 'roster' || segmentNumber(name) !== undefined) && !(await isFile(part, name))) strays.push(name);
+  for (const name of await part.list()) {
+    if (name !== 'roster' && segmentNumber(name) === undefined) continue;
+    if (!(await isFile(part, name))) strays.push(name);
+    else if (showsUse(name)) return false;
+  }
   for (const name of strays) await part.remove(name);
   return strays.length > 0;
+}
+
+/** A journal that is only reserved has no file with this name. */
+function showsUse(name: string): boolean {
+  return name === 'roster' || (segmentNumber(name) ?? 0) > 0;
 }
 
 async function isFile(disk: Disk, name: string): Promise<boolean> {

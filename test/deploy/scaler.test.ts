@@ -219,6 +219,15 @@ describe('a round', () => {
     await scaler.round();
     expect(state.steps).toEqual([{ add: [], remove: [5] }]);
   });
+
+  test('says again why it refuses a scale-down that was taken back and then repeated', async () => {
+    const { scaler, state } = watching(4, view('12345', { quorum: 'sizes:4,2' }));
+    for (state.replicas of [4, 5, 4]) {
+      await scaler.round();
+      state.now += 10_000;
+    }
+    expect(state.errors).toHaveLength(2);
+  });
 });
 
 describe('a node that is gone', () => {

@@ -1,4 +1,4 @@
-/** Goal: only a member that would lose something holds an automatic change back. Method: fake proposers over real gRPC. */
+/** Goal: only a member that would lose something holds an automatic change back. Method: fake members over real gRPC. */
 import { promisify } from 'node:util';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData, ServerUnaryCall } from '@grpc/grpc-js';
@@ -15,6 +15,7 @@ import {
   ProposerServiceService,
   ProposerServiceStatusResponse,
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { LearnerServiceService, LearnerServiceStatusResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { messageOf } from '../support/message.ts';
 import { silentLog } from '../support/silent-log.ts';
 
@@ -64,6 +65,13 @@ async function addressOf({ hears = '', reaches = '', silent = '', isMute = false
   const server = new Server();
   servers.push(server);
   server.addService({ reach: ProposerServiceService.reach, status: ProposerServiceService.status }, { reach, status });
+  server.addService(
+    { status: LearnerServiceService.status },
+    {
+      status: (_call: unknown, answer: sendUnaryData<object>) =>
+        answer(null, messageOf(LearnerServiceStatusResponse, { links })),
+    },
+  );
   return `127.0.0.1:${await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure())}`;
 }
 
@@ -105,4 +113,13 @@ test.each<[string, string, string, Fake[], RegExp[]]>([
   expect(await unreachedBy('proposer', directory, change, HOST, ANSWER_MS)).toEqual(
     objections.map((each) => expect.stringMatching(each)),
   );
+});
+
+test.each([
+  ['12', 0],
+  ['15', 1],
+])('a learner needs only phase 2: one that hears %s has %i objections', async (hears, count) => {
+  const directory = { isAsked: true, members: new Map([[1, await addressOf({ hears })]]) } as unknown as Directory;
+  const change = { present: configurationOf('12345 sizes:4,2'), planned: configurationOf('1234 sizes:3,2') };
+  expect(await unreachedBy('learner', directory, change, HOST, ANSWER_MS)).toHaveLength(count);
 });

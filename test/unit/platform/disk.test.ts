@@ -60,8 +60,8 @@ test('a folder with the name that a new file is to get is moved aside', async ()
 });
 
 describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named configuration-2.%s', (name) => {
-  /** Opens the journal of configuration 2 in a new data folder that has that folder. */
-  async function opened(journals: ConfigurationState['journals']): Promise<void> {
+  /** Opens the journal of configuration 2 in a new data folder that has that folder, and perhaps a file with nonsense. */
+  async function opened(journals: ConfigurationState['journals'], file?: string): Promise<void> {
     const path = mkdtempSync(join(folder, 'acceptor-'));
     const own = await openFolder(path);
     const sizes = { segmentBytes: 2 ** 20, bytesMax: 2 ** 24, reserveBytes: 2 ** 21 };
@@ -70,6 +70,7 @@ describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named co
     try {
       const acceptor = await openFolderOf(own, options, ports);
       mkdirSync(join(path, `configuration-2.${name}`));
+      if (file !== undefined) writeFileSync(join(path, `configuration-2.${file}`), 'nonsense');
       await acceptor.save({ ...acceptor.state, journals });
       await (await acceptor.open(2, true)).journal.close();
     } finally {
@@ -80,6 +81,15 @@ describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named co
   test('does not keep an acceptor from making that journal', async () => {
     await expect(opened([])).resolves.toBeUndefined();
   });
+
+  if (name === '0000000000.seg')
+    test('is refused if a roster shows that the journal was used, although it is not listed', async () => {
+      await expect(opened([], 'roster')).rejects.toThrow(name);
+    });
+  else
+    test('does not keep it from making a damaged reserve anew', async () => {
+      await expect(opened([], '0000000000.seg')).resolves.toBeUndefined();
+    });
 
   test('is refused if that journal is in use (negative control)', async () => {
     await expect(opened([{ number: 2, isComplete: true }])).rejects.toThrow(name);
