@@ -17,7 +17,7 @@ import { clientHeader } from './client.ts';
 import { ClientError, errorReader, messagesOf, worthRetrying } from './errors.ts';
 import { asClientError, sleep } from './retry.ts';
 import { CONNECT_MS, notReached, reach } from './routes.ts';
-import { TraceMerger } from './trace-merge.ts';
+import { memberName, TraceMerger } from './trace-merge.ts';
 import type { Traced } from './trace-merge.ts';
 import { waitWithin } from './waiters.ts';
 
@@ -214,6 +214,8 @@ export class MergedTrace implements AsyncIterable<Traced> {
   readonly #merger: TraceMerger;
   readonly #stop = new AbortController();
   readonly #dropped = new Map<string, () => number>();
+  /** By the names of members: whose events are taken, and when the monotonic clock of that process began. */
+  readonly #sources = new Map<string, { readonly follower: TraceFollower; readonly originMs: number }>();
   #droppedBefore = 0;
   #failure: ClientError | undefined;
   /** Wakes readers that wait for room here. */
@@ -234,7 +236,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
     );
     this.ready = Promise.allSettled(firsts).then((all) => {
       const members = all.flatMap((each) => (each.status === 'fulfilled' ? [each.value] : []));
-      if (members.length > 0) return members;
+      if (members.length > 0) return [...new Map(members.map((each) => [memberName(each), each])).values()];
       const [first] = all;
       const failure =
         first?.status === 'rejected'
@@ -301,7 +303,7 @@ export class MergedTrace implements AsyncIterable<Traced> {
         told = '';
         this.#options.onChange?.({ address, member, change: 'followed', why: '' });
         for await (const event of follower) {
-          this.#merger.push(event, realClock.now());
+          if (!this.#isCopy(event, follower)) this.#merger.push(event, realClock.now());
           if (this.#merger.length >= WAITING_MAX) await this.#room();
         }
       } catch (error) {
@@ -312,6 +314,8 @@ export class MergedTrace implements AsyncIterable<Traced> {
           this.#options.onChange?.({ address, member, change: 'lost', why });
           return;
         }
+      } finally {
+        for (const [name, source] of this.#sources) if (source.follower === follower) this.#sources.delete(name);
       }
       if (this.#isOver()) break;
       this.#droppedBefore += follower.dropped;
@@ -321,6 +325,14 @@ export class MergedTrace implements AsyncIterable<Traced> {
       await sleep(realClock, backoff.next(), signal);
     }
     onFailed(new ClientError('CANCELLED', 'the trace was ended', 'none', { address }));
+  }
+
+  /** Whether the same process is followed at another address already. */
+  #isCopy({ member, wallMs, atMs }: Traced, follower: TraceFollower): boolean {
+    const [name, originMs] = [memberName(member), wallMs - atMs];
+    const source = this.#sources.get(name);
+    if (source === undefined) this.#sources.set(name, { follower, originMs });
+    return source !== undefined && source.follower !== follower && Math.abs(source.originMs - originMs) < 1;
   }
 
   #isOver(): boolean {

@@ -26,6 +26,16 @@ export function sameIds(members: readonly Member[]): string[] {
   );
 }
 
+/** Keeps the first answer of a process that answers at several addresses. */
+export function onceEach(members: readonly Member[]): Member[] {
+  const seen = new Set<string>();
+  return members.filter(({ place, id, said }) => {
+    if (typeof said === 'string') return true;
+    const process = `${place.role} ${String(id)} ${String(identityOf(said))}`;
+    return !seen.has(process) && seen.add(process);
+  });
+}
+
 function identityOf(said: Said): Uint8Array | undefined {
   if (said.role === 'acceptor') return said.status.introduction?.disk;
   const incarnation = said.status.header?.incarnation;

@@ -131,6 +131,18 @@ describe('Trace.Follow', () => {
     }
   });
 
+  test('merged, a process with two addresses is followed once', async () => {
+    const merged = mergeTraces([server.address, server.address], { signal: stop.signal, settleMs: 0 });
+    expect(await merged.ready).toEqual([{ role: 'learner', id: 2 }]);
+    const slots: number[] = [];
+    record(0);
+    for await (const { first = -1 } of merged) {
+      if (slots.push(first) === 5) break;
+      record(slots.length);
+    }
+    expect(slots).toEqual([0, 1, 2, 3, 4]);
+  });
+
   test('merged, nobody at all is an error', async () => {
     await server.close(0);
     await expect(mergeTraces([server.address], { signal: stop.signal }).ready).rejects.toMatchObject({

@@ -1,6 +1,4 @@
 /** `synodctl demo …`: shows Paxos on a running cluster, and explains what its members do. */
-import { writeFileSync } from 'node:fs';
-import { messageOf } from '../../../shared/base/errors.ts';
 import { sleep } from '../../../shared/client/retry.ts';
 import { memberName } from '../../../shared/client/trace.ts';
 import { realClock } from '../../../shared/platform/clock.ts';
@@ -15,6 +13,7 @@ import type { CommonOptions, Context } from '../context.ts';
 import { TerminalTeller } from '../demo/teller.ts';
 import { EXIT, PartialError } from '../exit.ts';
 import { svgOf } from '../trace/svg.ts';
+import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
 
 export interface DemoOptions extends CommonOptions {
   readonly fast?: boolean;
@@ -30,6 +29,7 @@ export async function demo(name: string, options: DemoOptions, given: Context, k
   await checkCluster(name, found, context);
   const { io, json } = context;
   const { fast = false, svg } = options;
+  if (svg !== undefined) requireSvgFile(svg);
   const wait = (ms: number): Promise<void> => sleep(realClock, ms, io.signal);
   const undone = io.undoing?.();
   try {
@@ -58,9 +58,5 @@ export async function demo(name: string, options: DemoOptions, given: Context, k
 }
 
 function writePicture(file: string, title: string, { picture, lanes }: Stage): void {
-  try {
-    writeFileSync(file, svgOf(picture.scenes(), { title: title.replace(/\.$/, ''), lanes, notes: picture.notes() }));
-  } catch (error) {
-    throw new UsageError(`--svg ${showName(file)} cannot be written: ${messageOf(error)}`);
-  }
+  writeSvgFile(file, svgOf(picture.scenes(), { title: title.replace(/\.$/, ''), lanes, notes: picture.notes() }));
 }

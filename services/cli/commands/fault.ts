@@ -163,7 +163,9 @@ export async function heal(ids: readonly string[], context: Context): Promise<nu
     const healed = rows.filter((row) => row.healed.length > 0);
     for (const { member, healed: gone } of healed) context.io.out(`healed at ${member}: ${gone.join(', ')}`);
     if (healed.length === 0)
-      context.io.out(ids.length === 0 ? 'There was nothing to heal.' : 'No such fault is in force.');
+      context.io.out(
+        `${ids.length === 0 ? 'There was nothing to heal' : 'No such fault is in force'}${whereText(asked)}.`,
+      );
   }
   return withoutSome(asked, context);
 }
@@ -175,7 +177,7 @@ export async function list(context: Context): Promise<number> {
     answer.faults.map((fault) => ({ member: name, ...fault, ...countsOf(answer) })),
   );
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
-  else if (rows.length === 0) context.io.out('No faults are in force.');
+  else if (rows.length === 0) context.io.out(`No faults are in force${whereText(asked)}.`);
   else {
     const count = new Set(rows.map(({ id }) => id.replace(/\.in$/, ''))).size;
     const where = countText(new Set(rows.map(({ member }) => member)).size, 'member');
@@ -235,8 +237,13 @@ async function askOne<T>(place: Place, ask: (address: string) => Promise<T>): Pr
   }
 }
 
+/** Faults end with their process. Silence does not show that it has ended. */
 function isDown(error: unknown): boolean {
-  return error instanceof ClientError && error.unreachable && error.outcome === 'none';
+  return error instanceof ClientError && error.refused;
+}
+
+function whereText({ failed }: Asked<unknown>): string {
+  return failed.length === 0 ? '' : ' at the members that answered';
 }
 
 function withoutSome({ failed }: Asked<unknown>, { io }: Context): number {

@@ -5,6 +5,7 @@ import { OK, contextOf, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import type { Io, Screen } from '../io.ts';
 import { gather } from '../../../shared/view/gather.ts';
+import { onceEach } from '../../../shared/view/identities.ts';
 import { withStraysSilent } from '../../../shared/view/later.ts';
 import { nobodyAnswers } from './status.ts';
 import { screenOf } from './top-screen.ts';
@@ -80,7 +81,7 @@ async function sample(options: TopOptions, context: Context, intervalMs: number)
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
   return {
     at: performance.now(),
-    members: withStraysSilent(members, { keepsOthers: true }),
+    members: withStraysSilent(onceEach(members), { keepsOthers: true }),
     notFound: endpoints.notFound,
   };
 }

@@ -1,5 +1,4 @@
 /** `synodctl trace`: what really happens in a running cluster, of all its members in one order. */
-import { writeFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { memberName, mergeTraces } from '../../../shared/client/trace.ts';
 import type { ProposalId, Proposed } from '../../../shared/client/index.ts';
@@ -19,6 +18,7 @@ import { timelineLine } from '../trace/line.ts';
 import { lanesOf, Rows } from '../../../shared/view/trace/rows.ts';
 import type { Row } from '../../../shared/view/trace/rows.ts';
 import { sceneOf, svgOf } from '../trace/svg.ts';
+import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
 import { parseValue } from '../../../shared/view/values.ts';
 import { withPresentAcceptors } from '../../../shared/view/gather.ts';
 
@@ -50,6 +50,7 @@ export async function trace(options: TraceOptions, context: Context): Promise<nu
   if (value !== undefined && proposal !== undefined) throw new UsageError('give --propose or --id, not both');
   const log = options.log ?? (value === undefined ? undefined : 'default');
   const addresses = await addressesOf(await withPresentAcceptors(context, { spares: true }));
+  if (options.svg !== undefined) requireSvgFile(options.svg);
 
   const stop = new AbortController();
   const end = (): void => {
@@ -209,11 +210,8 @@ class Output {
     const notes = this.#missing === 0 ? [] : [`${String(this.#missing)} more rows are left out`];
     const title = `What happened${this.#log === undefined ? '' : ` in log ${showName(this.#log)}`}`;
     const lanes = lanesOf(this.#members);
-    try {
-      writeFileSync(svg, svgOf([sceneOf(this.#kept)], { title, lanes, notes }));
-    } catch (error) {
-      throw new UsageError(`--svg ${showName(svg)} cannot be written: ${messageOf(error)}`);
-    }
+    const done = this.#options.propose === undefined ? undefined : 'the value is chosen';
+    writeSvgFile(svg, svgOf([sceneOf(this.#kept)], { title, lanes, notes }), done);
     this.#context.io.err(`${showName(svg)}: ${String(this.#kept.length)} rows`);
   }
 

@@ -2,9 +2,10 @@
  * Goal: `synodctl fault` has the right members make the right fault, and says who did.
  * Method: command lines run in this process against members that serve nothing but faults, on loopback.
  */
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { run } from '../../../services/cli/program.ts';
 import { faults } from '../../../shared/client/faults.ts';
+import { ClientError } from '../../../shared/client/index.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
 import { serve } from '../../../shared/platform/grpc/server.ts';
 import type { RunningServer } from '../../../shared/platform/grpc/server.ts';
@@ -166,6 +167,21 @@ describe('healing and looking', () => {
     expect(await inForce()).toEqual({});
     expect((await fault('heal')).out).toEqual(['There was nothing to heal.']);
     expect((await fault('list')).out).toEqual(['No faults are in force.']);
+  });
+
+  test('a member that is silent may still have faults; one that refuses the connection has none', async () => {
+    const answered = await faults.list(members[0]!.server.address, 600_000);
+    const answers = (silent: boolean): Promise<Result> => {
+      const error = new ClientError('UNAVAILABLE', 'nobody answers', 'none', { unreachable: true, silent });
+      const list = jest.spyOn(faults, 'list').mockResolvedValue(answered).mockRejectedValueOnce(error);
+      return fault('list').finally(() => list.mockRestore());
+    };
+    expect(await answers(true)).toEqual({
+      code: 1,
+      out: ['No faults are in force at the members that answered.'],
+      err: ['without acceptor-1: nobody answers'],
+    });
+    expect(await answers(false)).toEqual({ code: 0, out: ['No faults are in force.'], err: [] });
   });
 
   test('a member whose faults are off refuses, and the setting is named', async () => {

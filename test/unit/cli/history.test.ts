@@ -2,6 +2,7 @@
  * Goal: synodctl history and top say what proposers, acceptors and learners know, once, and plainly where they do not.
  * Method: command lines run in this process against fake members on loopback that say what a test gives them.
  */
+import { tmpdir } from 'node:os';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
@@ -184,6 +185,14 @@ describe('history', () => {
       counts: [{ end: 'chosen', count: 2 }],
       proposers: [{ proposer: 1 }, { proposer: 2 }],
     });
+  });
+
+  test('counts a proposer with two addresses once, and so does top', async () => {
+    bothRecords();
+    const env = { SYNOD_ENDPOINTS: `${endpoints},proposer=${one.address}` };
+    expect(await synodctl(['history'], { env })).toEqual(await synodctl(['history']));
+    const { out } = await synodctl(['top', '--once', '--json', '--interval', '100ms'], { env });
+    expect(JSON.parse(out[0]!)).toMatchObject({ proposers: [{ id: 1 }, { id: 2 }] });
   });
 
   test('of a log that nobody used says so, and with a proposer that is down says that', async () => {
@@ -375,6 +384,11 @@ test('ids of proposals are read as they are written', () => {
   expect(parseProposalId('ABCD')).toEqual({ client: 'abcd', session: undefined, sequence: undefined });
   for (const wrong of ['', 'abc', 'xyzw', `${CLIENT}0`, 'abcd:1', 'abcd:1:2:3', 'abcd:-1:2', 'abcd:1:9999999999999999'])
     expect(parseProposalId(wrong)).toBeUndefined();
+});
+
+test('trace refuses a picture that cannot be written before it proposes', async () => {
+  const { code, err } = await synodctl(['trace', '--propose', 'v', '--svg', tmpdir(), '--timeout', '600']);
+  expect([code, err]).toEqual([2, [expect.stringContaining('cannot be written')]]);
 });
 
 describe('top', () => {

@@ -1,0 +1,31 @@
+/** The file of `--svg`. */
+import { appendFileSync, writeFileSync } from 'node:fs';
+import { messageOf } from '../../../shared/base/errors.ts';
+import { showName } from '../../../shared/view/text.ts';
+import { UsageError } from '../../../shared/view/usage.ts';
+import { EXIT, PartialError } from '../exit.ts';
+
+/** Throws UsageError if the file cannot be written. Call it before anything is changed. A missing file is made, and is empty until the end. */
+export function requireSvgFile(file: string): void {
+  try {
+    appendFileSync(file, '');
+  } catch (error) {
+    throw new UsageError(troubleText(file, error));
+  }
+}
+
+/** `done`: what the command has changed by now, if anything. Throws PartialError. */
+export function writeSvgFile(file: string, svg: string, done?: string): void {
+  try {
+    writeFileSync(file, svg);
+  } catch (error) {
+    const trouble = troubleText(file, error);
+    throw done === undefined
+      ? new PartialError(trouble, EXIT.refused)
+      : new PartialError(`${done}, but ${trouble}`, EXIT.unknown);
+  }
+}
+
+function troubleText(file: string, error: unknown): string {
+  return `--svg ${showName(file)} cannot be written: ${messageOf(error)}`;
+}
