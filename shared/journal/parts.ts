@@ -4,10 +4,12 @@
  *   0000000000.seg  roster                                    the first configuration
  *   configuration-2.0000000000.seg  configuration-2.roster    the second
  */
+import { SynodError } from '../base/errors.ts';
 import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
+import { SECTOR } from './record.ts';
 import { isTemporary, removeIfThere, segmentNumber } from './segment.ts';
-import { isNoFile } from './small-file.ts';
+import { isNoFile, readSmallFile } from './small-file.ts';
 import { dumpJournal } from './verify.ts';
 
 /** What the names of a configuration's files begin with. */
@@ -60,8 +62,8 @@ export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationSt
 }
 
 /**
- * Takes folders, pipes and broken links out of the way of a journal that nobody has relied on. Says whether there were any. In a listed journal
- * they may stand for a file that is lost, so they stay. In case the list is an old copy, a real roster or later segment keeps them, too.
+ * Takes strays out of the way of a journal that nobody has relied on, and says whether there were any. In a listed journal they may stand for a
+ * file that is lost, so they stay. In case the list is an old copy, a real roster or later segment keeps them, too.
  */
 export async function clearReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;
@@ -69,7 +71,7 @@ export async function clearReserve(disk: Disk, { journals }: ConfigurationState,
   const strays: string[] = [];
   for (const name of await part.list()) {
     if (name !== 'roster' && segmentNumber(name) === undefined) continue;
-    if (!(await isFile(part, name))) strays.push(name);
+    if (await isStray(part, name)) strays.push(name);
     else if (showsUse(name)) return false;
   }
   for (const name of strays) await part.remove(name);
@@ -81,12 +83,14 @@ function showsUse(name: string): boolean {
   return name === 'roster' || (segmentNumber(name) ?? 0) > 0;
 }
 
-async function isFile(disk: Disk, name: string): Promise<boolean> {
+/** Whether it is no file, a roster with a wrong checksum, or a later segment that is smaller than any that an acceptor makes. */
+async function isStray(part: Disk, name: string): Promise<boolean> {
   try {
-    await (await disk.open(name, 'read')).close();
-    return true;
+    if (name === 'roster') return await readSmallFile(part, name, () => undefined).then(() => false);
+    const file = await part.open(name, 'read');
+    return (await file.size().finally(() => file.close())) < SECTOR && showsUse(name);
   } catch (error) {
-    if (isNoFile(error)) return false;
+    if (isNoFile(error) || (error instanceof SynodError && error.code === 'DATA_LOSS')) return true;
     throw error;
   }
 }

@@ -2,7 +2,7 @@
 import { messageOf, SynodError } from '../../base/errors.ts';
 import type { ConfigurationState } from '../../paxos/membership/successor.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { isShortage } from '../../ports/disk.ts';
+import { isDenied, isShortage } from '../../ports/disk.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Folder, Opened } from './parts.ts';
 import { pause } from './peer.ts';
@@ -71,10 +71,13 @@ export class Journals {
     return this.state.journals.some((journal) => journal.number === number && journal.isComplete);
   }
 
-  /** Makes the journal of a configuration that may be chosen next. Rejects if there is no space for it; any other failure ends the process. */
+  /**
+   * Makes the journal of a configuration that may be chosen next. Rejects if there is no space for it, or a file is in its way: the journal in
+   * use is sound, and may be needed for a quorum. Any other failure ends the process.
+   */
   async reserve(number: number): Promise<void> {
     await this.#open(number).catch((error: unknown) => {
-      if (!lacksSpace(error))
+      if (!lacksSpace(error) && !isInTheWay(error))
         this.#ports.onFatal('the journal for the next configuration could not be made (R4)', error);
       throw error;
     });
@@ -153,6 +156,11 @@ export class Journals {
 
 function lacksSpace(error: unknown): boolean {
   return isShortage(error) || isShortage((error as Error).cause);
+}
+
+/** Whether what was found on the disk is refused. No write has failed then. */
+function isInTheWay(error: unknown): boolean {
+  return isDenied(error) || (error instanceof SynodError && ['DATA_LOSS', 'FAILED_PRECONDITION'].includes(error.code));
 }
 
 function withJournal(state: ConfigurationState, number: number): ConfigurationState {

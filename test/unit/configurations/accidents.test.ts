@@ -49,6 +49,25 @@ test('a start that must finish marking the identity takes the space of a blank s
   expect(await readStamp(disk)).toMatchObject({ format: 2 });
 });
 
+describe('a file in the way of the next journal', () => {
+  test.each(['roster', '0000000000.seg', '0000000001.seg'])('gives way if it holds nothing: %s', async (name) => {
+    const cluster = await Cluster.formed();
+    await cluster.vote([1, 2], 'x');
+    cluster.running.get(3)!.disk.put(`configuration-2.${name}`, new Uint8Array(5).fill(1));
+    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+    expect([await cluster.find([2, 3, 4]), cluster.ends]).toEqual(['x', []]);
+  });
+
+  test('stays if it may hold votes, and ends no acceptor as long as no change is chosen', async () => {
+    const cluster = await Cluster.formed();
+    const name = 'configuration-2.0000000001.seg';
+    for (const id of [2, 3]) cluster.running.get(id)!.disk.put(name, new Uint8Array(4096).fill(1));
+    await expect(cluster.change({ add: await cluster.newcomers(4) })).rejects.toThrow(name);
+    await cluster.vote([2, 3], 'x');
+    expect([await cluster.find([2, 3]), cluster.ends]).toEqual(['x', []]);
+  });
+});
+
 describe('a damaged journal of the second configuration', () => {
   const NAME = 'configuration-2.0000000000.seg';
 

@@ -60,7 +60,7 @@ test('a folder with the name that a new file is to get is moved aside', async ()
 });
 
 describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named configuration-2.%s', (name) => {
-  /** Opens the journal of configuration 2 in a new data folder that has that folder, and perhaps a file with nonsense. */
+  /** Opens the journal of configuration 2 in a new data folder that has that folder, and perhaps a small file of Synod. */
   async function opened(journals: ConfigurationState['journals'], file?: string): Promise<void> {
     const path = mkdtempSync(join(folder, 'acceptor-'));
     const own = await openFolder(path);
@@ -70,7 +70,7 @@ describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named co
     try {
       const acceptor = await openFolderOf(own, options, ports);
       mkdirSync(join(path, `configuration-2.${name}`));
-      if (file !== undefined) writeFileSync(join(path, `configuration-2.${file}`), 'nonsense');
+      if (file !== undefined) await writeSmallFile(own, `configuration-2.${file}`, Uint8Array.of(1));
       await acceptor.save({ ...acceptor.state, journals });
       await (await acceptor.open(2, true)).journal.close();
     } finally {
