@@ -33,9 +33,26 @@ interface Effect {
   /** One for each new acceptor that it does not reach. */
   readonly troubles: readonly string[];
   readonly heard: readonly number[];
-  readonly hasQuorum: boolean;
-  readonly keepsQuorum: boolean;
+  readonly now: Quorums;
+  readonly later: Quorums;
 }
+
+/** Which quorums a member hears. */
+interface Quorums {
+  readonly phase2: boolean;
+  readonly both: boolean;
+}
+
+/** What works with the first of these quorums now, and needs the second after a change. */
+const NEEDS = {
+  // A leader goes on with phase 2 alone, but every log needs a new one after the change.
+  proposer: [['phase2', 'both']],
+  // A learner learns with phase 2 alone, and needs phase 1 for linearizable reads.
+  learner: [
+    ['phase2', 'phase2'],
+    ['both', 'both'],
+  ],
+} as const;
 
 /**
  * For people: the members of a role that do not reach a new acceptor; or those that would lose their quorum, if none would keep one and they
@@ -77,7 +94,9 @@ export async function unreachedBy(
   };
   const asked = [...directory.members];
   const effects = (await Promise.all(asked.map(ask))).flat();
-  const losing = effects.some(({ keepsQuorum }) => keepsQuorum) ? [] : effects.filter(({ hasQuorum }) => hasQuorum);
+  const losing = effects.filter(({ now }) =>
+    NEEDS[role].some(([has, needs]) => now[has] && !effects.some(({ later }) => later[needs])),
+  );
   // A member that this acceptor cannot ask may work well with those that stay.
   const objecting = losing.length > asked.length - effects.length ? losing : [];
   return [
@@ -92,8 +111,12 @@ export async function unreachedBy(
 async function effectOn(asking: Asking, { present, planned }: Succession): Promise<Omit<Effect, 'who'>> {
   const heard = await heardBy(asking);
   const newcomers = newcomersOf(present, planned);
-  const countedIn = ({ members }: Configuration): number =>
-    setOf(members.flatMap((member, at) => (heard.includes(member.acceptor) || newcomers.includes(member) ? [at] : [])));
+  const quorumsIn = (of: Configuration): Quorums => {
+    const counts = (member: ConfigurationMember): boolean =>
+      heard.includes(member.acceptor) || newcomers.includes(member);
+    const [quorum, positions] = [quorumOf(of), setOf(of.members.flatMap((member, at) => (counts(member) ? [at] : [])))];
+    return { phase2: quorum.isPhase2(positions), both: hasBothQuorums(quorum, positions) };
+  };
   const said = await Promise.all(newcomers.map((newcomer) => troubleWith(asking, newcomer)));
   const troubles = newcomers.flatMap(({ acceptor }, at) => {
     const trouble = said[at] ?? '';
@@ -101,14 +124,7 @@ async function effectOn(asking: Asking, { present, planned }: Succession): Promi
   });
   // The change takes nothing from a member that is cut off from all. One that has just started has no links yet.
   const matters = troubles.length > 0 && (heard.length > 0 || (await reachesAny(asking, present)));
-  const [quorum, counted] = [quorumOf(planned), countedIn(planned)];
-  return {
-    troubles: matters ? troubles : [],
-    heard,
-    hasQuorum: quorumOf(present).isPhase2(countedIn(present)),
-    // Leaders and learners go on with phase 2 alone, but after the change every leader needs phase 1 again.
-    keepsQuorum: asking.role === 'proposer' ? hasBothQuorums(quorum, counted) : quorum.isPhase2(counted),
-  };
+  return { troubles: matters ? troubles : [], heard, now: quorumsIn(present), later: quorumsIn(planned) };
 }
 
 async function reachesAny(asking: Asking, { members }: Configuration): Promise<boolean> {

@@ -455,7 +455,7 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
       `${away || 'none is connected to enough acceptors'}; nothing can be read, and ${rest}`,
     );
   if (able === led || leaders.some(({ ledWithTable }) => ledWithTable === undefined))
-    return says(able > 0 || (led === 0 ? false : null), 'no new leader can begin');
+    return says(able > 0 || (led === 0 ? false : null), 'a new leader may have to wait for a learner');
   return able === 0
     ? says(false, 'no leader has the session table that it needs to take values')
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);

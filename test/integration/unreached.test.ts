@@ -115,11 +115,16 @@ test.each<[string, string, string, Fake[], RegExp[]]>([
   );
 });
 
-test.each([
-  ['12', 0],
-  ['15', 1],
-])('a learner needs only phase 2: one that hears %s has %i objections', async (hears, count) => {
-  const directory = { isAsked: true, members: new Map([[1, await addressOf({ hears })]]) } as unknown as Directory;
-  const change = { present: configurationOf('12345 sizes:4,2'), planned: configurationOf('1234 sizes:3,2') };
+test.each<[string, string[], number]>([
+  ['one has only phase 2, and keeps it', ['12'], 0],
+  ['one would lose phase 2', ['15'], 1],
+  ['one would lose phase 1', ['1235'], 1],
+  ['one would lose phase 1, and the other has none', ['1235', '12'], 1],
+  ['one would lose phase 1, and the other keeps it', ['1235', '1234'], 0],
+])('the objections of learners if %s', async (_, heard, count) => {
+  const addresses = await Promise.all(heard.map((hears) => addressOf({ hears })));
+  const members = new Map(addresses.map((address, at) => [at + 1, address]));
+  const directory = { isAsked: true, members } as unknown as Directory;
+  const change = { present: configurationOf('12345 sizes:4,2'), planned: configurationOf('1234 sizes:4,2') };
   expect(await unreachedBy('learner', directory, change, HOST, ANSWER_MS)).toHaveLength(count);
 });
