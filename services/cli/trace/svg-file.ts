@@ -1,5 +1,5 @@
 /** The file of `--svg`. */
-import { appendFileSync, writeFileSync } from 'node:fs';
+import { appendFileSync, statSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { showName } from '../../../shared/view/text.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
@@ -8,7 +8,8 @@ import { EXIT, PartialError } from '../exit.ts';
 /** Throws UsageError if the file cannot be written. Call it before anything is changed. A missing file is made, and is empty until the end. */
 export function requireSvgFile(file: string): void {
   try {
-    appendFileSync(file, '');
+    // The reader of a pipe would take the trial for the whole picture.
+    if (statSync(file, { throwIfNoEntry: false })?.isFIFO() !== true) appendFileSync(file, '');
   } catch (error) {
     throw new UsageError(troubleText(file, error));
   }

@@ -2,7 +2,10 @@
  * Goal: synodctl history and top say what proposers, acceptors and learners know, once, and plainly where they do not.
  * Method: command lines run in this process against fake members on loopback that say what a test gives them.
  */
+import { execFileSync, spawnSync } from 'node:child_process';
+import { mkdtempSync, rmSync } from 'node:fs';
 import { tmpdir } from 'node:os';
+import { join } from 'node:path';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
@@ -389,6 +392,18 @@ test('ids of proposals are read as they are written', () => {
 test('trace refuses a picture that cannot be written before it proposes', async () => {
   const { code, err } = await synodctl(['trace', '--propose', 'v', '--svg', tmpdir(), '--timeout', '600']);
   expect([code, err]).toEqual([2, [expect.stringContaining('cannot be written')]]);
+});
+
+test('the trial of a picture does not open a pipe', () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-svg-'));
+  cleanups.push(() => rmSync(folder, { recursive: true }));
+  const pipe = join(folder, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  // Without a reader, opening it would never return.
+  const module = new URL('../../../dist/services/cli/trace/svg-file.js', import.meta.url).href;
+  const script = `(await import(${JSON.stringify(module)})).requireSvgFile(process.argv[1])`;
+  const flags = ['--input-type=module', '-e', script, pipe];
+  expect(spawnSync(process.execPath, flags, { timeout: 120_000, killSignal: 'SIGKILL' }).status).toBe(0);
 });
 
 describe('top', () => {
