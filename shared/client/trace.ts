@@ -187,6 +187,16 @@ export interface TraceChange {
   readonly why: string;
 }
 
+/** Where an event stands among those of its process. */
+interface Position {
+  readonly follower: TraceFollower;
+  /** When the monotonic clock of that process began, by the wall clock. */
+  readonly originMs: number;
+  readonly atMs: number;
+  /** Counts the events before it with the same time. */
+  readonly nth: number;
+}
+
 const MERGE: Kinds<MergeOptions> = { ...TRACE, settleMs: COUNT, onChange: CALLBACK };
 
 const SETTLE_MS = 150;
@@ -214,8 +224,8 @@ export class MergedTrace implements AsyncIterable<Traced> {
   readonly #merger: TraceMerger;
   readonly #stop = new AbortController();
   readonly #dropped = new Map<string, () => number>();
-  /** By the names of members: whose events are taken, and when the monotonic clock of that process began. */
-  readonly #sources = new Map<string, { readonly follower: TraceFollower; readonly originMs: number }>();
+  /** Of the last event that was taken of each member, by its name. */
+  readonly #taken = new Map<string, Position>();
   #droppedBefore = 0;
   #failure: ClientError | undefined;
   /** Wakes readers that wait for room here. */
@@ -302,8 +312,11 @@ export class MergedTrace implements AsyncIterable<Traced> {
         backoff.reset();
         told = '';
         this.#options.onChange?.({ address, member, change: 'followed', why: '' });
+        let last: Position | undefined;
         for await (const event of follower) {
-          if (!this.#isCopy(event, follower)) this.#merger.push(event, realClock.now());
+          const { atMs, wallMs } = event;
+          last = { follower, originMs: wallMs - atMs, atMs, nth: last?.atMs === atMs ? last.nth + 1 : 0 };
+          if (this.#isNew(event.member, last)) this.#merger.push(event, realClock.now());
           if (this.#merger.length >= WAITING_MAX) await this.#room();
         }
       } catch (error) {
@@ -314,8 +327,6 @@ export class MergedTrace implements AsyncIterable<Traced> {
           this.#options.onChange?.({ address, member, change: 'lost', why });
           return;
         }
-      } finally {
-        for (const [name, source] of this.#sources) if (source.follower === follower) this.#sources.delete(name);
       }
       if (this.#isOver()) break;
       this.#droppedBefore += follower.dropped;
@@ -327,12 +338,14 @@ export class MergedTrace implements AsyncIterable<Traced> {
     onFailed(new ClientError('CANCELLED', 'the trace was ended', 'none', { address }));
   }
 
-  /** Whether the same process is followed at another address already. */
-  #isCopy({ member, wallMs, atMs }: Traced, follower: TraceFollower): boolean {
-    const [name, originMs] = [memberName(member), wallMs - atMs];
-    const source = this.#sources.get(name);
-    if (source === undefined) this.#sources.set(name, { follower, originMs });
-    return source !== undefined && source.follower !== follower && Math.abs(source.originMs - originMs) < 1;
+  /** False if the event has come from another address of the same process already. */
+  #isNew(member: TraceMember, at: Position): boolean {
+    const name = memberName(member);
+    const taken = this.#taken.get(name) ?? at;
+    const isTwice = taken.follower !== at.follower && Math.abs(taken.originMs - at.originMs) < 1;
+    if (isTwice && (at.atMs - taken.atMs || at.nth - taken.nth) <= 0) return false;
+    this.#taken.set(name, at);
+    return true;
   }
 
   #isOver(): boolean {

@@ -4,12 +4,10 @@
  *   0000000000.seg  roster                                    the first configuration
  *   configuration-2.0000000000.seg  configuration-2.roster    the second
  */
-import { SynodError } from '../base/errors.ts';
 import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
-import { SECTOR } from './record.ts';
 import { isTemporary, removeIfThere, segmentNumber } from './segment.ts';
-import { isNoFile, readSmallFile } from './small-file.ts';
+import { isNoFile } from './small-file.ts';
 import { dumpJournal } from './verify.ts';
 
 /** What the names of a configuration's files begin with. */
@@ -63,7 +61,7 @@ export async function isSpoiledReserve(disk: Disk, { journals }: ConfigurationSt
 
 /**
  * Takes strays out of the way of a journal that nobody has relied on, and says whether there were any. In a listed journal they may stand for a
- * file that is lost, so they stay. In case the list is an old copy, a real roster or later segment keeps them, too.
+ * file that is lost, so they stay. In case the list is an old copy, a roster or later segment with any content keeps them, too.
  */
 export async function clearReserve(disk: Disk, { journals }: ConfigurationState, number: number): Promise<boolean> {
   if (number === 1 || journals.some((journal) => journal.number === number)) return false;
@@ -83,14 +81,13 @@ function showsUse(name: string): boolean {
   return name === 'roster' || (segmentNumber(name) ?? 0) > 0;
 }
 
-/** Whether it is no file, a roster with a wrong checksum, or a later segment that is smaller than any that an acceptor makes. */
+/** Whether it is no file, or an empty one. */
 async function isStray(part: Disk, name: string): Promise<boolean> {
   try {
-    if (name === 'roster') return await readSmallFile(part, name, () => undefined).then(() => false);
     const file = await part.open(name, 'read');
-    return (await file.size().finally(() => file.close())) < SECTOR && showsUse(name);
+    return (await file.size().finally(() => file.close())) === 0;
   } catch (error) {
-    if (isNoFile(error) || (error instanceof SynodError && error.code === 'DATA_LOSS')) return true;
+    if (isNoFile(error)) return true;
     throw error;
   }
 }

@@ -3,7 +3,7 @@
  * which is kept in `rendered/` (`UPDATE=1 npm test -- test/deploy/render` writes it anew).
  */
 import { spawnSync } from 'node:child_process';
-import { cpSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { cpSync, mkdtempSync, readFileSync, realpathSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join, relative } from 'node:path';
 import { parse, parseAllDocuments, stringify } from 'yaml';
@@ -50,7 +50,7 @@ export function kustomize(folder: string): string {
 
 /** A kustomization of one's own, rendered. Paths of its resources are below deploy/kubernetes. */
 export function kustomizeThat(kustomization: (at: (path: string) => string) => object): string {
-  const folder = mkdtempSync(join(tmpdir(), 'synod-kustomize-'));
+  const folder = mkdtempSync(join(realpathSync(tmpdir()), 'synod-kustomize-'));
   try {
     const text = JSON.stringify(kustomization((path) => relative(folder, join(KUBERNETES, path))));
     writeFileSync(join(folder, 'kustomization.yaml'), text);
@@ -66,7 +66,7 @@ export function kustomizeThat(kustomization: (at: (path: string) => string) => o
  */
 export function copyOfProduction(changes: object, turnedOn: readonly string[] = []): KubeObject[] {
   const production = join(KUBERNETES, APPLIED.production);
-  const folder = mkdtempSync(join(tmpdir(), 'synod-copy-'));
+  const folder = mkdtempSync(join(realpathSync(tmpdir()), 'synod-copy-'));
   try {
     cpSync(production, folder, { recursive: true });
     const text = readFileSync(join(production, 'kustomization.yaml'), 'utf8');

@@ -237,9 +237,13 @@ async function askOne<T>(place: Place, ask: (address: string) => Promise<T>): Pr
   }
 }
 
-/** Faults end with their process. Silence does not show that it has ended. */
+/** Faults end with their process. Only a closed port shows that it has ended; silence, or a failure of DNS or TLS, does not. */
 function isDown(error: unknown): boolean {
-  return error instanceof ClientError && error.refused;
+  return (
+    error instanceof ClientError &&
+    error.refused &&
+    (error.cause === undefined || messageOf(error.cause).includes('ECONNREFUSED'))
+  );
 }
 
 function whereText({ failed }: Asked<unknown>): string {

@@ -1,15 +1,19 @@
 /** The file of `--svg`. */
-import { appendFileSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
+import { isThere } from '../../../shared/platform/whole-file.ts';
 import { showName } from '../../../shared/view/text.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';
 
-/** Throws UsageError if the file cannot be written. Call it before anything is changed. A missing file is made, and is empty until the end. */
+/** Throws UsageError if the file cannot be written. Call it before anything is changed. */
 export function requireSvgFile(file: string): void {
   try {
     // The reader of a pipe would take the trial for the whole picture.
-    if (statSync(file, { throwIfNoEntry: false })?.isFIFO() !== true) appendFileSync(file, '');
+    if (statSync(file, { throwIfNoEntry: false })?.isFIFO() === true) return;
+    const isNew = !isThere(file);
+    appendFileSync(file, '');
+    if (isNew) rmSync(file);
   } catch (error) {
     throw new UsageError(troubleText(file, error));
   }

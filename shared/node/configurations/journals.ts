@@ -16,6 +16,21 @@ export interface JournalsPorts {
 
 /** What found no space is tried again after this. Milliseconds. */
 const AGAIN_MS = 250;
+/** The same for a file that a person has to move. */
+const LOOK_AGAIN_MS = 5_000;
+
+/** A file keeps a new journal from being made. The advice for a damaged journal in use, to replace the disk, would be wrong here. */
+class InTheWay extends SynodError {
+  constructor(number: number, cause: unknown) {
+    const [what = ''] = messageOf(cause).split('. ');
+    super(
+      'FAILED_PRECONDITION',
+      `a file is in the way of the journal of configuration ${String(number)}: ${what}. This acceptor has no record of using that journal, and its other journals are not affected. Unless its file "configurations" was put back from a copy, move the files configuration-${String(number)}.* out of its data folder`,
+      'none',
+      cause,
+    );
+  }
+}
 
 export class Journals {
   /** What is durable. */
@@ -77,7 +92,7 @@ export class Journals {
    */
   async reserve(number: number): Promise<void> {
     await this.#open(number).catch((error: unknown) => {
-      if (!lacksSpace(error) && !isInTheWay(error))
+      if (!lacksSpace(error) && !(error instanceof InTheWay))
         this.#ports.onFatal('the journal for the next configuration could not be made (R4)', error);
       throw error;
     });
@@ -93,7 +108,7 @@ export class Journals {
       if (reserved !== undefined) reserved.isOpen = true;
     } catch (error) {
       if (this.#reserved === reserved) this.#reserved = undefined;
-      throw error;
+      throw isRefusal(error) ? new InTheWay(number, error) : error;
     }
   }
 
@@ -102,7 +117,7 @@ export class Journals {
     return this.#reserved?.number === number && this.#reserved.isOpen === true ? withJournal(state, number) : state;
   }
 
-  /** Begins the journal of a configuration that is chosen, and stores that the disk has it. */
+  /** Begins the journal of a configuration that is chosen, and stores that the disk has it. Waits for space, and while a file is in its way. */
   async begin(number: number): Promise<Opened> {
     const opened = await this.#untilDone(async () => {
       await this.#open(number);
@@ -132,6 +147,7 @@ export class Journals {
   async #untilDone<T>(work: () => Promise<T>): Promise<T> {
     const { clock, log, onFatal } = this.#ports;
     while (!this.#isClosed) {
+      let againMs = AGAIN_MS;
       try {
         const running = work();
         this.#running = running.catch(() => undefined);
@@ -139,7 +155,8 @@ export class Journals {
         this.trouble = undefined;
         return result;
       } catch (error) {
-        if (!lacksSpace(error)) {
+        if (error instanceof InTheWay) againMs = LOOK_AGAIN_MS;
+        else if (!lacksSpace(error)) {
           onFatal('the configuration could not be stored (R4)', error);
           break;
         }
@@ -147,7 +164,7 @@ export class Journals {
           log.warn({ error: messageOf(error) }, 'the configuration cannot be stored now; it is tried again');
         this.trouble = `the configuration cannot be stored: ${messageOf(error)}`;
       }
-      await pause(clock, AGAIN_MS);
+      await pause(clock, againMs);
     }
     // The process ends, and nothing that depends on this may happen.
     return new Promise(() => undefined);
@@ -159,7 +176,7 @@ function lacksSpace(error: unknown): boolean {
 }
 
 /** Whether what was found on the disk is refused. No write has failed then. */
-function isInTheWay(error: unknown): boolean {
+function isRefusal(error: unknown): boolean {
   return isDenied(error) || (error instanceof SynodError && ['DATA_LOSS', 'FAILED_PRECONDITION'].includes(error.code));
 }
 

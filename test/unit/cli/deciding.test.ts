@@ -170,7 +170,12 @@ describe('the first line of status', () => {
       false,
       'NO PROPOSER: 2 of 2 proposers are silent; nothing can be proposed',
     ],
-    ['no learner answers', { down: ['l1', 'l2'] }, false, 'NO LEARNER: 2 of 2 learners are silent'],
+    [
+      'no learner answers',
+      { down: ['l1', 'l2'] },
+      false,
+      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and no new leader can begin',
+    ],
     [
       'no learner has space on its disk',
       { waiting: ['l1', 'l2'] },
@@ -187,7 +192,7 @@ describe('the first line of status', () => {
       'learners are ready, and hear no acceptor',
       { deaf: true },
       false,
-      'NO LEARNER: none is connected to enough acceptors',
+      'NO LEARNER: none is connected to enough acceptors; nothing can be read, and a new leader may have to wait',
     ],
     [
       'leaders were elected while no learner ran',

@@ -2,6 +2,9 @@
  * Goal: `synodctl fault` has the right members make the right fault, and says who did.
  * Method: command lines run in this process against members that serve nothing but faults, on loopback.
  */
+import { once } from 'node:events';
+import { createServer } from 'node:net';
+import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { run } from '../../../services/cli/program.ts';
 import { faults } from '../../../shared/client/faults.ts';
@@ -182,6 +185,16 @@ describe('healing and looking', () => {
       err: ['without acceptor-1: nobody answers'],
     });
     expect(await answers(false)).toEqual({ code: 0, out: ['No faults are in force.'], err: [] });
+  });
+
+  test('so may one that takes the connection and ends it', async () => {
+    const cutting = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
+    await once(cutting, 'listening');
+    const cut = await fault('list', `,acceptor=127.0.0.1:${(cutting.address() as AddressInfo).port}`);
+    cutting.close();
+    expect(cut).toMatchObject({ code: 1, err: [expect.stringContaining('without acceptor-4: ')] });
+    // The control: its port is closed.
+    expect(await fault('list', `,acceptor=${deadAddress()}`)).toMatchObject({ code: 0, err: [] });
   });
 
   test('a member whose faults are off refuses, and the setting is named', async () => {

@@ -50,22 +50,43 @@ test('a start that must finish marking the identity takes the space of a blank s
 });
 
 describe('a file in the way of the next journal', () => {
-  test.each(['roster', '0000000000.seg', '0000000001.seg'])('gives way if it holds nothing: %s', async (name) => {
+  test.each(['roster', '0000000000.seg', '0000000001.seg'])('gives way if it is empty: %s', async (name) => {
     const cluster = await Cluster.formed();
     await cluster.vote([1, 2], 'x');
-    cluster.running.get(3)!.disk.put(`configuration-2.${name}`, new Uint8Array(5).fill(1));
+    cluster.running.get(3)!.disk.put(`configuration-2.${name}`, new Uint8Array(0));
     await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
     expect([await cluster.find([2, 3, 4]), cluster.ends]).toEqual(['x', []]);
   });
 
-  test('stays if it may hold votes, and ends no acceptor as long as no change is chosen', async () => {
+  test('stays if it may hold votes, and refuses the change if too few others are left', async () => {
     const cluster = await Cluster.formed();
     const name = 'configuration-2.0000000001.seg';
     for (const id of [2, 3]) cluster.running.get(id)!.disk.put(name, new Uint8Array(4096).fill(1));
-    await expect(cluster.change({ add: await cluster.newcomers(4) })).rejects.toThrow(name);
+    const refusal = await cluster.change({ add: await cluster.newcomers(4) }).catch(messageOf);
+    expect(refusal).toMatch(new RegExp(`${name}.* move the files configuration-2\\.\\* out`));
+    expect(refusal).not.toContain('move this data folder');
     await cluster.vote([2, 3], 'x');
     expect([await cluster.find([2, 3]), cluster.ends]).toEqual(['x', []]);
   });
+
+  test.each(['roster', '0000000001.seg'])(
+    'is waited for if the change is chosen without that acceptor: %s',
+    async (end) => {
+      const cluster = await Cluster.formed();
+      await cluster.vote([1, 3], 'x');
+      const [{ disk }, name] = [cluster.running.get(3)!, `configuration-2.${end}`];
+      disk.put(name, new Uint8Array(100).fill(1));
+      const grown = await cluster.plan({ add: await cluster.newcomers(4) });
+      await cluster.wait(cluster.own(1).changes.change(grown, 'a test'));
+      await cluster.until(() => [1, 2, 4].every((id) => cluster.own(id).standing.isComplete));
+      await cluster.run(20_000);
+      expect([cluster.own(3).standing.isComplete, cluster.ends]).toEqual([false, []]);
+      expect(cluster.warnings).toContainEqual({ error: expect.stringContaining(name) });
+      disk.drop(name);
+      await cluster.until(() => cluster.own(3).standing.isComplete);
+      expect(await cluster.find([2, 3, 4])).toBe('x');
+    },
+  );
 });
 
 describe('a damaged journal of the second configuration', () => {
