@@ -40,7 +40,7 @@ import type { StreamPorts } from './sessions.ts';
 import { refusedAmong, statusResponse } from './status.ts';
 import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
-import { unreachedBy } from './unreached.ts';
+import { objectionsTo } from './unreached.ts';
 
 /** How often connections to acceptors of earlier configurations are looked for. Milliseconds. */
 const UNUSED_MS = 60_000;
@@ -373,13 +373,8 @@ class AcceptorProcess implements RunningAcceptor {
       soon: setImmediate,
       peer: (acceptor, address) => this.#peers.peer(acceptor, address),
       askLearners: () => this.#learners.later(this.#config['trim.holders']),
-      unreached: async (change) => {
-        const said = await Promise.all([
-          unreachedBy('proposer', this.#proposers.watched(), change, this.#host),
-          unreachedBy('learner', this.#learners.directory, change, this.#host),
-        ]);
-        return said.flat();
-      },
+      unreached: (change) =>
+        objectionsTo(change, { proposer: this.#proposers.watched(), learner: this.#learners.directory }, this.#host),
       note: this.#metrics.note,
       recorded: this.#metrics.recorded,
       busy: this.#metrics.busy,

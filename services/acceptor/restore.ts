@@ -12,6 +12,7 @@ import {
   openJournal,
   openStamp,
   partOf,
+  prefixOf,
   readConfigurations,
   readRoster,
   readStamp,
@@ -86,6 +87,10 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
           if (number === 1) stamp = await markBegun(disk, stamp);
           // A later configuration is chosen next, and clients then wait for every sync.
           else await prepared;
+        }).catch((error: unknown) => {
+          // A person may have to move these files away while the acceptor runs.
+          if (number > 1) disk.forget?.(prefixOf(number));
+          throw error;
         });
       const cleared = open().catch(async (error: unknown) => {
         if (create && error instanceof SynodError && (await clearReserve(disk, saved, number))) return open();

@@ -10,6 +10,7 @@ export {
   isSpoiledReserve,
   journalsOn,
   partOf,
+  prefixOf,
   removeBlanks,
   removePart,
   withFileNames,

@@ -38,6 +38,7 @@ export function watchDisk(
     list: () => disk.list(),
     syncFolder: () => disk.syncFolder(),
     freeBytes: disk.freeBytes,
+    forget: (prefix) => dropAll(join(folder, prefix), inodes, kept),
     async open(name, mode) {
       const file = await disk.open(name, mode);
       const path = join(folder, name);
@@ -82,6 +83,10 @@ export function watchDisk(
     return open;
   };
   return { disk: watched, unwatch: watch(look, onGone) };
+}
+
+function dropAll(prefix: string, ...maps: Map<string, unknown>[]): void {
+  for (const map of maps) for (const path of map.keys()) if (path.startsWith(prefix)) map.delete(path);
 }
 
 interface Kept {

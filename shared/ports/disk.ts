@@ -16,6 +16,8 @@ export interface Disk {
   syncFolder(): Promise<void>;
   /** Space that is left; undefined if the file system does not tell. Only warnings depend on it. */
   readonly freeBytes?: (() => Promise<number | undefined>) | undefined;
+  /** Nothing depends on the files whose names begin like this, until they are opened again. So somebody else may remove them. */
+  readonly forget?: ((prefix: string) => void) | undefined;
 }
 
 export type OpenMode = 'read' | 'write' | 'create';

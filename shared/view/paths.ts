@@ -1,4 +1,6 @@
 /** Which acceptors each proposer and learner reaches, and whether those sets are quorums, alone and together. */
+import { idsOf, newcomersOf, quorumOf } from '../paxos/membership/configuration.ts';
+import type { Configuration } from '../paxos/membership/configuration.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import type { Link } from '../wire/gen/synod/v1/common.ts';
@@ -81,6 +83,24 @@ export function crossedPairs(
     proposers: [...new Set(pairs.map(({ proposer }) => proposer))],
     areAll: pairs.length > 0 && pairs.length === learners.length * proposers.length,
   };
+}
+
+/**
+ * Whether some proposer and some learner have a quorum in common now, and none would after a change. Each member is given by the acceptors
+ * that it hears. New acceptors count as heard.
+ */
+export function endsLearning(
+  present: Configuration,
+  successor: Configuration,
+  proposers: readonly (readonly number[])[],
+  learners: readonly (readonly number[])[],
+): boolean {
+  const learnsIn = (of: Configuration, added: readonly number[]): boolean => {
+    const [ids, quorum] = [idsOf(of), quorumOf(of)];
+    const hears = (heard: readonly number[]): number => maskOf(ids, [...heard, ...added]);
+    return proposers.some((proposer) => learners.some((learner) => quorum.isPhase2(hears(proposer) & hears(learner))));
+  };
+  return learnsIn(present, []) && !learnsIn(successor, idsOf({ members: newcomersOf(present, successor) }));
 }
 
 /** With a flexible quorum, a member may have enough acceptors to go on, but too few to be elected or to read. In words; empty if none has. */

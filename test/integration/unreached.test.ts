@@ -3,7 +3,8 @@ import { promisify } from 'node:util';
 import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData, ServerUnaryCall } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
-import { unreachedBy } from '../../services/acceptor/unreached.ts';
+import { objectionsTo } from '../../services/acceptor/unreached.ts';
+import type { Succession } from '../../shared/node/configurations/changes.ts';
 import { firstConfiguration } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { realClock } from '../../shared/platform/clock.ts';
@@ -75,6 +76,22 @@ async function addressOf({ hears = '', reaches = '', silent = '', isMute = false
   return `127.0.0.1:${await promisify(server.bindAsync.bind(server))('127.0.0.1:0', ServerCredentials.createInsecure())}`;
 }
 
+async function objectionsOf(change: Succession, proposers: Fake[], learners: Fake[]): Promise<string[]> {
+  const directoryOf = async (fakes: Fake[]): Promise<Directory> => {
+    const addresses = await Promise.all(fakes.map(addressOf));
+    return {
+      isAsked: true,
+      members: new Map(addresses.map((address, at) => [at + 1, address])),
+    } as unknown as Directory;
+  };
+  return objectionsTo(
+    change,
+    { proposer: await directoryOf(proposers), learner: await directoryOf(learners) },
+    HOST,
+    ANSWER_MS,
+  );
+}
+
 test.each<[string, string, string, Fake[], RegExp[]]>([
   ['one reaches the newcomer', '123', '1234', [{ hears: '123', reaches: '4' }], []],
   ['one works over old connections only', '123', '1234', [{ hears: '12' }], [/does not reach acceptor 4/]],
@@ -106,13 +123,8 @@ test.each<[string, string, string, Fake[], RegExp[]]>([
   ],
   ['none has a quorum to lose', '12345', '123', [{ hears: '45' }], []],
 ])('the objections of proposers if %s', async (_, before, after, fakes, objections) => {
-  const addresses = await Promise.all(fakes.map(addressOf));
-  const members = new Map(addresses.map((address, at) => [at + 1, address]));
-  const directory = { isAsked: true, members } as unknown as Directory;
   const change = { present: configurationOf(before), planned: configurationOf(after) };
-  expect(await unreachedBy('proposer', directory, change, HOST, ANSWER_MS)).toEqual(
-    objections.map((each) => expect.stringMatching(each)),
-  );
+  expect(await objectionsOf(change, fakes, [])).toEqual(objections.map((each) => expect.stringMatching(each)));
 });
 
 test.each<[string, string[], number]>([
@@ -122,9 +134,22 @@ test.each<[string, string[], number]>([
   ['one would lose phase 1, and the other has none', ['1235', '12'], 1],
   ['one would lose phase 1, and the other keeps it', ['1235', '1234'], 0],
 ])('the objections of learners if %s', async (_, heard, count) => {
-  const addresses = await Promise.all(heard.map((hears) => addressOf({ hears })));
-  const members = new Map(addresses.map((address, at) => [at + 1, address]));
-  const directory = { isAsked: true, members } as unknown as Directory;
   const change = { present: configurationOf('12345 sizes:4,2'), planned: configurationOf('1234 sizes:4,2') };
-  expect(await unreachedBy('learner', directory, change, HOST, ANSWER_MS)).toHaveLength(count);
+  expect(
+    await objectionsOf(
+      change,
+      [],
+      heard.map((hears) => ({ hears })),
+    ),
+  ).toHaveLength(count);
+});
+
+test.each<[string, string[], string, number]>([
+  ['would have no quorum in common', ['1245'], '2345', 1],
+  ['would keep one, through a second proposer', ['1245', '2345'], '2345', 0],
+  ['have none to lose', ['124'], '235', 0],
+])('the objections if proposers and a learner %s', async (_, proposers, hears, count) => {
+  const change = { present: configurationOf('12345'), planned: configurationOf('123') };
+  const fakes = proposers.map((each) => ({ hears: each }));
+  expect(await objectionsOf(change, fakes, [{ hears }])).toHaveLength(count);
 });

@@ -159,7 +159,7 @@ async function agree(
       'FAILED_PRECONDITION',
       `${unreached.by} does not reach acceptor ${String(unreached.acceptor)}: open the network first, or give --force`,
     );
-  const stops = risksOf(plan).find(({ kind }) => kind === 'stops');
+  const stops = risksOf(plan).find(({ kind }) => kind === 'stops' || kind === 'unlearned');
   if (stops !== undefined && force !== true)
     throw new SynodError('FAILED_PRECONDITION', `${stops.text} Repair that first, or give --force`);
   if (yes !== true) {

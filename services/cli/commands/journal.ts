@@ -86,7 +86,12 @@ async function eachJournal(
   for (const number of found.length === 0 ? [1] : found) {
     if (json !== true && (found.length > 1 || number > 1)) io.out(`the journal of configuration ${String(number)}`);
     try {
-      code = Math.max(code, await run(number));
+      const own = await run(number);
+      code = Math.max(code, own);
+      if (own === EXIT.damaged && number > 1 && state?.journals.every((each) => each.number !== number) === true)
+        io.err(
+          `but the acceptor has no record of using that journal, and starts without it. Unless its file "configurations" was put back from a copy, keep the disk, and move only the files configuration-${String(number)}.* away`,
+        );
     } catch (error) {
       // An acceptor that runs makes one journal and deletes another during a change.
       if (--left <= 0 || !(error instanceof SynodError) || error.code !== 'NOT_FOUND') throw error;

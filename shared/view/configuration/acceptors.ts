@@ -55,6 +55,8 @@ export interface Plan {
   readonly noLearner: boolean;
   /** From `examined`: present members that answer and cannot vote, because no proposer reaches them for example. */
   readonly cutOff?: readonly number[];
+  /** From `examined`: see `endsLearning`. */
+  readonly isUnlearned?: boolean;
   readonly unreached?: readonly Unreached[];
   /** For people: the proposers and learners that have not told whether they reach the new members, each with the reason. */
   readonly unchecked?: readonly string[];

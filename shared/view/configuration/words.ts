@@ -76,6 +76,8 @@ const RISKS = {
   noQuorumNow:
     'too few of the present acceptors answer to agree on a change. See "Losing a majority" in docs/operations.md.',
   noQuorumThen: 'too few of the later acceptors can take part, so the change will be refused.',
+  unlearned:
+    'afterwards, no proposer and learner that answer would hear a quorum of acceptors in common, so nothing could be learned.',
   noReserve: 'afterwards, the loss of one more acceptor can stop the cluster.',
   weaker: 'afterwards, the cluster survives fewer losses.',
   noGain: 'the cluster gets more acceptors, and survives no more losses than before.',
@@ -108,6 +110,7 @@ export function risksOf(plan: Plan): Remark<Risk>[] {
     ['noLearner', noLearner],
     ['noQuorumNow', now < 0],
     ['noQuorumThen', isRefused],
+    ['unlearned', plan.isUnlearned === true && then >= 0],
     ['noReserve', then === 0],
     ['weaker', then > 0 && after < before],
     ['noGain', successor.members.length > present.members.length && after === before],

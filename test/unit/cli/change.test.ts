@@ -28,6 +28,7 @@ import type { Configuration } from '../../../shared/paxos/membership/configurati
 import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { laterOf, STRAY, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
+import { endsLearning } from '../../../shared/view/paths.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
 import { writeDisks } from '../../../shared/wire/codec/introduction.ts';
 import { writeStanding } from '../../../shared/wire/codec/succession.ts';
@@ -226,6 +227,16 @@ test('the plan of synodctl does not count acceptors that are cut off from the pr
   expect(planLines({ ...plan, noLearner: false, cutOff: [2, 4] }).join('\n')).toMatch(
     /^before .*acceptors 2, 4 are out; survives no further loss\nafter .*; no quorum\n\nWarning: this change would stop/m,
   );
+});
+
+test('the plan warns of a change after which learners would hear no quorum of what proposers hear', () => {
+  const present = after(first, '1 2 3 4 5');
+  const successor = after(present, '1 2 3');
+  const plan = { present, successor, silentNow: [], silentThen: [], fullThen: [], noLearner: false };
+  const linesIf = (heard: number[]): string =>
+    planLines({ ...plan, isUnlearned: endsLearning(present, successor, [[1, 2, 3, 4, 5]], [heard]) }).join('\n');
+  expect(linesIf([3, 4, 5])).toContain('nothing could be learned');
+  expect(linesIf([2, 3, 4])).not.toContain('nothing could be learned');
 });
 
 test('proposers and learners are asked for new members only, and a guessed port only if a member names it', async () => {

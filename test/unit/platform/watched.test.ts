@@ -131,6 +131,15 @@ describe('the folder of an acceptor', () => {
       expect([lookedOften(), readFileSync(path('configurations'), 'utf8')]).toEqual([[], 'found']);
     });
 
+    test('lets the files of a journal go that it was told to forget, and no others', async () => {
+      const names = ['configuration-2.roster', 'configuration-2.0000000001.seg'];
+      for (const name of [...names, 'configuration-20.roster']) await write(name);
+      data.disk.forget?.('configuration-2.');
+      for (const name of [...names, 'configuration-20.roster']) rmSync(path(name));
+      expect(lookedOften()).toEqual([]);
+      expect([...names, 'configuration-20.roster'].map((name) => existsSync(path(name)))).toEqual([false, false, true]);
+    });
+
     test('does not get back one that it has removed itself', async () => {
       await write('configurations');
       await data.disk.remove('configurations');

@@ -27,7 +27,9 @@ import { shellText } from '../../../../shared/view/text.ts';
 
 /** For a whole change, which may have to wait for the one before. */
 const CHANGE_MS = 120_000;
-const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', 'stops', 'unreached'];
+/** `synodctl` makes a change with one of these only with --force. */
+const FORCED: readonly Risk[] = ['stops', 'unlearned', 'unreached'];
+const GRAVE: readonly Risk[] = ['noQuorumNow', 'noQuorumThen', ...FORCED];
 
 export async function previewChange(setting: Setting, wish: ChangeWish, signal: AbortSignal): Promise<ChangePreview> {
   const reach = await setting.reach();
@@ -75,7 +77,7 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
     ),
     before: sideOf(present, outNow(plan)),
     after: sideOf(successor, outThen(plan)),
-    command: commandOf(wish) + (risks.some(({ kind }) => kind === 'unreached' || kind === 'stops') ? ' --force' : ''),
+    command: commandOf(wish) + (risks.some(({ kind }) => FORCED.includes(kind)) ? ' --force' : ''),
     previewed: { present: present.id, successor: successor.id, risks: risks.map(({ kind }) => kind) },
   };
 }
@@ -158,6 +160,7 @@ function riskInChinese({ kind, acceptor = 0 }: Remark<Risk>, plan: Plan): string
     noLearner: '被询问的接受者没有连着学习者。新的领导者需要学习者，所以变更之后，在有学习者运行之前日志不接收值。',
     noQuorumNow: '应答的现有接受者太少，无法就变更达成一致。见 docs/operations.md 的“Losing a majority”。',
     noQuorumThen: '变更之后能参与的接受者太少，所以变更会被拒绝。',
+    unlearned: '变更之后，应答的提议者和学习者共同听到的接受者不构成法定人数，所以什么都无法学到。',
     noReserve: '变更之后，再失去一个接受者就可能使集群停止。',
     weaker: '变更之后，集群能容忍的失效更少。',
     noGain: '集群的接受者增多，但能容忍的失效并不增多。',
