@@ -87,16 +87,12 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
           if (number === 1) stamp = await markBegun(disk, stamp);
           // A later configuration is chosen next, and clients then wait for every sync.
           else await prepared;
-        }).catch((error: unknown) => {
-          // A person may have to move these files away while the acceptor runs.
-          if (number > 1) disk.forget?.(prefixOf(number));
-          throw error;
         });
       const cleared = open().catch(async (error: unknown) => {
         if (create && error instanceof SynodError && (await clearReserve(disk, saved, number))) return open();
         throw error;
       });
-      const part = await cleared.catch(async (error: unknown) => {
+      const mended = cleared.catch(async (error: unknown) => {
         if (number === 1 || !(error instanceof SynodError) || error.code !== 'DATA_LOSS') throw error;
         if (!create || !(await isSpoiledReserve(disk, saved, number)))
           throw new SynodError(error.code, withFileNames(error.message, number), error.outcome, error.cause);
@@ -105,6 +101,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
         await removePart(disk, number);
         return open();
       });
+      const part = await forgottenIfRefused(mended, disk, number);
       const { key } = stamp;
       return key === undefined ? part : { ...part, seal: sealer(key, number) };
     },
@@ -118,6 +115,16 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),
   };
+}
+
+/** A person may have to move the files of a later journal away while the acceptor runs. */
+async function forgottenIfRefused(opening: Promise<Opened>, disk: Disk, number: number): Promise<Opened> {
+  try {
+    return await opening;
+  } catch (error) {
+    if (number > 1) disk.forget?.(prefixOf(number));
+    throw error;
+  }
 }
 
 /** A start may have to finish an interrupted write of the stamp. On a full disk, this deletes the blank segments and tries again. */

@@ -454,10 +454,8 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
       'NO LEARNER',
       `${away || 'none is connected to enough acceptors'}; nothing can be read, and ${rest}`,
     );
-  const isAnswering = members.some(({ said }) => typeof said !== 'string' && said.role === 'learner');
-  const ofLeaders = isAnswering ? 'a new leader may have to wait for a learner' : 'no new leader can begin';
   if (able === led || leaders.some(({ ledWithTable }) => ledWithTable === undefined))
-    return says(able > 0 || (led === 0 ? false : null), ofLeaders);
+    return says(able > 0 || (led === 0 ? false : null), 'a log that has values may take no more under a new leader');
   return able === 0
     ? says(false, 'no leader has the session table that it needs to take values')
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);

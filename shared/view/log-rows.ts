@@ -16,7 +16,8 @@ export interface LogRow {
   readonly watermark: number;
   /** All slots below are applied, by learner. */
   readonly applied: Readonly<Record<string, number>>;
-  readonly floor: number;
+  /** Null if no acceptor answers. */
+  readonly floor: number | null;
   readonly inFlight: number;
   readonly queued: number;
   /** Where the log is stopped, what keeps votes from being trimmed, and what learners wait for. */
@@ -49,7 +50,9 @@ export function logRows(members: readonly Member[]): LogRow[] {
     else for (const log of said.logs) at(log.log).learners.push({ id, log });
   }
   const answering = members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === 'learner' ? id : []));
-  return [...seen].sort(([a], [b]) => (a < b ? -1 : 1)).map(([log, by]) => rowOf(log, by, answering));
+  const rows = [...seen].sort(([a], [b]) => (a < b ? -1 : 1)).map(([log, by]) => rowOf(log, by, answering));
+  const hasAcceptor = members.some(({ said }) => typeof said !== 'string' && said.role === 'acceptor');
+  return hasAcceptor ? rows : rows.map((row) => ({ ...row, floor: null }));
 }
 
 function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering: readonly number[]): LogRow {

@@ -121,7 +121,7 @@ async function make(
   const [first] = failed;
   if (took.size === 0 && first?.error instanceof Error) throw first.error;
   const open = missing(took);
-  report(context, { id, action, forMs, took: [...took], missing: open }, failed);
+  report(context, { id, action, forMs, took: [...took], missing: open }, [...failed, ...unfound(context)]);
   return open.length === 0 ? OK : EXIT.refused;
 }
 
@@ -218,7 +218,12 @@ async function askAll<T>(context: Context, ask: (address: string) => Promise<T>)
   const failed = replies.filter(({ error }) => error !== undefined && !isDown(error));
   const [first] = [...failed, ...replies];
   if (answered.length === 0) throw first?.error instanceof Error ? first.error : new UsageError('no member is named');
-  return { answered, failed };
+  return { answered, failed: [...failed, ...unfound(context)] };
+}
+
+/** The roles of which DNS has given no member. */
+function unfound({ endpoints }: Context): Reply<never>[] {
+  return [...endpoints.notFound].map(([role, error]) => ({ name: `the ${role}s`, error }));
 }
 
 async function askOne<T>(place: Place, ask: (address: string) => Promise<T>): Promise<Reply<T>> {

@@ -88,7 +88,7 @@ async function eachJournal(
     try {
       const own = await run(number);
       code = Math.max(code, own);
-      if (own === EXIT.damaged && number > 1 && state?.journals.every((each) => each.number !== number) === true)
+      if (own === EXIT.damaged && (await startsWithout(disk, state, number)))
         io.err(
           `but the acceptor has no record of using that journal, and starts without it. Unless its file "configurations" was put back from a copy, keep the disk, and move only the files configuration-${String(number)}.* away`,
         );
@@ -99,6 +99,12 @@ async function eachJournal(
     }
   }
   return code;
+}
+
+/** Whether a start does not read this journal, and refuses nothing beside those that it reads. */
+async function startsWithout(disk: Disk, state: ConfigurationState | undefined, number: number): Promise<boolean> {
+  if (number === 1 || state === undefined || state.journals.some((each) => each.number === number)) return false;
+  return (await damageBeside(disk, state.journals.at(-1)?.number ?? 1, undefined)) === undefined;
 }
 
 /** The journals in the folder, but for a damaged one that a change made ready and did not use. A start does not read that. */

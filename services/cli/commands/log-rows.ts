@@ -65,7 +65,7 @@ function shownLog(row: LogRow): Row {
       row.ballot ?? '–',
       ...[row.end, row.watermark].map(String),
       applied.length === 0 ? '–' : String(Math.min(...applied)),
-      String(row.floor),
+      String(row.floor ?? '–'),
     ],
     notes: [
       ...row.notes,

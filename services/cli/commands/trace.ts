@@ -96,6 +96,7 @@ export async function trace(options: TraceOptions, context: Context): Promise<nu
 async function addressesOf(context: Context): Promise<string[]> {
   const { endpoints, io, timeoutMs } = context;
   const failures: unknown[] = [];
+  for (const [role, error] of endpoints.notFound) io.err(showLine(`without the ${role}s: ${error.message}`));
   const asked = endpoints.places.map(async ({ role, id, address, listening }) => {
     const without = (why: string): string[] => {
       io.err(showLine(`without ${role} ${String(id)}: ${why}`));

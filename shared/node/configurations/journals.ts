@@ -19,13 +19,15 @@ const AGAIN_MS = 250;
 /** The same for a file that a person has to move. */
 const LOOK_AGAIN_MS = 5_000;
 
-/** A file keeps a new journal from being made. The advice for a damaged journal in use, to replace the disk, would be wrong here. */
+/** A file, or a lack of rights, keeps a new journal from being made. The advice for a damaged journal in use, to replace the disk, would be wrong here. */
 class InTheWay extends SynodError {
   constructor(number: number, cause: unknown) {
     const [what = ''] = messageOf(cause).split('. ');
     super(
       'FAILED_PRECONDITION',
-      `a file is in the way of the journal of configuration ${String(number)}: ${what}. This acceptor has no record of using that journal, and its other journals are not affected. Unless its file "configurations" was put back from a copy, move the files configuration-${String(number)}.* out of its data folder`,
+      isDenied(cause)
+        ? `the journal of configuration ${String(number)} cannot be made: ${what}. Check the owner and the mode of the data folder and its files`
+        : `a file is in the way of the journal of configuration ${String(number)}: ${what}. This acceptor has no record of using that journal, and its other journals are not affected. Unless its file "configurations" was put back from a copy, move the files configuration-${String(number)}.* out of its data folder`,
       'none',
       cause,
     );

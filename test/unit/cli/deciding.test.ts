@@ -174,7 +174,7 @@ describe('the first line of status', () => {
       'no learner answers',
       { down: ['l1', 'l2'] },
       false,
-      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and no new leader can begin',
+      'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and a log that has values may take no more',
     ],
     [
       'no learner has space on its disk',
@@ -192,7 +192,7 @@ describe('the first line of status', () => {
       'learners are ready, and hear no acceptor',
       { deaf: true },
       false,
-      'NO LEARNER: none is connected to enough acceptors; nothing can be read, and a new leader may have to wait',
+      'NO LEARNER: none is connected to enough acceptors; nothing can be read, and a log that has values may take no more',
     ],
     [
       'leaders were elected while no learner ran',

@@ -7,6 +7,7 @@ import { createServer } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import { run } from '../../../services/cli/program.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { faults } from '../../../shared/client/faults.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
@@ -66,6 +67,7 @@ async function fault(line: string, also = ''): Promise<Result> {
     err: (text) => err.push(text),
     env: { SYNOD_ENDPOINTS: endpoints },
     input: (async function* () {})(),
+    lookup: { find: () => Promise.reject(new SynodError('UNAVAILABLE', 'DNS is silent')) },
     piped: false,
     listens: async () => true,
     signal: new AbortController().signal,
@@ -185,6 +187,13 @@ describe('healing and looking', () => {
       err: ['without acceptor-1: nobody answers'],
     });
     expect(await answers(false)).toEqual({ code: 0, out: ['No faults are in force.'], err: [] });
+  });
+
+  test('so may a role of which DNS gives no member', async () => {
+    const learner = members.pop()!;
+    const { code, err } = await fault('list', ',learner=dns:learners.test:7301');
+    members.push(learner);
+    expect([code, err]).toEqual([1, [expect.stringContaining('without the learners: ')]]);
   });
 
   test('so may one that takes the connection and ends it', async () => {

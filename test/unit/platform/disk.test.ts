@@ -59,16 +59,17 @@ test('a folder with the name that a new file is to get is moved aside', async ()
   expect((await disk.list()).filter((name) => name.startsWith('next.moved-'))).toHaveLength(1);
 });
 
+const SIZES = { segmentBytes: 2 ** 20, bytesMax: 2 ** 24, reserveBytes: 2 ** 21 };
+const OPTIONS = { cluster: 'c'.repeat(32), configuration: '0'.repeat(16), id: 1, ...SIZES, machine: {} };
+const PORTS = { newId: () => 'd'.repeat(32), newKey: () => 'key', onOpened: jest.fn(), onJournalFailed: jest.fn() };
+
 describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named configuration-2.%s', (name) => {
   /** Opens the journal of configuration 2 in a new data folder that has that folder, and perhaps a small file of Synod. */
   async function opened(journals: ConfigurationState['journals'], file?: string): Promise<void> {
     const path = mkdtempSync(join(folder, 'acceptor-'));
     const own = await openFolder(path);
-    const sizes = { segmentBytes: 2 ** 20, bytesMax: 2 ** 24, reserveBytes: 2 ** 21 };
-    const options = { cluster: 'c'.repeat(32), configuration: '0'.repeat(16), id: 1, ...sizes, machine: {} };
-    const ports = { newId: () => 'd'.repeat(32), newKey: () => 'key', onOpened: jest.fn(), onJournalFailed: jest.fn() };
     try {
-      const acceptor = await openFolderOf(own, options, ports);
+      const acceptor = await openFolderOf(own, OPTIONS, PORTS);
       mkdirSync(join(path, `configuration-2.${name}`));
       if (file !== undefined) await writeSmallFile(own, `configuration-2.${file}`, Uint8Array.of(1));
       await acceptor.save({ ...acceptor.state, journals });
@@ -94,6 +95,23 @@ describe.each(['roster', '0000000000.seg', '0000000001.seg'])('a folder named co
   test('is refused if that journal is in use (negative control)', async () => {
     await expect(opened([{ number: 2, isComplete: true }])).rejects.toThrow(name);
   });
+});
+
+test('the files of a refused journal are forgotten after they were last looked at', async () => {
+  const path = mkdtempSync(join(folder, 'acceptor-'));
+  const own = await openFolder(path);
+  const calls: string[] = [];
+  const open = own.open.bind(own);
+  own.open = (name, mode) => (calls.push(`open ${name}`), open(name, mode));
+  const acceptor = await openFolderOf(
+    Object.assign(own, { forget: (prefix: string) => void calls.push(prefix) }),
+    OPTIONS,
+    PORTS,
+  );
+  writeFileSync(join(path, 'configuration-2.roster'), 'junk!');
+  await expect(acceptor.open(2, true)).rejects.toThrow('configuration-2.roster');
+  await own.close();
+  expect(calls.at(-1)).toBe('configuration-2.');
 });
 
 test('a name that the system cannot look up is not taken for missing', () => {
