@@ -16,7 +16,7 @@ export interface LogRow {
   readonly watermark: number;
   /** All slots below are applied, by learner. */
   readonly applied: Readonly<Record<string, number>>;
-  /** Null if no acceptor answers. */
+  /** Null if no acceptor answers that takes part. */
   readonly floor: number | null;
   readonly inFlight: number;
   readonly queued: number;
@@ -51,7 +51,9 @@ export function logRows(members: readonly Member[]): LogRow[] {
   }
   const answering = members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === 'learner' ? id : []));
   const rows = [...seen].sort(([a], [b]) => (a < b ? -1 : 1)).map(([log, by]) => rowOf(log, by, answering));
-  const hasAcceptor = members.some(({ said }) => typeof said !== 'string' && said.role === 'acceptor');
+  const hasAcceptor = members.some(
+    ({ said }) => typeof said !== 'string' && said.role === 'acceptor' && said.status.speaks,
+  );
   return hasAcceptor ? rows : rows.map((row) => ({ ...row, floor: null }));
 }
 

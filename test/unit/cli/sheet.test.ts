@@ -85,14 +85,15 @@ test('a learner that answers and has nothing of a log has applied 0; one that is
   expect(logRows(members as never)[0]?.applied).toEqual({ 1: 21, 2: 0 });
 });
 
-test('a log has no known floor unless an acceptor answers', () => {
+test('a log has no known floor unless an acceptor answers that takes part', () => {
   const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
   const floorWith = (said: unknown): unknown =>
     logRows([
       { id: 1, said: { role: 'learner', logs: [log] } },
       { id: 1, said },
     ] as never)[0]?.floor;
-  expect([floorWith('no answer'), floorWith({ role: 'acceptor', logs: [] })]).toEqual([null, 0]);
+  const acceptor = (speaks: boolean): unknown => ({ role: 'acceptor', status: { speaks }, logs: [] });
+  expect(['no answer', acceptor(false), acceptor(true)].map(floorWith)).toEqual([null, null, 0]);
 });
 
 test('a store has no address at a learner that has stopped its log', () => {
