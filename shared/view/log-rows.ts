@@ -16,7 +16,7 @@ export interface LogRow {
   readonly watermark: number;
   /** All slots below are applied, by learner. */
   readonly applied: Readonly<Record<string, number>>;
-  /** Null if no acceptor answers that takes part. */
+  /** Null unless an acceptor that takes part answers. */
   readonly floor: number | null;
   readonly inFlight: number;
   readonly queued: number;

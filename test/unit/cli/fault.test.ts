@@ -189,14 +189,14 @@ describe('healing and looking', () => {
     expect(await answers(false)).toEqual({ code: 0, out: ['No faults are in force.'], err: [] });
   });
 
-  test('so may a role of which DNS gives no member', async () => {
+  test('a role that DNS does not find may still have faults', async () => {
     const learner = members.pop()!;
     const { code, err } = await fault('list', ',learner=dns:learners.test:7301');
     members.push(learner);
     expect([code, err]).toEqual([1, [expect.stringContaining('without the learners: ')]]);
   });
 
-  test('so may one that takes the connection and ends it', async () => {
+  test('a member that accepts the connection and ends it may still have faults', async () => {
     const cutting = createServer((socket) => socket.destroy()).listen(0, '127.0.0.1');
     await once(cutting, 'listening');
     const cut = await fault('list', `,acceptor=127.0.0.1:${(cutting.address() as AddressInfo).port}`);

@@ -89,6 +89,18 @@ describe('a file in the way of the next journal', () => {
   );
 });
 
+test.each([
+  ['EIO', 1],
+  ['EACCES', 0],
+])('only a failure of the disk ends an acceptor that makes its next journal (R4): %s', async (code, ends) => {
+  const cluster = await Cluster.formed();
+  const { disk } = cluster.running.get(3)!;
+  disk.open = () => Promise.reject(Object.assign(new Error(code), { code }));
+  const reserved = cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true });
+  expect(await cluster.wait(reserved.catch(messageOf))).toContain(ends === 0 ? 'Check the owner and the mode' : code);
+  expect(cluster.ends).toHaveLength(ends);
+});
+
 describe('a damaged journal of the second configuration', () => {
   const NAME = 'configuration-2.0000000000.seg';
 
