@@ -4,6 +4,7 @@ import { SynodError } from '../base/errors.ts';
 import { idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
+import { NoAnswer } from '../platform/discovery/directory.ts';
 import { awayOf, countText, isReady } from './away.ts';
 import { missingValues, unservedBy } from './missing-values.ts';
 import { isAnotherHeard, unknownAcceptors } from './configured.ts';
@@ -212,11 +213,15 @@ function logsText([first = '', ...more]: readonly string[]): string {
 
 /** A role that was looked for in vain, and that no other member tells of, must not pass for one that was not asked. */
 function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName, Error>): Deciding | undefined {
-  const why = (role: RoleName): string | undefined =>
-    members.some(({ place }) => place.role === role) ? undefined : notFound.get(role)?.message;
+  const why = (role: RoleName): Error | undefined =>
+    members.some(({ place }) => place.role === role) ? undefined : notFound.get(role);
   const [proposers, learners] = [why('proposer'), why('learner')];
-  if (proposers !== undefined) return answer(false, 'NO PROPOSER', proposers);
-  return learners === undefined ? undefined : answer(null, 'NO LEARNER', learners);
+  if (proposers !== undefined && !(proposers.cause instanceof NoAnswer))
+    return answer(false, 'NO PROPOSER', proposers.message);
+  if (learners !== undefined && !(learners.cause instanceof NoAnswer))
+    return answer(null, 'NO LEARNER', learners.message);
+  const unanswered = proposers ?? learners;
+  return unanswered === undefined ? undefined : answer(null, 'UNKNOWN', unanswered.message);
 }
 
 function verdictOf(all: readonly Member[]): Deciding {
@@ -455,7 +460,7 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
       `${away || 'none is connected to enough acceptors'}; nothing can be read, and ${rest}`,
     );
   if (able === led || leaders.some(({ ledWithTable }) => ledWithTable === undefined))
-    return says(able > 0 || (led === 0 ? false : null), 'a log that has values may take no more under a new leader');
+    return says(able > 0 || null, 'a log that has values may take no more under a new leader');
   return able === 0
     ? says(false, 'no leader has the session table that it needs to take values')
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);

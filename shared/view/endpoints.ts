@@ -183,6 +183,7 @@ async function membersOf(role: RoleName, service: DnsName, lookup: MemberLookup)
     if (!(error instanceof SynodError)) throw error;
     throw new ClientError('UNAVAILABLE', `no ${role} is found by ${dnsNameText(service)}: ${error.message}`, 'none', {
       unreachable: true,
+      cause: error,
     });
   }
 }

@@ -13,7 +13,8 @@ export interface LogRow {
   readonly ballot: string | null;
   /** One above the highest slot that any acceptor voted in. */
   readonly end: number;
-  readonly watermark: number;
+  /** Null unless a proposer answers, or an acceptor that takes part. */
+  readonly watermark: number | null;
   /** All slots below are applied, by learner. */
   readonly applied: Readonly<Record<string, number>>;
   /** Null unless an acceptor that takes part answers. */
@@ -54,7 +55,9 @@ export function logRows(members: readonly Member[]): LogRow[] {
   const hasAcceptor = members.some(
     ({ said }) => typeof said !== 'string' && said.role === 'acceptor' && said.status.speaks,
   );
-  return hasAcceptor ? rows : rows.map((row) => ({ ...row, floor: null }));
+  if (hasAcceptor) return rows;
+  const hasProposer = members.some(({ said }) => typeof said !== 'string' && said.role === 'proposer');
+  return rows.map((row) => ({ ...row, floor: null, watermark: hasProposer ? row.watermark : null }));
 }
 
 function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering: readonly number[]): LogRow {

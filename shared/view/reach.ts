@@ -1,5 +1,6 @@
 /** Requests to single members, as an operator's tools make them. */
 import { addAbortListener } from 'node:events';
+import { messageOf } from '../base/errors.ts';
 import { errorReader, isOtherRole } from '../client/errors.ts';
 import { ClientError } from '../client/index.ts';
 import type { TlsFiles } from '../client/index.ts';
@@ -37,6 +38,15 @@ export async function openTo(
   connection.close();
   const why = connection.whyNotConnected(msMax);
   throw new ClientError('UNAVAILABLE', why, 'none', { address, unreachable: true });
+}
+
+/** Whether the error shows that a process has ended. Only a closed port does; silence, or a failure of DNS or TLS, does not. */
+export function isDown(error: unknown): boolean {
+  return (
+    error instanceof ClientError &&
+    error.refused &&
+    (error.cause === undefined || messageOf(error.cause).includes('ECONNREFUSED'))
+  );
 }
 
 /** One request to one address, where a member of this role should be. Rejects with a ClientError. */

@@ -44,6 +44,23 @@ async function applied(learner: number, log: string): Promise<number> {
   return logs[0]?.applied ?? 0;
 }
 
+test('a fault goes to the member with that id, wherever and however often the endpoints name it', async () => {
+  const [first, second] = [1, 2].map((id) => harness.member('proposer', id).grpc) as [string, string];
+  const list = [second, second.replace('127.0.0.1', 'localhost'), first].map((address) => `proposer=${address}`);
+  const endpoints = `--endpoints ${list.join()} --timeout 60`;
+  await fault(`delay 1ms proposer-1 to clients ${endpoints}`);
+  await fault(`delay 2ms proposer-2 to clients ${endpoints}`);
+  const listed = async (flags: string): Promise<unknown[]> =>
+    (await fault(`list --json ${flags}`))
+      .trim()
+      .split('\n')
+      .sort()
+      .map((line): unknown => JSON.parse(line));
+  const expected = [1, 2].map((id) => ({ member: `proposer-${id}`, action: { ms: id } }));
+  expect(await listed('--timeout 60')).toMatchObject(expected);
+  expect(await listed(endpoints)).toMatchObject(expected);
+});
+
 describe('a leader that is cut off from the acceptors', () => {
   test('is followed by another one, and nothing that was acknowledged is lost or doubled', async () => {
     const load = new Load(harness, 'leader-cut');

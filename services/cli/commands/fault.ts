@@ -14,7 +14,8 @@ import { nameOf, readSides } from '../members.ts';
 import type { Named } from '../members.ts';
 import { Sheet } from '../sheet.ts';
 import { ageText, countText, showLine } from '../../../shared/view/text.ts';
-import { withPresentAcceptors } from '../../../shared/view/gather.ts';
+import { withOwnIds, withPresentAcceptors } from '../../../shared/view/gather.ts';
+import { isDown } from '../../../shared/view/reach.ts';
 import { requireSomebody } from './status.ts';
 
 export interface FaultOptions extends CommonOptions {
@@ -84,9 +85,11 @@ async function onTheWay(
   return make(action, parts, options, context, (took) => wanted.filter((name) => !took.has(name)));
 }
 
-/** Acceptors are named by their ids, also after some were added or removed. */
+/** Members are named by their ids, also after some were added or removed. */
 async function membersOf(context: Context): Promise<Endpoints> {
-  return (await withPresentAcceptors(context, { spares: true })).endpoints;
+  const present = await withPresentAcceptors(context, { spares: true });
+  // A slow member must not be taken for another one, and hurt in its place.
+  return (await withOwnIds(present, context.timeoutMs)).endpoints;
 }
 
 function partsAt(members: readonly Named[], others: readonly Named[], direction: FaultDirection): Part[] {
@@ -240,15 +243,6 @@ async function askOne<T>(place: Place, ask: (address: string) => Promise<T>): Pr
   } catch (error) {
     return { name, error };
   }
-}
-
-/** Faults end with their process. Only a closed port shows that it has ended; silence, or a failure of DNS or TLS, does not. */
-function isDown(error: unknown): boolean {
-  return (
-    error instanceof ClientError &&
-    error.refused &&
-    (error.cause === undefined || messageOf(error.cause).includes('ECONNREFUSED'))
-  );
 }
 
 function whereText({ failed }: Asked<unknown>): string {

@@ -11,6 +11,7 @@ import { OK, parseNumber } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { Sheet } from '../sheet.ts';
+import { withOwnIds } from '../../../shared/view/gather.ts';
 import { refusalOf } from '../../../shared/view/history.ts';
 import { showLine } from '../../../shared/view/text.ts';
 import { askAll, keptText } from './history-ask.ts';
@@ -30,7 +31,7 @@ export interface HistoryOptions extends CommonOptions {
 const LIMIT = 20;
 const LIMIT_MAX = 10_000;
 
-export async function history(options: HistoryOptions, context: Context): Promise<number> {
+export async function history(options: HistoryOptions, given: Context): Promise<number> {
   const limit = options.limit === undefined ? LIMIT : parseNumber(options.limit, '--limit', 1, LIMIT_MAX);
   const slot = options.slot === undefined ? undefined : parseNumber(options.slot, '--slot', 0);
   if (slot !== undefined && options.log === undefined)
@@ -39,6 +40,7 @@ export async function history(options: HistoryOptions, context: Context): Promis
   const id = options.id === undefined ? undefined : readId(options.id);
   const request = requestOf({ log, slot, id });
   const all = options.all ?? id !== undefined;
+  const context = await withOwnIds(given);
   // A proposal that was forwarded has two records.
   const told = await askAll(
     context,

@@ -40,8 +40,10 @@ export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner =
   const stopped = rows.filter(({ notes }) => notes.some((note) => note.startsWith(STOPPED)));
   const [first] = stopped;
   const none = hasLearner ? `, none ${isCut ? 'of these ' : ''}stopped` : '; no learner tells which are stopped';
-  if (first === undefined)
-    return `${all}: ${String(rows.filter(({ state }) => state === 'led').length)} with a leader${none}`;
+  const led = rows.every(({ watermark }) => watermark === null)
+    ? 'learners do not tell who leads'
+    : `${String(rows.filter(({ state }) => state === 'led').length)} with a leader`;
+  if (first === undefined) return `${all}: ${led}${none}`;
   const more = stopped.length > 1 ? ' and others' : '';
   return `${STOPPED}: ${String(stopped.length)} of ${all} (${showName(first.log)}${more}); the notes say why`;
 }
@@ -63,7 +65,8 @@ function shownLog(row: LogRow): Row {
       showName(row.log),
       row.state === 'led' && row.leader !== null ? `proposer ${String(row.leader)}` : LEADER_TEXTS[row.state],
       row.ballot ?? '–',
-      ...[row.end, row.watermark].map(String),
+      String(row.end),
+      String(row.watermark ?? '–'),
       applied.length === 0 ? '–' : String(Math.min(...applied)),
       String(row.floor ?? '–'),
     ],

@@ -1,5 +1,6 @@
 /** `synodctl leader move` and `synodctl learner forget`: what an operator has a cluster do. */
 import { clientHeader } from '../../../shared/client/client.ts';
+import { ClientError } from '../../../shared/client/index.ts';
 import { readMovableLog } from '../../../shared/wire/codec/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK, parseNumber } from '../context.ts';
@@ -23,7 +24,18 @@ export async function moveLeader(log: string, proposer: string, context: Context
       `${showName(log)} is led by proposer ${String(leader)} at ballot ${ballot ?? '–'}` +
         (from === undefined ? '' : from === leader ? ', as before' : ` (before: proposer ${String(from)})`),
     );
+  if (from !== leader && (await areLearnersSilent(context)))
+    context.io.err('no learner answers: if this log has values, its new leader may take no more until one is back');
   return OK;
+}
+
+/** False also if the endpoints name none. */
+function areLearnersSilent(context: Context): Promise<boolean> {
+  const request = { header: clientHeader() };
+  return askAny(context, 'learner', LearnerServiceService.status, request, { repeatable: true }).then(
+    () => false,
+    (error: unknown) => error instanceof ClientError && (error.unreachable || error.silent),
+  );
 }
 
 export async function forgetLearner(learner: string, force: boolean, context: Context): Promise<number> {

@@ -127,9 +127,9 @@ export async function logs(options: StatusOptions, context: Context): Promise<nu
   }
   if (unseen !== undefined && context.json) context.io.err(unseen);
   if (isCut) context.io.err(`… the first ${String(logsMax)}; more with --limit N`);
-  for (const { place, said, spare } of members)
+  for (const { place, id, said, spare } of members)
     if (typeof said === 'string' && spare === undefined)
-      context.io.err(showLine(`without ${place.role} ${String(place.id)}: ${said}`));
+      context.io.err(showLine(`without ${place.role} ${String(id)}: ${said}`));
   // A script must not take an outage for an empty cluster.
   return rows.length === 0 && isUnsound ? EXIT.refused : OK;
 }

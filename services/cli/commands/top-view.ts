@@ -62,8 +62,8 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
       });
   const logsBefore = new Map(logRows(before?.members ?? []).map((row) => [row.log, row.watermark]));
   const logs = logRows(now.members).map((row) => {
-    const was = logsBefore.get(row.log);
-    const chosenPerSecond = was === undefined || overMs === null ? null : perSecond(row.watermark - was, overMs);
+    const [was = null, is] = [logsBefore.get(row.log), row.watermark];
+    const chosenPerSecond = was === null || is === null || overMs === null ? null : perSecond(is - was, overMs);
     return { ...row, chosenPerSecond };
   });
   // What moves comes first.

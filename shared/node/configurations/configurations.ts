@@ -306,8 +306,7 @@ export class Configurations implements Own, Peer {
       ]);
       // The new journal may need the space of one that nobody needs any more.
       if ([...this.#parts.keys()].some((number) => number < newest.number - 1)) await this.#sweep();
-      if (isMember && !this.#parts.has(newest.number))
-        startPart(this.#addPart(newest.number, await journals.begin(newest.number)));
+      if (isMember && !this.#parts.has(newest.number) && !(await this.#begin(newest.number))) return;
       await this.#makeUp(newest, history.at(-2));
       await journals.release(newest.number);
       await this.#sweep();
@@ -322,7 +321,14 @@ export class Configurations implements Own, Peer {
     const number = newest.number - 1;
     if (previous?.number !== number || number === 1 || positionIn(previous, this) < 0) return;
     if (this.#parts.has(number) || this.#isComplete(newest.number)) return;
-    startPart(this.#addPart(number, await this.#journals.begin(number)));
+    await this.#begin(number);
+  }
+
+  /** Starts the part of a configuration. False if two more were chosen while its journal could not be made: nobody needs it then. */
+  async #begin(number: number): Promise<boolean> {
+    const opened = await this.#journals.begin(number, () => number < this.#number - 1);
+    if (opened !== undefined) startPart(this.#addPart(number, opened));
+    return opened !== undefined;
   }
 
   async #endStreams(newest: Configuration): Promise<void> {

@@ -119,12 +119,17 @@ export class Journals {
     return this.#reserved?.number === number && this.#reserved.isOpen === true ? withJournal(state, number) : state;
   }
 
-  /** Begins the journal of a configuration that is chosen, and stores that the disk has it. Waits for space, and while a file is in its way. */
-  async begin(number: number): Promise<Opened> {
+  /**
+   * Begins the journal of a configuration that is chosen, and stores that the disk has it. Waits for space, and while a file is in its way.
+   * Undefined if the journal has become obsolete during that wait.
+   */
+  async begin(number: number, isObsolete: () => boolean): Promise<Opened | undefined> {
     const opened = await this.#untilDone(async () => {
+      if (this.trouble !== undefined && isObsolete()) return undefined;
       await this.#open(number);
-      return (await this.#reserved?.opened) as Opened;
+      return this.#reserved?.opened;
     });
+    if (opened === undefined) return undefined;
     if (!this.state.journals.some((journal) => journal.number === number))
       await this.save(withJournal(this.state, number));
     this.#reserved = undefined;

@@ -63,7 +63,8 @@ export function placesOf(store: StoreEntry, learners: readonly Learner[]): { url
   for (const learner of learners) {
     const { url, failure } = placeAt(learner, store);
     if (url === '') notServed.push(`not served by the learner at ${learner.address}: ${failure}`);
-    else urls.push(url);
+    // One learner may answer at two addresses.
+    else if (!urls.includes(url)) urls.push(url);
   }
   return { urls, notServed };
 }

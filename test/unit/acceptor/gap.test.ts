@@ -129,7 +129,7 @@ describe('a member stores a configuration and its journal', () => {
     const journals = new Journals(folder as unknown as Folder, {} as JournalsPorts);
     if (isReserved) await journals.reserve(2);
     await journals.save(journals.withReserved(NO_CHANGE, 2));
-    await journals.begin(2);
+    await journals.begin(2, () => false);
     return saved;
   }
   const listed = [{ number: 2, isComplete: false }];

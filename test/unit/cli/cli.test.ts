@@ -612,6 +612,13 @@ describe('operating', () => {
     expect([code, out]).toEqual([0, [`orders is led by proposer 2 at ballot ${BALLOT_TEXT} (before: proposer 1)`]]);
   });
 
+  test('leader move warns if no learner answers', async () => {
+    const move = (at: string): Promise<Result> =>
+      synodctl(['leader', 'move', 'orders', '2', '--endpoints', `proposer=${proposer.address},learner=${at}`]);
+    expect(await move(deadAddress())).toMatchObject({ code: 0, err: [expect.stringContaining('no learner answers')] });
+    expect(await move(learner.address)).toMatchObject({ code: 0, err: [] });
+  });
+
   test('leader move asks the proposer that leads when another one names it, once', async () => {
     const other = await fakeProposer(log, 2);
     cleanups.push(other.stop);

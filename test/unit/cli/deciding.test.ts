@@ -9,7 +9,8 @@ import { decidingOf } from '../../../shared/view/deciding.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { marked } from '../../../shared/view/later.ts';
-import { Endpoints } from '../../../shared/view/endpoints.ts';
+import { NoAnswer } from '../../../shared/platform/discovery/directory.ts';
+import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import type { Place, RoleName } from '../../../shared/view/endpoints.ts';
 import { whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { writeConfiguration } from '../../../shared/wire/codec/configuration.ts';
@@ -173,7 +174,7 @@ describe('the first line of status', () => {
     [
       'no learner answers',
       { down: ['l1', 'l2'] },
-      false,
+      null,
       'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and a log that has values may take no more',
     ],
     [
@@ -185,13 +186,13 @@ describe('the first line of status', () => {
     [
       'one learner hears no acceptor and one is gone',
       { waiting: ['l1'], deaf: true, down: ['l2'] },
-      false,
+      null,
       'NO LEARNER: 1 of 2 learners is silent and 1 of 2 learners is not ready',
     ],
     [
       'learners are ready, and hear no acceptor',
       { deaf: true },
-      false,
+      null,
       'NO LEARNER: none is connected to enough acceptors; nothing can be read, and a log that has values may take no more',
     ],
     [
@@ -541,6 +542,14 @@ test.each([
     summary,
   });
   expect(decidingOf(members).canDecide).toBe(true);
+});
+
+test.each(['proposer', 'learner'] as const)('a silent DNS does not show that there is no %s', async (role) => {
+  const members = cluster({}).filter(({ place }) => place.role !== role);
+  const lookup = { find: () => Promise.reject(new NoAnswer('UNAVAILABLE', 'DNS is silent')) };
+  const io = { env: {}, listens: () => Promise.resolve(false), lookup };
+  const { notFound } = await findEndpoints({ endpoints: `${role}=dns:members.test:1` }, io);
+  expect(decidingOf(members, notFound)).toMatchObject({ canDecide: null, code: 'UNKNOWN' });
 });
 
 test('members of two clusters are not taken for one', () => {

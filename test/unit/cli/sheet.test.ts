@@ -96,6 +96,21 @@ test('a log has no known floor unless an acceptor answers that takes part', () =
   expect(['no answer', acceptor(false), acceptor(true)].map(floorWith)).toEqual([null, null, 0]);
 });
 
+test('learners alone tell neither the watermark nor the leader of a log', () => {
+  const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
+  const learner = { id: 1, said: { role: 'learner', logs: [log] } };
+  const alone = logRows([learner] as never);
+  expect([alone[0]?.watermark, logsSummary(alone)]).toEqual([null, expect.stringContaining('do not tell who leads')]);
+  const both = logRows([learner, { id: 1, said: { role: 'proposer', logs: [] } }] as never);
+  expect([both[0]?.watermark, logsSummary(both)]).toEqual([0, expect.stringContaining('0 with a leader')]);
+});
+
+test('a store lists the address of a learner once, although that one has answered twice', () => {
+  const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
+  const learners = ['a:1', 'b:1'].map((address) => ({ address, stores, stopped: [], lacking: [] }));
+  expect(placesOf({ number: 1 } as never, learners as never).urls).toEqual(['http://a:2379']);
+});
+
 test('a store has no address at a learner that has stopped its log', () => {
   const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
   const at = (...logs: string[]) =>

@@ -87,6 +87,22 @@ describe('a file in the way of the next journal', () => {
       expect(await cluster.find([2, 3, 4])).toBe('x');
     },
   );
+
+  test('is no longer waited for once nobody needs that configuration', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.vote([1, 3], 'x');
+    cluster.running.get(3)!.disk.put('configuration-2.roster', new Uint8Array(100).fill(1));
+    const others = [1, 2];
+    for (const id of [4, 5, 6]) {
+      expect(cluster.own(3).standing.isComplete).toBe(id === 4);
+      const grown = await cluster.plan({ add: await cluster.newcomers(id) });
+      await cluster.wait(cluster.own(1).changes.change(grown, 'a test'));
+      others.push(id);
+      await cluster.until(() => others.every((each) => cluster.own(each).standing.isComplete));
+    }
+    await cluster.until(() => cluster.own(3).standing.isComplete);
+    expect([await cluster.find([3, 4, 5, 6]), cluster.ends]).toEqual(['x', []]);
+  });
 });
 
 test.each([

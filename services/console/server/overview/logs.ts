@@ -159,7 +159,7 @@ function claimsOf(members: readonly Member[]): Map<string, Claim[]> {
 }
 
 function chosenOf({ watermark, applied }: LogRow): number {
-  return Math.max(watermark, ...Object.values(applied));
+  return Math.max(watermark ?? 0, ...Object.values(applied));
 }
 
 function idleNote({ state }: LogRow): Text {

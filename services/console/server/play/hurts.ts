@@ -7,6 +7,7 @@ import { ClientError } from '../../../../shared/client/index.ts';
 import type { Place } from '../../../../shared/view/endpoints.ts';
 import { askPlace, gather } from '../../../../shared/view/gather.ts';
 import type { Member } from '../../../../shared/view/gather.ts';
+import { isDown } from '../../../../shared/view/reach.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 import { actionText, peersText } from '../../../../shared/wire/codec/fault.ts';
 import { keyOf } from '../../api/overview.ts';
@@ -269,9 +270,4 @@ function isUnwilling(error: unknown): boolean {
 /** It has no FaultService, like an acceptor in another language. */
 function lacksFaults(error: unknown): boolean {
   return error instanceof ClientError && error.code === 'UNIMPLEMENTED';
-}
-
-/** Faults end with their process. Silence does not show that it has ended. */
-function isDown(error: unknown): boolean {
-  return error instanceof ClientError && error.refused;
 }
