@@ -317,6 +317,12 @@ class AcceptorProcess implements RunningAcceptor {
         onSpoiledReserve: (configuration) => {
           log.warn({ configuration }, 'an unused journal was damaged, and is made anew: check the disk');
         },
+        onUndeleted: (configuration, error) => {
+          log.warn(
+            { configuration, error: messageOf(error) },
+            'an obsolete journal cannot be deleted, and keeps its space: allow the deletion of that file, and the next start or change deletes it',
+          );
+        },
         onJournalFailed: (error) => {
           this.#own?.silenceForEver();
           onFatal('the journal could not be written (R4)', error);

@@ -28,7 +28,7 @@ import type { Folder, Opened } from '../../shared/node/configurations/parts.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
-import { diskErrorCode } from '../../shared/ports/disk.ts';
+import { diskErrorCode, isDenied } from '../../shared/ports/disk.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 import { sealer } from '../../shared/platform/seal.ts';
@@ -53,6 +53,8 @@ export interface RestorePorts {
   readonly onOpened: (opened: OpenedJournal) => void;
   /** The journal that was made ready for this configuration is damaged, and is made anew. */
   readonly onSpoiledReserve?: (configuration: number) => void;
+  /** The journal of this configuration is obsolete, but one of its files may not be deleted. */
+  readonly onUndeleted?: (configuration: number, error: unknown) => void;
   /** A copy of the stamp was damaged or missing, and the disk has no space to write both again. */
   readonly onUnmended?: () => void;
   /** The journal cannot be written, now or later (R4). */
@@ -106,7 +108,8 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
       return key === undefined ? part : { ...part, seal: sealer(key, number) };
     },
     async sweep(known) {
-      for (const number of await journalsOn(disk)) if (isObsolete(known, number)) await removePart(disk, number);
+      for (const number of await journalsOn(disk))
+        if (isObsolete(known, number)) await removeObsolete(disk, number, ports);
     },
     async save(next) {
       await writeConfigurations(disk, next);
@@ -115,6 +118,16 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),
   };
+}
+
+/** Nothing depends on an obsolete journal, so a file that is protected or mounted only costs its space. */
+async function removeObsolete(disk: Disk, number: number, ports: RestorePorts): Promise<void> {
+  try {
+    await removePart(disk, number);
+  } catch (error) {
+    if (!isDenied(error) && diskErrorCode(error) !== 'EBUSY') throw error;
+    ports.onUndeleted?.(number, error);
+  }
 }
 
 /** A person may have to move the files of a later journal away while the acceptor runs. */

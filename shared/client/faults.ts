@@ -20,6 +20,8 @@ export interface FaultsInForce {
   /** Messages dropped and delayed since the process started. */
   readonly messagesDropped: number;
   readonly messagesDelayed: number;
+  /** The id of the member that answered; undefined for earlier versions. */
+  readonly memberId?: number | undefined;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -45,7 +47,8 @@ export const faults = {
     return withRole(address, tls, async (role) => {
       const answer = await role.unary(FaultServiceService.list, { header: clientHeader() }, { timeoutMs });
       const { messagesDropped, messagesDelayed } = answer;
-      return { faults: answer.faults.map((each) => readFault(each, noId)), messagesDropped, messagesDelayed };
+      const inForce = answer.faults.map((each) => readFault(each, noId));
+      return { faults: inForce, messagesDropped, messagesDelayed, memberId: answer.header?.id };
     });
   },
 

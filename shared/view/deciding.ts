@@ -460,7 +460,7 @@ function withoutLearner(away: string, members: readonly Member[]): Deciding {
       `${away || 'none is connected to enough acceptors'}; nothing can be read, and ${rest}`,
     );
   if (able === led || leaders.some(({ ledWithTable }) => ledWithTable === undefined))
-    return says(able > 0 || null, 'a log that has values may take no more under a new leader');
+    return says(able > 0 || (led === 0 ? false : null), 'a log that has values may take no more under a new leader');
   return able === 0
     ? says(false, 'no leader has the session table that it needs to take values')
     : says(true, `only ${String(able)} of ${String(led)} logs with a leader take values`);

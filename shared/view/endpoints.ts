@@ -6,7 +6,7 @@ import { SynodError } from '../base/errors.ts';
 import { ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
 import { dnsNameText, parseDnsName, parseIpPort } from '../platform/config/values.ts';
 import type { DnsName, HostPort } from '../platform/config/values.ts';
-import { memberNumber } from '../platform/discovery/directory.ts';
+import { memberNumber, NoAnswer } from '../platform/discovery/directory.ts';
 import type { MemberLookup } from '../platform/discovery/directory.ts';
 import { DnsLookup } from '../platform/discovery/dns-lookup.ts';
 import { UsageError } from './usage.ts';
@@ -175,7 +175,8 @@ async function membersOf(role: RoleName, service: DnsName, lookup: MemberLookup)
       return [{ role, id, address, lasting, listening: true }];
     });
     if (places.length > 0) return places.sort((a, b) => a.id - b.id);
-    throw new SynodError(
+    // The lookup does not tell a name without an address from one for which DNS was silent.
+    throw new NoAnswer(
       'UNAVAILABLE',
       `of ${String(found.length)} names that DNS gives none has a number and an address`,
     );

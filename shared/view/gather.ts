@@ -71,16 +71,18 @@ export async function withPresentAcceptors<R extends Reach>(reach: R, { spares }
 }
 
 /**
- * The same, with each process at one address, and under the id that it has: a position in a list of addresses says nothing about that.
- * One that does not answer within `timeoutMs` gets the id under which the others miss it.
+ * `reach` with one address for each process of these roles that answers, and with the ids that they tell in place of their positions. A silent
+ * address stays, with the id that the others have for it, or else a guess.
  */
-export async function withOwnIds<R extends Reach>(
-  reach: R,
-  timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS),
-): Promise<R> {
+export async function withOwnIds<R extends Reach>(reach: R, roles: readonly Place['role'][]): Promise<R> {
   const { places, source, notFound, portBase } = reach.endpoints;
-  const members = await gather({ ...reach, timeoutMs }, { all: false, logsMax: 0 });
-  const kept = onceEach(members).filter((member) => !answersElsewhere(member, members));
+  const endpoints = new Endpoints(
+    places.filter(({ role }) => roles.includes(role)),
+    source,
+  );
+  const timeoutMs = Math.min(reach.timeoutMs, BRIEF_MS);
+  const members = await gather({ ...reach, endpoints, timeoutMs }, { all: false, logsMax: 0 });
+  const kept = onceEach(members);
   const own = places.flatMap((place) => {
     const member = members.find((each) => each.place === place);
     if (member === undefined) return place;
@@ -89,18 +91,13 @@ export async function withOwnIds<R extends Reach>(
   return { ...reach, endpoints: new Endpoints(own, source, notFound, portBase) };
 }
 
-/** Whether the address is silent, and the member that it would stand for answers at another one. */
-function answersElsewhere({ place, id, said }: Member, members: readonly Member[]): boolean {
-  return typeof said === 'string' && members.some((each) => isMember(each, id, place.role));
-}
-
 function diskOf({ said }: Member): string | undefined {
   const disk = typeof said !== 'string' && said.role === 'acceptor' ? said.status.introduction?.disk : undefined;
   return disk === undefined || disk.length === 0 ? undefined : Buffer.from(disk).toString('hex');
 }
 
-function isMember({ place, id, said, spare }: Member, wanted: number, role: Place['role'] = 'acceptor'): boolean {
-  return place.role === role && id === wanted && typeof said !== 'string' && spare === undefined;
+function isMember({ place, id, said, spare }: Member, acceptor: number): boolean {
+  return place.role === 'acceptor' && id === acceptor && typeof said !== 'string' && spare === undefined;
 }
 
 /** What one member says, or why it says nothing; never fails. */

@@ -13,7 +13,7 @@ export interface LogRow {
   readonly ballot: string | null;
   /** One above the highest slot that any acceptor voted in. */
   readonly end: number;
-  /** Null unless a proposer answers, or an acceptor that takes part. */
+  /** Null unless a proposer knows the log, or an acceptor that takes part answers. */
   readonly watermark: number | null;
   /** All slots below are applied, by learner. */
   readonly applied: Readonly<Record<string, number>>;
@@ -56,8 +56,11 @@ export function logRows(members: readonly Member[]): LogRow[] {
     ({ said }) => typeof said !== 'string' && said.role === 'acceptor' && said.status.speaks,
   );
   if (hasAcceptor) return rows;
-  const hasProposer = members.some(({ said }) => typeof said !== 'string' && said.role === 'proposer');
-  return rows.map((row) => ({ ...row, floor: null, watermark: hasProposer ? row.watermark : null }));
+  return rows.map((row) => ({
+    ...row,
+    floor: null,
+    watermark: at(row.log).proposers.length > 0 ? row.watermark : null,
+  }));
 }
 
 function rowOf(log: string, { acceptors, proposers, learners }: Seen, answering: readonly number[]): LogRow {

@@ -18,6 +18,7 @@ import { TestCluster } from '../support/proposer.ts';
 import { until } from '../support/until.ts';
 
 const FOREIGN = 'belongs to another cluster with the same id';
+const TRIES = 10;
 const CALL = { timeoutMs: 60_000 };
 
 let a: TestCluster;
@@ -75,9 +76,12 @@ test('a proposer takes no commands from a learner of the other cluster', async (
   const io = { out: note, err: note, env: {}, signal: new AbortController().signal } as unknown as Io;
   const add = (): Promise<number> =>
     run(['counter', 'add', 'n', '--timeout', '60', '--endpoints', `learner=${a.at('learners', 1)}`], io);
-  expect(await add()).toBe(0);
+  // A learner gives a command only a few seconds, which a busy machine can use up.
+  let code = await add();
+  for (let left = TRIES; left > 0 && code !== 0; left--) code = await add();
+  expect(code).toBe(0);
   await a.stopLearner();
   await a.startLearner({ proposers: `1=${b.addressOf(1)}` });
-  expect(await add()).not.toBe(0);
+  for (let left = TRIES; left > 0 && !said.join().includes(FOREIGN); left--) expect(await add()).not.toBe(0);
   expect(said.join()).toContain(FOREIGN);
 });

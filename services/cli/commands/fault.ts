@@ -7,14 +7,15 @@ import type { FaultAction, FaultDirection, FaultPeer, FaultsInForce, NewFault } 
 import { actionText, FAULT_LIMITS, peersText } from '../../../shared/wire/codec/fault.ts';
 import { OK, parseDuration } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
-import type { Endpoints, Place } from '../../../shared/view/endpoints.ts';
+import { Endpoints } from '../../../shared/view/endpoints.ts';
+import type { Place } from '../../../shared/view/endpoints.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { nameOf, readSides } from '../members.ts';
 import type { Named } from '../members.ts';
 import { Sheet } from '../sheet.ts';
 import { ageText, countText, showLine } from '../../../shared/view/text.ts';
-import { withOwnIds, withPresentAcceptors } from '../../../shared/view/gather.ts';
+import { withPresentAcceptors } from '../../../shared/view/gather.ts';
 import { isDown } from '../../../shared/view/reach.ts';
 import { requireSomebody } from './status.ts';
 
@@ -85,11 +86,22 @@ async function onTheWay(
   return make(action, parts, options, context, (took) => wanted.filter((name) => !took.has(name)));
 }
 
-/** Members are named by their ids, also after some were added or removed. */
+/** All addresses, also of acceptors that were added. */
+async function placesOf(context: Context): Promise<readonly Place[]> {
+  return (await withPresentAcceptors(context, { spares: true })).endpoints.places;
+}
+
+/** The members by the ids that they tell. A silent address stands for the id of its position, unless another one has told that id. */
 async function membersOf(context: Context): Promise<Endpoints> {
-  const present = await withPresentAcceptors(context, { spares: true });
-  // A slow member must not be taken for another one, and hurt in its place.
-  return (await withOwnIds(present, context.timeoutMs)).endpoints;
+  const asked = (await placesOf(context)).map(async (place) => {
+    const { answer } = await askOne(place, (address) => faults.list(address, context.timeoutMs, context.tls));
+    const id = answer?.memberId;
+    return { place: { ...place, id: id ?? place.id }, isTold: id !== undefined };
+  });
+  const all = await Promise.all(asked);
+  const told = new Set(all.flatMap(({ place, isTold }) => (isTold ? nameOf(place) : [])));
+  const places = all.flatMap(({ place, isTold }) => (isTold || !told.has(nameOf(place)) ? place : []));
+  return new Endpoints(places, context.endpoints.source);
 }
 
 function partsAt(members: readonly Named[], others: readonly Named[], direction: FaultDirection): Part[] {
@@ -153,13 +165,18 @@ function report({ io, json }: Context, made: Made, failed: readonly Reply<unknow
 /** `heal [id…]`: everywhere at once. A member that is down has no faults any more. */
 export async function heal(ids: readonly string[], context: Context): Promise<number> {
   const all = ids.flatMap((id) => [id, `${id}.in`]);
-  const asked = await askAll(context, (address) => {
+  const { timeoutMs, tls } = context;
+  const asked = await askAll(context, async (address) => {
     context.io.changing?.();
-    return faults.heal(address, all, context.timeoutMs, context.tls);
+    const [healed, { memberId }] = await Promise.all([
+      faults.heal(address, all, timeoutMs, tls),
+      faults.list(address, timeoutMs, tls),
+    ]);
+    return { healed, memberId };
   });
   const rows = asked.answered.map(({ name, answer }) => ({
     member: name,
-    healed: [...new Set(answer.map(({ id }) => id))],
+    healed: [...new Set(answer.healed.map(({ id }) => id))],
   }));
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
   else {
@@ -176,9 +193,11 @@ export async function heal(ids: readonly string[], context: Context): Promise<nu
 /** `list`: one row for each fault of each member. */
 export async function list(context: Context): Promise<number> {
   const asked = await askAll(context, (address) => faults.list(address, context.timeoutMs, context.tls));
-  const rows = asked.answered.flatMap(({ name, answer }) =>
+  const all = asked.answered.flatMap(({ name, answer }) =>
     answer.faults.map((fault) => ({ member: name, ...fault, ...countsOf(answer) })),
   );
+  // One member may answer at two addresses.
+  const rows = [...new Map(all.map((row) => [`${row.member} ${row.id}`, row])).values()];
   if (context.json) for (const row of rows) context.io.out(JSON.stringify(row));
   else if (rows.length === 0) context.io.out(`No faults are in force${whereText(asked)}.`);
   else {
@@ -203,7 +222,7 @@ export async function list(context: Context): Promise<number> {
   return withoutSome(asked, context);
 }
 
-function countsOf({ messagesDropped, messagesDelayed }: FaultsInForce): Omit<FaultsInForce, 'faults'> {
+function countsOf({ messagesDropped, messagesDelayed }: FaultsInForce): Omit<FaultsInForce, 'faults' | 'memberId'> {
   return { messagesDropped, messagesDelayed };
 }
 
@@ -214,9 +233,16 @@ interface Asked<T> {
 }
 
 /** Asks all members that run. Throws the first error where none did it. */
-async function askAll<T>(context: Context, ask: (address: string) => Promise<T>): Promise<Asked<T>> {
+async function askAll<T extends Pick<FaultsInForce, 'memberId'>>(
+  context: Context,
+  ask: (address: string) => Promise<T>,
+): Promise<Asked<T>> {
   requireSomebody(context);
-  const replies = await Promise.all((await membersOf(context)).places.map((place) => askOne(place, ask)));
+  const asked = (await placesOf(context)).map(async (place) => {
+    const reply = await askOne(place, ask);
+    return { ...reply, name: nameOf({ ...place, id: reply.answer?.memberId ?? place.id }) };
+  });
+  const replies = await Promise.all(asked);
   const answered = replies.flatMap(({ name, answer }) => (answer === undefined ? [] : [{ name, answer }]));
   const failed = replies.filter(({ error }) => error !== undefined && !isDown(error));
   const [first] = [...failed, ...replies];

@@ -31,7 +31,11 @@ export async function askAll(
   );
   const failed = told.find(({ error }) => error !== undefined);
   if (told.every(({ last }) => last === undefined) && failed !== undefined) throw failed.error;
-  return told;
+  // One process may answer at two addresses.
+  const processes = told.map(({ proposer, last }) =>
+    last === undefined ? '' : `${String(proposer)} ${String(last.header?.incarnation)}`,
+  );
+  return told.filter(({ last }, at) => last === undefined || processes.indexOf(processes[at] ?? '') === at);
 }
 
 async function askOne(

@@ -11,6 +11,7 @@ import { OK, parseNumber } from '../context.ts';
 import type { CommonOptions, Context } from '../context.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { Sheet } from '../sheet.ts';
+import { ROLES } from '../../../shared/view/endpoints.ts';
 import { withOwnIds } from '../../../shared/view/gather.ts';
 import { refusalOf } from '../../../shared/view/history.ts';
 import { showLine } from '../../../shared/view/text.ts';
@@ -40,7 +41,7 @@ export async function history(options: HistoryOptions, given: Context): Promise<
   const id = options.id === undefined ? undefined : readId(options.id);
   const request = requestOf({ log, slot, id });
   const all = options.all ?? id !== undefined;
-  const context = await withOwnIds(given);
+  const context = await withOwnIds(given, id === undefined ? ['proposer'] : ROLES);
   // A proposal that was forwarded has two records.
   const told = await askAll(
     context,

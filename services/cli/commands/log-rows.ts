@@ -41,7 +41,7 @@ export function logsSummary(rows: readonly LogRow[], isCut = false, hasLearner =
   const [first] = stopped;
   const none = hasLearner ? `, none ${isCut ? 'of these ' : ''}stopped` : '; no learner tells which are stopped';
   const led = rows.every(({ watermark }) => watermark === null)
-    ? 'learners do not tell who leads'
+    ? 'leaders unknown'
     : `${String(rows.filter(({ state }) => state === 'led').length)} with a leader`;
   if (first === undefined) return `${all}: ${led}${none}`;
   const more = stopped.length > 1 ? ' and others' : '';

@@ -5,7 +5,7 @@ import { readMovableLog } from '../../../shared/wire/codec/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK, parseNumber } from '../context.ts';
 import { askToLead } from '../../../shared/view/leader.ts';
-import { askAny } from '../../../shared/view/reach.ts';
+import { askAny, untilInterrupted } from '../../../shared/view/reach.ts';
 import type { Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { showLine, showName } from '../../../shared/view/text.ts';
@@ -24,13 +24,14 @@ export async function moveLeader(log: string, proposer: string, context: Context
       `${showName(log)} is led by proposer ${String(leader)} at ballot ${ballot ?? '–'}` +
         (from === undefined ? '' : from === leader ? ', as before' : ` (before: proposer ${String(from)})`),
     );
-  if (from !== leader && (await areLearnersSilent(context)))
+  if (from !== leader && (await untilInterrupted(areLearnersSilent(context), context.io.signal)) === true)
     context.io.err('no learner answers: if this log has values, its new leader may take no more until one is back');
   return OK;
 }
 
-/** False also if the endpoints name none. */
-function areLearnersSilent(context: Context): Promise<boolean> {
+/** False also if there is none to ask. */
+async function areLearnersSilent(context: Context): Promise<boolean> {
+  if (context.endpoints.of('learner').length === 0) return false;
   const request = { header: clientHeader() };
   return askAny(context, 'learner', LearnerServiceService.status, request, { repeatable: true }).then(
     () => false,

@@ -20,6 +20,7 @@ import type { Row } from '../../../shared/view/trace/rows.ts';
 import { sceneOf, svgOf } from '../trace/svg.ts';
 import { requireSvgFile, writeSvgFile } from '../trace/svg-file.ts';
 import { parseValue } from '../../../shared/view/values.ts';
+import { ROLES } from '../../../shared/view/endpoints.ts';
 import { withOwnIds, withPresentAcceptors } from '../../../shared/view/gather.ts';
 
 export interface TraceOptions extends CommonOptions {
@@ -49,7 +50,7 @@ export async function trace(options: TraceOptions, context: Context): Promise<nu
     throw new UsageError('--json prints events; give it without --chart and --svg');
   if (value !== undefined && proposal !== undefined) throw new UsageError('give --propose or --id, not both');
   const log = options.log ?? (value === undefined ? undefined : 'default');
-  const addresses = await addressesOf(await withOwnIds(await withPresentAcceptors(context, { spares: true })));
+  const addresses = await addressesOf(await withOwnIds(await withPresentAcceptors(context, { spares: true }), ROLES));
   if (options.svg !== undefined) requireSvgFile(options.svg);
 
   const stop = new AbortController();

@@ -324,7 +324,7 @@ export class Configurations implements Own, Peer {
     await this.#begin(number);
   }
 
-  /** Starts the part of a configuration. False if two more were chosen while its journal could not be made: nobody needs it then. */
+  /** Starts the part of a configuration. False if two later ones were chosen while its journal could not be made: that journal is obsolete then. */
   async #begin(number: number): Promise<boolean> {
     const opened = await this.#journals.begin(number, () => number < this.#number - 1);
     if (opened !== undefined) startPart(this.#addPart(number, opened));

@@ -10,7 +10,7 @@ import type { Route } from '../../grpc-server/call.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { faultsAreOff, faultText, readFault, writeFault } from '../../wire/codec/fault.ts';
 import type { Fault } from '../../wire/codec/fault.ts';
-import { ANY_ROLE, checkHeader, readClientHeader } from '../../wire/codec/header.ts';
+import { ANY_ROLE, checkHeader, readClientHeader, writeHeader } from '../../wire/codec/header.ts';
 import type { Header, Role } from '../../wire/codec/header.ts';
 import type { Header as WireHeader } from '../../wire/gen/synod/v1/common.ts';
 import { FaultServiceService } from '../../wire/gen/synod/v1/fault_service.ts';
@@ -118,7 +118,8 @@ export class Faults {
       list: (request, call) => {
         open(request, call);
         const faults = this.#table.list().map(writeFault);
-        return { faults, messagesDropped: this.#dropped, messagesDelayed: this.#delayed };
+        const header = writeHeader(this.#options.self);
+        return { header, faults, messagesDropped: this.#dropped, messagesDelayed: this.#delayed };
       },
       heal: (request, call) => {
         open(request, call);

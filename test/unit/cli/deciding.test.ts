@@ -174,7 +174,7 @@ describe('the first line of status', () => {
     [
       'no learner answers',
       { down: ['l1', 'l2'] },
-      null,
+      false,
       'NO LEARNER: 2 of 2 learners are silent; nothing can be read, and a log that has values may take no more',
     ],
     [
@@ -186,13 +186,13 @@ describe('the first line of status', () => {
     [
       'one learner hears no acceptor and one is gone',
       { waiting: ['l1'], deaf: true, down: ['l2'] },
-      null,
+      false,
       'NO LEARNER: 1 of 2 learners is silent and 1 of 2 learners is not ready',
     ],
     [
       'learners are ready, and hear no acceptor',
       { deaf: true },
-      null,
+      false,
       'NO LEARNER: none is connected to enough acceptors; nothing can be read, and a log that has values may take no more',
     ],
     [

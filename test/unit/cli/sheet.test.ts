@@ -100,8 +100,8 @@ test('learners alone tell neither the watermark nor the leader of a log', () => 
   const log = { log: 'orders', applied: 21, seen: 21, stopped: '', waitsFor: '' };
   const learner = { id: 1, said: { role: 'learner', logs: [log] } };
   const alone = logRows([learner] as never);
-  expect([alone[0]?.watermark, logsSummary(alone)]).toEqual([null, expect.stringContaining('do not tell who leads')]);
-  const both = logRows([learner, { id: 1, said: { role: 'proposer', logs: [] } }] as never);
+  expect([alone[0]?.watermark, logsSummary(alone)]).toEqual([null, expect.stringContaining('leaders unknown')]);
+  const both = logRows([learner, { id: 1, said: { role: 'acceptor', status: { speaks: true }, logs: [] } }] as never);
   expect([both[0]?.watermark, logsSummary(both)]).toEqual([0, expect.stringContaining('0 with a leader')]);
 });
 

@@ -13,6 +13,7 @@ import {
 import { Calls } from '../../../shared/node/acceptor/calls.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
+import type { Disk } from '../../../shared/ports/disk.ts';
 import { headerIn } from '../../../shared/wire/codec/header.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 import { diskError } from '../../../services/embedded/memory-disk.ts';
@@ -88,7 +89,7 @@ describe('a file in the way of the next journal', () => {
     },
   );
 
-  test('is no longer waited for once nobody needs that configuration', async () => {
+  test('is no longer waited for once two more changes are chosen', async () => {
     const cluster = await Cluster.formed();
     await cluster.vote([1, 3], 'x');
     cluster.running.get(3)!.disk.put('configuration-2.roster', new Uint8Array(100).fill(1));
@@ -103,6 +104,36 @@ describe('a file in the way of the next journal', () => {
     await cluster.until(() => cluster.own(3).standing.isComplete);
     expect([await cluster.find([3, 4, 5, 6]), cluster.ends]).toEqual(['x', []]);
   });
+});
+
+test.each([
+  ['EIO', true],
+  ['EPERM', false],
+  ['EBUSY', false],
+])('only a failure of the disk ends an acceptor that deletes an obsolete journal: %s', async (code, ends) => {
+  const cluster = await Cluster.formed();
+  await cluster.vote([1, 3], 'x');
+  let refusals = 0;
+  const protect = <D extends Disk>(disk: D): D => {
+    const remove = disk.remove.bind(disk);
+    disk.remove = (name) => {
+      if (name !== '0000000000.seg') return remove(name);
+      refusals++;
+      return Promise.reject(Object.assign(new Error(code), { code }));
+    };
+    return disk;
+  };
+  protect(cluster.running.get(3)!.disk);
+  await cluster.change({ add: await cluster.newcomers(4) });
+  await cluster.until(() => refusals > 0);
+  await cluster.run(1_000);
+  expect(cluster.ends.length > 0).toBe(ends);
+  if (ends) return;
+  const disk = protect(cluster.stop(3));
+  await cluster.start(3, disk);
+  await cluster.complete(await cluster.change({ add: await cluster.newcomers(5) }));
+  await cluster.run(1_000);
+  expect([await cluster.find([3, 4, 5]), await journalsOn(disk), cluster.ends]).toEqual(['x', [1, 3], []]);
 });
 
 test.each([

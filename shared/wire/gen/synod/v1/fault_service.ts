@@ -44,6 +44,8 @@ export interface FaultServiceListResponse {
   /** Since the start of the process. */
   messagesDropped: number;
   messagesDelayed: number;
+  /** Who answers. A fault can keep Status from telling that. */
+  header: Header | undefined;
 }
 
 export interface FaultServiceHealRequest {
@@ -209,7 +211,7 @@ export const FaultServiceListRequest: MessageFns<FaultServiceListRequest> = {
 };
 
 function createBaseFaultServiceListResponse(): FaultServiceListResponse {
-  return { faults: [], messagesDropped: 0, messagesDelayed: 0 };
+  return { faults: [], messagesDropped: 0, messagesDelayed: 0, header: undefined };
 }
 
 export const FaultServiceListResponse: MessageFns<FaultServiceListResponse> = {
@@ -222,6 +224,9 @@ export const FaultServiceListResponse: MessageFns<FaultServiceListResponse> = {
     }
     if (message.messagesDelayed !== 0) {
       writer.uint32(24).uint64(message.messagesDelayed);
+    }
+    if (message.header !== undefined) {
+      Header.encode(message.header, writer.uint32(34).fork()).join();
     }
     return writer;
   },
@@ -261,6 +266,14 @@ export const FaultServiceListResponse: MessageFns<FaultServiceListResponse> = {
             }
 
             message.messagesDelayed = longToNumber(reader.uint64());
+            continue;
+          }
+          case 4: {
+            if (tag !== 34) {
+              break;
+            }
+
+            message.header = Header.decode(reader, reader.uint32());
             continue;
           }
         }
