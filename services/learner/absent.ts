@@ -18,8 +18,8 @@ export class AbsentDisks {
   readonly #acceptors: readonly Asked[];
   readonly #quorum: QuorumSystem;
   readonly #header: Header;
-  /** Logs of which the acceptors know no absent disk. */
-  #nowhere = new Set<string>();
+  /** Logs of which the acceptors know no absent disk with more than so many slots. */
+  #nowhere = new Map<string, number>();
   #present: ReadonlySet<string | undefined> = new Set();
   #why: string | undefined;
   #isLooking = false;
@@ -49,7 +49,8 @@ export class AbsentDisks {
     // What the acceptors said while a disk was present does not hold once it is absent.
     const isAnyGone = [...this.#present].some((disk) => !present.has(disk));
     this.#present = present;
-    this.#nowhere = new Set([...this.#nowhere].filter((log) => !isAnyGone && logs.has(log)));
+    // Nor does it hold once damage is found in a lower slot.
+    this.#nowhere = new Map([...this.#nowhere].filter(([log, sound]) => !isAnyGone && sound <= (logs.get(log) ?? -1)));
     if (this.#isLooking) return;
     this.#isLooking = true;
     this.#why = await this.#firstAbsent(logs);
@@ -69,7 +70,7 @@ export class AbsentDisks {
         );
       const answered = answers.reduce((set, disks, at) => (disks === undefined ? set : set | (1 << at)), 0);
       if (!this.#quorum.isPhase2(answered)) return 'too few acceptors have said which disks hold them';
-      this.#nowhere.add(log);
+      this.#nowhere.set(log, sound);
     }
     return undefined;
   }

@@ -315,8 +315,7 @@ class LearnerProcess implements RunningLearner {
     const { links } = this.#peers;
     this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
     this.#node.comparison.askAbout(this.#stalled);
-    const sound = (log: string): number =>
-      this.#node.stopped.of(log)?.isDamaged === true ? 0 : (this.store.progress(log)?.next ?? 0);
+    const sound = (log: string): number => this.store.progress(log)?.sound ?? 0;
     const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
     void this.#absent?.look(
       new Map(wanted.map((log) => [log, sound(log)])),

@@ -13,10 +13,14 @@ import type { MemberList } from '../../../shared/platform/config/values.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import { KeptList, readList } from '../../../shared/platform/kept-list.ts';
 import type { Member } from '../../../shared/platform/member.ts';
+import { progressOf } from '../../../shared/replica/head.ts';
+import type { LogEntry } from '../../../shared/replica/head.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
-test('a disk that had more of a log while it was present is waited for once it is absent', async () => {
-  const [own, other] = ['a'.repeat(32), 'b'.repeat(32)];
+const [own, other] = ['a'.repeat(32), 'b'.repeat(32)];
+
+/** The acceptors know that the other disk holds 100 slots. */
+function absentDisks(): AbsentDisks {
   const holders = [{ learnerDisk: Buffer.from(other, 'hex'), held: 100 }];
   const acceptor = { connection: { unary: () => Promise.resolve({ logs: [{ holders }] }) } } as unknown as Member;
   const header = {
@@ -26,7 +30,24 @@ test('a disk that had more of a log while it was present is waited for once it i
     id: 1,
     incarnation: 'd'.repeat(16),
   };
-  const absent = new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
+  return new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
+}
+
+test('an absent disk is waited for only if it holds a slot that may be damaged here', async () => {
+  const absent = absentDisks();
+  const isAwaited = async (slot: number): Promise<boolean> => {
+    const { sound } = progressOf({ next: 200, held: 200, stopped: { slot, isDamaged: true } } as LogEntry);
+    await absent.look(new Map([['x', sound]]), new Set([own]));
+    return absent.mayHave('x');
+  };
+  expect(await isAwaited(100)).toBe(false);
+  expect(await isAwaited(99)).toBe(true);
+  // The damage names no slot.
+  expect(await isAwaited(200)).toBe(true);
+});
+
+test('a disk that had more of a log while it was present is waited for once it is absent', async () => {
+  const absent = absentDisks();
   const logs = new Map([['x', 0]]);
   await absent.look(logs, new Set([own, other]));
   expect(absent.mayHave('x')).toBe(false);
