@@ -320,7 +320,7 @@ class AcceptorProcess implements RunningAcceptor {
         onUndeleted: (configuration, error) => {
           log.warn(
             { configuration, error: messageOf(error) },
-            'an obsolete journal cannot be deleted, and keeps its space: allow the deletion of that file, and the next start or change deletes it',
+            'a file of an obsolete journal cannot be deleted: nothing needs it, so you may delete it',
           );
         },
         onJournalFailed: (error) => {

@@ -122,12 +122,10 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
 
 /** Nothing depends on an obsolete journal, so a file that is protected or mounted only costs its space. */
 async function removeObsolete(disk: Disk, number: number, ports: RestorePorts): Promise<void> {
-  try {
-    await removePart(disk, number);
-  } catch (error) {
+  await removePart(disk, number, (error) => {
     if (!isDenied(error) && diskErrorCode(error) !== 'EBUSY') throw error;
     ports.onUndeleted?.(number, error);
-  }
+  });
 }
 
 /** A person may have to move the files of a later journal away while the acceptor runs. */

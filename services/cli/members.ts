@@ -69,6 +69,23 @@ function group(name: string, endpoints: Endpoints): Named[] | undefined {
   return role === undefined ? undefined : endpoints.of(role).map(namedOf);
 }
 
+/**
+ * The places under the ids that were `told` there. One that told none keeps its id, unless another one has told that: then it gets the lowest
+ * id that is free in its role.
+ */
+export function withIds(places: readonly Place[], told: readonly (number | undefined)[]): Place[] {
+  const known = places.map((place, at) => ({ ...place, id: told[at] ?? place.id }));
+  const claimed = new Set(known.filter((_, at) => told[at] !== undefined).map(nameOf));
+  const taken = new Set(known.map(nameOf));
+  return known.map((place, at) => {
+    if (told[at] !== undefined || !claimed.has(nameOf(place))) return place;
+    const free = { ...place, id: 1 };
+    while (taken.has(nameOf(free))) free.id++;
+    taken.add(nameOf(free));
+    return free;
+  });
+}
+
 /** `acceptor-1` */
 export function nameOf({ role, id }: Pick<Place, 'role' | 'id'>): string {
   return `${role}-${String(id)}`;

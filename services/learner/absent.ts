@@ -18,7 +18,7 @@ export class AbsentDisks {
   readonly #acceptors: readonly Asked[];
   readonly #quorum: QuorumSystem;
   readonly #header: Header;
-  /** Logs of which the acceptors know no absent disk with more than so many slots. */
+  /** By log: no absent disk is known to hold more slots than this. */
   #nowhere = new Map<string, number>();
   #present: ReadonlySet<string | undefined> = new Set();
   #why: string | undefined;

@@ -315,10 +315,9 @@ class LearnerProcess implements RunningLearner {
     const { links } = this.#peers;
     this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
     this.#node.comparison.askAbout(this.#stalled);
-    const sound = (log: string): number => this.store.progress(log)?.sound ?? 0;
     const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
     void this.#absent?.look(
-      new Map(wanted.map((log) => [log, sound(log)])),
+      new Map(wanted.map((log) => [log, this.#node.soundSlots(log)])),
       new Set([this.store.identity.disk, ...links.map(({ disk }) => disk)]),
     );
   }

@@ -1,7 +1,7 @@
 /** Opens a journal: scans it, judges how it ends, and makes the last write durable if that is not certain (R6). */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
-import { isShortage } from '../ports/disk.ts';
+import { isDenied, isShortage } from '../ports/disk.ts';
 import type { Journal } from '../ports/journal.ts';
 import { SegmentedJournal } from './journal.ts';
 import type { JournalOptions } from './options.ts';
@@ -45,7 +45,7 @@ export async function openJournal(disk: Disk, options: JournalOptions): Promise<
 
 async function openOnce(disk: Disk, options: JournalOptions): Promise<OpenedJournal> {
   // A temporary file is never part of the journal.
-  for (const name of (await disk.list()).filter(isTemporary)) await removeIfThere(disk, name);
+  for (const name of (await disk.list()).filter(isTemporary)) await removeIfThere(disk, name).catch(refuseIfDenied);
   const scanned = await scanJournal(disk, 'write', options.identity, () => undefined);
   if (scanned === undefined) return create(disk, options);
   if (scanned.kind === 'refused') throw refusalError(scanned);
@@ -55,6 +55,13 @@ async function openOnce(disk: Disk, options: JournalOptions): Promise<OpenedJour
     await closeAll(scanned.segments);
     throw error;
   }
+}
+
+/** The next segment may need that name, so the journal cannot go on beside such a file. */
+function refuseIfDenied(error: unknown): never {
+  if (!isDenied(error)) throw error;
+  const message = `a temporary file of the journal cannot be deleted (${messageOf(error)}): nothing needs it, so allow its deletion and start again`;
+  throw new SynodError('FAILED_PRECONDITION', message, 'none', error);
 }
 
 function checkOptions(options: JournalOptions): void {

@@ -104,13 +104,16 @@ export async function removeBlanks(disk: Disk): Promise<void> {
   await disk.syncFolder();
 }
 
-/** Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. */
-export async function removePart(disk: Disk, number: number): Promise<void> {
+/**
+ * Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. `onError`: gets the error of a
+ * file that stays; if it returns, the other files are still deleted.
+ */
+export async function removePart(disk: Disk, number: number, onError?: (error: unknown) => void): Promise<void> {
   const part = partOf(disk, number);
   const names = await part.list();
   // The roster also if it is missing: the disk may be about to write it again.
   const others = ['roster', ...names.filter((name) => isTemporary(name) || name === 'roster.new')];
   for (const name of [...others, ...names.filter((each) => segmentNumber(each) !== undefined)])
-    await removeIfThere(part, name);
+    await removeIfThere(part, name).catch(onError);
   await part.syncFolder();
 }

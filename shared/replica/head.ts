@@ -118,8 +118,7 @@ function parseIdentity(row: Uint8Array): { format: unknown; identity: StoreIdent
 /** Slots that can no longer be read are neither applied nor held, even if they were reported before the damage. */
 export function progressOf({ name, first, bytes, next, held, stopped }: LogEntry): LogProgress {
   const end = stopped?.slot ?? Infinity;
-  const sound = stopped?.isDamaged === true && end >= next ? 0 : Math.min(next, end);
-  return { log: name, first, bytes, next: Math.min(next, end), held: Math.min(held, end), sound };
+  return { log: name, first, bytes, next: Math.min(next, end), held: Math.min(held, end) };
 }
 
 /**

@@ -38,8 +38,6 @@ export interface LogProgress {
   readonly next: number;
   /** All slots below are durable. */
   readonly held: number;
-  /** A copy with no more slots than this has nothing that is missing here. 0 after damage that names no slot, such as that of a row of state. */
-  readonly sound: number;
 }
 
 /** A log that is stopped at this learner. All others continue. */

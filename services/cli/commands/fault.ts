@@ -11,7 +11,7 @@ import { Endpoints } from '../../../shared/view/endpoints.ts';
 import type { Place } from '../../../shared/view/endpoints.ts';
 import { EXIT } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
-import { nameOf, readSides } from '../members.ts';
+import { nameOf, readSides, withIds } from '../members.ts';
 import type { Named } from '../members.ts';
 import { Sheet } from '../sheet.ts';
 import { ageText, countText, showLine } from '../../../shared/view/text.ts';
@@ -42,7 +42,7 @@ interface Reply<T> {
 
 /** `partition A from C`: both sides make it, so that either alone is enough. */
 export async function partition(words: readonly string[], options: FaultOptions, context: Context): Promise<number> {
-  const { left, right } = readSides(words, 'from', await membersOf(context));
+  const { left, right } = readSides(words, 'from', await membersOf(words, context));
   const oneWay = options.oneWay ?? false;
   const parts = [...partsAt(left, right, oneWay ? 'out' : 'both'), ...partsAt(right, left, oneWay ? 'in' : 'both')];
   return make({ kind: 'cut' }, parts, options, context, (took) => {
@@ -70,7 +70,7 @@ async function onTheWay(
   options: FaultOptions,
   context: Context,
 ): Promise<number> {
-  const { left, right } = readSides(words, 'to', await membersOf(context));
+  const { left, right } = readSides(words, 'to', await membersOf(words, context));
   const way = (from: readonly Named[], to: readonly Named[]): Part[] => [
     ...partsAt(from, to, 'out'),
     ...(from.some(({ place }) => place === undefined)
@@ -91,17 +91,19 @@ async function placesOf(context: Context): Promise<readonly Place[]> {
   return (await withPresentAcceptors(context, { spares: true })).endpoints.places;
 }
 
-/** The members by the ids that they tell. A silent address stands for the id of its position, unless another one has told that id. */
-async function membersOf(context: Context): Promise<Endpoints> {
-  const asked = (await placesOf(context)).map(async (place) => {
-    const { answer } = await askOne(place, (address) => faults.list(address, context.timeoutMs, context.tls));
-    const id = answer?.memberId;
-    return { place: { ...place, id: id ?? place.id }, isTold: id !== undefined };
-  });
-  const all = await Promise.all(asked);
-  const told = new Set(all.flatMap(({ place, isTold }) => (isTold ? nameOf(place) : [])));
-  const places = all.flatMap(({ place, isTold }) => (isTold || !told.has(nameOf(place)) ? place : []));
-  return new Endpoints(places, context.endpoints.source);
+/**
+ * The members by the ids that they tell. Roles that the words do not name are not asked, so that their silence delays nothing. Throws
+ * UNAVAILABLE if DNS does not give a role that they name.
+ */
+async function membersOf(words: readonly string[], context: Context): Promise<Endpoints> {
+  const isNamed = ({ role }: Pick<Place, 'role'>): boolean => new RegExp(`\\b(all\\b|${role})`).test(words.join(' '));
+  for (const [role, error] of context.endpoints.notFound) if (isNamed({ role })) throw error;
+  const list = (address: string): Promise<FaultsInForce> => faults.list(address, context.timeoutMs, context.tls);
+  const places = await placesOf(context);
+  const told = await Promise.all(
+    places.map(async (place) => (isNamed(place) ? (await askOne(place, list)).answer?.memberId : undefined)),
+  );
+  return new Endpoints(withIds(places, told), context.endpoints.source);
 }
 
 function partsAt(members: readonly Named[], others: readonly Named[], direction: FaultDirection): Part[] {
@@ -136,7 +138,7 @@ async function make(
   const [first] = failed;
   if (took.size === 0 && first?.error instanceof Error) throw first.error;
   const open = missing(took);
-  report(context, { id, action, forMs, took: [...took], missing: open }, [...failed, ...unfound(context)]);
+  report(context, { id, action, forMs, took: [...took], missing: open }, failed);
   return open.length === 0 ? OK : EXIT.refused;
 }
 
@@ -168,9 +170,13 @@ export async function heal(ids: readonly string[], context: Context): Promise<nu
   const { timeoutMs, tls } = context;
   const asked = await askAll(context, async (address) => {
     context.io.changing?.();
-    const [healed, { memberId }] = await Promise.all([
+    const [healed, memberId] = await Promise.all([
       faults.heal(address, all, timeoutMs, tls),
-      faults.list(address, timeoutMs, tls),
+      // Only for the name.
+      faults.list(address, timeoutMs, tls).then(
+        ({ memberId: id }) => id,
+        () => undefined,
+      ),
     ]);
     return { healed, memberId };
   });
@@ -238,11 +244,10 @@ async function askAll<T extends Pick<FaultsInForce, 'memberId'>>(
   ask: (address: string) => Promise<T>,
 ): Promise<Asked<T>> {
   requireSomebody(context);
-  const asked = (await placesOf(context)).map(async (place) => {
-    const reply = await askOne(place, ask);
-    return { ...reply, name: nameOf({ ...place, id: reply.answer?.memberId ?? place.id }) };
-  });
-  const replies = await Promise.all(asked);
+  const places = await placesOf(context);
+  const asked = await Promise.all(places.map((place) => askOne(place, ask)));
+  const told = asked.map(({ answer }) => answer?.memberId);
+  const replies = withIds(places, told).map((place, at) => ({ ...asked[at], name: nameOf(place) }));
   const answered = replies.flatMap(({ name, answer }) => (answer === undefined ? [] : [{ name, answer }]));
   const failed = replies.filter(({ error }) => error !== undefined && !isDown(error));
   const [first] = [...failed, ...replies];

@@ -1,6 +1,7 @@
 /** `synodctl leader move` and `synodctl learner forget`: what an operator has a cluster do. */
 import { clientHeader } from '../../../shared/client/client.ts';
 import { ClientError } from '../../../shared/client/index.ts';
+import { NoAnswer } from '../../../shared/platform/discovery/directory.ts';
 import { readMovableLog } from '../../../shared/wire/codec/client.ts';
 import { LearnerServiceService } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { OK, parseNumber } from '../context.ts';
@@ -29,9 +30,9 @@ export async function moveLeader(log: string, proposer: string, context: Context
   return OK;
 }
 
-/** False also if there is none to ask. */
+/** False also if the endpoints name none, or DNS does not answer. */
 async function areLearnersSilent(context: Context): Promise<boolean> {
-  if (context.endpoints.of('learner').length === 0) return false;
+  if (context.endpoints.notFound.get('learner')?.cause instanceof NoAnswer) return false;
   const request = { header: clientHeader() };
   return askAny(context, 'learner', LearnerServiceService.status, request, { repeatable: true }).then(
     () => false,

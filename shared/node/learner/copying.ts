@@ -279,6 +279,15 @@ export class Copying {
   }
 
   /**
+   * A copy with no more slots than this has nothing that is missing here. For a damaged log that is its first gap, which may lie below its stop;
+   * 0 if no gap is known, because a row of state may be damaged.
+   */
+  soundSlots(log: string): number {
+    const { next, isWhole } = this.#questionAbout(log);
+    return isWhole ? (this.#mendings.get(log)?.from ?? 0) : next;
+  }
+
+  /**
    * A learner has connected. It may run on another data folder now, so what it lacked before counts no more. Those of the `missing` logs
    * that were asked for in vain are asked of it at once.
    */

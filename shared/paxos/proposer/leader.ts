@@ -256,6 +256,12 @@ export class Leader {
     this.#endCampaign(this.#campaign);
   }
 
+  /** A peer says that it leads the log at this ballot. */
+  onOtherLeader(ballot: Ballot): void {
+    this.#leadership?.onOtherLeader(ballot);
+    this.#endLeadership();
+  }
+
   /** The acceptor has a new stream: whatever it was sent before may be lost. */
   onAcceptorUp(acceptor: number): void {
     (this.#leadership ?? this.#campaign)?.onAcceptorUp(acceptor);

@@ -380,6 +380,12 @@ export class Leadership {
     else if (!isReachable(this.#ctx.quorum, 2, this.#rejected)) this.#lostBecause = `a quorum promised ${promised}`;
   }
 
+  /** A peer says that it leads at this ballot. Acceptors tell a leader with values in flight that it has lost, but nobody tells an idle one. */
+  onOtherLeader(ballot: Ballot): void {
+    if (!this.hasFlights && compareBallots(ballot, this.ballot) > 0)
+      this.#lostBecause = `another proposer leads at ${formatBallot(ballot)}`;
+  }
+
   // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────
 
   onTick(): void {

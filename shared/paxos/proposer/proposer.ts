@@ -253,7 +253,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
       case 'heartbeat':
         return this.#election.onHeartbeat(message);
       case 'led-change':
-        return this.#election.onLedChange(from, message);
+        return this.#routing.onLedChange(from, message);
       case 'led?':
         return this.#election.onLedQuestion(from);
       case 'take-over':

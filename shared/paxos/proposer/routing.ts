@@ -4,7 +4,7 @@
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
-import type { Forwarded, LedLog, TakeOver } from '../peers.ts';
+import type { Forwarded, LedChange, LedLog, TakeOver } from '../peers.ts';
 import type { Election } from './election.ts';
 import { Forwarding, markSent, type Outgoing } from './forwarding.ts';
 import type { Leader } from './leader.ts';
@@ -145,6 +145,17 @@ export class Routing {
   }
 
   // ── what peers say ───────────────────────────────────────────────────────────────────────────────────────────────────
+
+  /** A peer has begun or ceased to lead logs. An idle leader here may have been overtaken. */
+  onLedChange(from: number, message: LedChange): void {
+    this.#election.onLedChange(from, message);
+    for (const { log, ballot } of message.added) {
+      const leader = this.#leaders.find(log);
+      if (leader?.isLeading !== true) continue;
+      leader.onOtherLeader(ballot);
+      this.review(leader);
+    }
+  }
 
   /** A peer answers a proposal that it was given. */
   onForwarded(from: number, message: Forwarded): void {

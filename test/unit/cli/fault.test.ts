@@ -86,6 +86,14 @@ async function inForce(): Promise<Record<string, string[]>> {
   return all;
 }
 
+test('a member whose position another one has as its id gets the id that is left, if it tells none', async () => {
+  const [first] = members.splice(3, 1) as [Member];
+  const { code, err } = await fault('partition proposers from acceptor-1', `,proposer=${deadAddress()}`);
+  members.push(first);
+  expect([code, err]).toEqual([0, [expect.stringContaining('without proposer-1: ')]]);
+  expect(Object.keys(await inForce())).toEqual(['acceptor-1', 'proposer-2']);
+});
+
 describe('who makes a fault', () => {
   test('both sides of a partition, in both directions', async () => {
     const { code, out } = await fault('partition acceptor-1 from proposer-1,proposer-2');
@@ -175,7 +183,7 @@ describe('healing and looking', () => {
   });
 
   test('a member that is silent may still have faults; one that refuses the connection has none', async () => {
-    const answered = await faults.list(members[0]!.server.address, 600_000);
+    const answered = { faults: [], messagesDropped: 0, messagesDelayed: 0 };
     const answers = (silent: boolean): Promise<Result> => {
       const error = new ClientError('UNAVAILABLE', 'nobody answers', 'none', { unreachable: true, silent });
       const list = jest.spyOn(faults, 'list').mockResolvedValue(answered).mockRejectedValueOnce(error);
@@ -205,6 +213,18 @@ describe('healing and looking', () => {
     // The control: its port is closed.
     expect(await fault('list', `,acceptor=${deadAddress()}`)).toMatchObject({ code: 0, err: [] });
   });
+
+  test.each(['partition proposer-1 from all', 'drop 5% learners to proposer-1'])(
+    'a role that DNS does not give cannot be left out of a fault: %s',
+    async (line) => {
+      const learner = members.pop()!;
+      const { code, err } = await fault(line, ',learner=dns:learners.test:7301');
+      const other = await inForce();
+      const control = await fault('partition proposer-1 from acceptors', ',learner=dns:learners.test:7301');
+      members.push(learner);
+      expect([code, err.join(), other, control.code]).toEqual([4, expect.stringContaining('DNS is silent'), {}, 0]);
+    },
+  );
 
   test('a member whose faults are off refuses, and the setting is named', async () => {
     const off = await member('learner', 2, false);

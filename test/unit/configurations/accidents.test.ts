@@ -113,22 +113,24 @@ test.each([
 ])('only a failure of the disk ends an acceptor that deletes an obsolete journal: %s', async (code, ends) => {
   const cluster = await Cluster.formed();
   await cluster.vote([1, 3], 'x');
-  let refusals = 0;
+  const refused = new Set<string>();
   const protect = <D extends Disk>(disk: D): D => {
     const remove = disk.remove.bind(disk);
     disk.remove = (name) => {
-      if (name !== '0000000000.seg') return remove(name);
-      refusals++;
+      if (name !== '0000000000.seg' && name !== 'roster') return remove(name);
+      refused.add(name);
       return Promise.reject(Object.assign(new Error(code), { code }));
     };
     return disk;
   };
   protect(cluster.running.get(3)!.disk);
   await cluster.change({ add: await cluster.newcomers(4) });
-  await cluster.until(() => refusals > 0);
+  await cluster.until(() => refused.size > 0);
   await cluster.run(1_000);
   expect(cluster.ends.length > 0).toBe(ends);
   if (ends) return;
+  // The file that stays first does not keep the other one from being tried.
+  expect(refused).toEqual(new Set(['roster', '0000000000.seg']));
   const disk = protect(cluster.stop(3));
   await cluster.start(3, disk);
   await cluster.complete(await cluster.change({ add: await cluster.newcomers(5) }));

@@ -432,6 +432,16 @@ describe('failures of the disk', () => {
     expect(fatal).toHaveLength(1);
   });
 
+  test.each([
+    ['EPERM', { code: 'FAILED_PRECONDITION', message: expect.stringContaining('allow its deletion') }],
+    ['EIO', { code: 'EIO' }],
+  ])('a start that cannot delete a blank segment tells a lack of rights from a failure: %s', async (code, error) => {
+    const disk = new MemoryDisk();
+    disk.put('0000000001.tmp', new Uint8Array(1));
+    disk.remove = () => Promise.reject(Object.assign(new Error(code), { code }));
+    await expect(open(disk)).rejects.toMatchObject(error);
+  });
+
   test('at its limit the journal has no room, but its reserve takes what must be taken', async () => {
     const { journal } = await open(new MemoryDisk(), { bytesMax: 2 * SEGMENT, reserveBytes: 2 * SEGMENT });
     await settled();

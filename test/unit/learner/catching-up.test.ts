@@ -655,6 +655,20 @@ test('a learner on a backup mends the damage below its end, and then the log is 
   expect([first.lost([2]), second.lost([1])]).toEqual([['plain'], ['plain']]);
 });
 
+test('the sound slots of a lost log end at its first gap, wherever a read has stopped it', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const [first, second] = [await learners.start(1, disk), await learners.start(2)];
+  await learners.choose([first], 100, 'plain');
+  expect(first.soundSlots('plain')).toBe(100);
+  for (const slot of [20, 80]) damageSlot(disk, slot);
+  expect(() => first.store.readBatches('plain', 70, 100, Infinity)).toThrow('stopped at slot 80');
+  // No gap is known before the log was read whole.
+  expect(first.soundSlots('plain')).toBe(0);
+  await learners.pass(30_000);
+  expect([first.lost([2]), first.soundSlots('plain'), second.soundSlots('other')]).toEqual([['plain'], 20, 0]);
+});
+
 test.each([
   ['asks for the slots that were chosen meanwhile', 0, []],
   ['lacks those that acceptors have dropped meanwhile', 103, ['plain']],

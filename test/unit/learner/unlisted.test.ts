@@ -13,8 +13,6 @@ import type { MemberList } from '../../../shared/platform/config/values.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import { KeptList, readList } from '../../../shared/platform/kept-list.ts';
 import type { Member } from '../../../shared/platform/member.ts';
-import { progressOf } from '../../../shared/replica/head.ts';
-import type { LogEntry } from '../../../shared/replica/head.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 const [own, other] = ['a'.repeat(32), 'b'.repeat(32)];
@@ -33,17 +31,14 @@ function absentDisks(): AbsentDisks {
   return new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
 }
 
-test('an absent disk is waited for only if it holds a slot that may be damaged here', async () => {
+test('an absent disk is waited for only if it holds more than the sound slots here, also when these become fewer', async () => {
   const absent = absentDisks();
-  const isAwaited = async (slot: number): Promise<boolean> => {
-    const { sound } = progressOf({ next: 200, held: 200, stopped: { slot, isDamaged: true } } as LogEntry);
+  const isAwaited = async (sound: number): Promise<boolean> => {
     await absent.look(new Map([['x', sound]]), new Set([own]));
     return absent.mayHave('x');
   };
   expect(await isAwaited(100)).toBe(false);
   expect(await isAwaited(99)).toBe(true);
-  // The damage names no slot.
-  expect(await isAwaited(200)).toBe(true);
 });
 
 test('a disk that had more of a log while it was present is waited for once it is absent', async () => {

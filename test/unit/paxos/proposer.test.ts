@@ -347,6 +347,18 @@ describe('forwarding', () => {
 });
 
 describe('failover', () => {
+  test.each([
+    ['steps down when a peer leads at a higher ballot', classic(9, 2), 2],
+    ['stays when a peer claims a lower one', classic(0, 2), 1],
+  ])('an idle leader %s', (_, ballot, leader) => {
+    const rig = two();
+    lead(rig, new Acceptors(), MINE);
+    rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot }], removed: [] });
+    expect(rig.machine.leaderOf(MINE)).toBe(leader);
+    rig.propose('x', { log: MINE });
+    expect(toPeers(rig, 'forward')).toHaveLength(leader - 1);
+  });
+
   test('a peer whose connection is refused is silent at once: the next in line campaigns for what it led', () => {
     const rig = two();
     rig.peer(2, { kind: 'led-change', full: false, added: [{ log: 'a', ballot: classic(1, 2) }], removed: [] });

@@ -44,7 +44,7 @@ export interface FaultServiceListResponse {
   /** Since the start of the process. */
   messagesDropped: number;
   messagesDelayed: number;
-  /** Who answers. A fault can keep Status from telling that. */
+  /** The member that answers. Unlike Status, this call passes every fault. */
   header: Header | undefined;
 }
 
