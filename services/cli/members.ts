@@ -70,8 +70,8 @@ function group(name: string, endpoints: Endpoints): Named[] | undefined {
 }
 
 /**
- * The places under the ids that were `told` there. One that told none keeps its id, unless another one has told that: then it gets the lowest
- * id that is free in its role.
+ * The places under the ids that their members have `told`. A silent one keeps the id of its position, unless another member has that id:
+ * then it gets the lowest id that is free in its role.
  */
 export function withIds(places: readonly Place[], told: readonly (number | undefined)[]): Place[] {
   const known = places.map((place, at) => ({ ...place, id: told[at] ?? place.id }));

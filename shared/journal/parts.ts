@@ -106,7 +106,7 @@ export async function removeBlanks(disk: Disk): Promise<void> {
 
 /**
  * Deletes the files of a configuration. Its segments go last, so that `journalsOn` finds what a crash has left. `onError`: gets the error of a
- * file that stays; if it returns, the other files are still deleted.
+ * file that stays; if it returns, the other files are still deleted. Without a segment, no later sweep finds that file.
  */
 export async function removePart(disk: Disk, number: number, onError?: (error: unknown) => void): Promise<void> {
   const part = partOf(disk, number);

@@ -75,7 +75,7 @@ test('a proposer takes no commands from a learner of the other cluster', async (
   const note = (line: string): unknown => said.push(line);
   const io = { out: note, err: note, env: {}, signal: new AbortController().signal } as unknown as Io;
   const add = (): Promise<number> =>
-    run(['counter', 'add', 'n', '--timeout', '60', '--endpoints', `learner=${a.at('learners', 1)}`], io);
+    run(['counter', 'add', 'n', '--timeout', '10', '--endpoints', `learner=${a.at('learners', 1)}`], io);
   // A learner gives a command only a few seconds, which a busy machine can use up.
   let code = await add();
   for (let left = TRIES; left > 0 && code !== 0; left--) code = await add();

@@ -92,8 +92,8 @@ async function placesOf(context: Context): Promise<readonly Place[]> {
 }
 
 /**
- * The members by the ids that they tell. Roles that the words do not name are not asked, so that their silence delays nothing. Throws
- * UNAVAILABLE if DNS does not give a role that they name.
+ * The members by the ids that they tell. Only the roles that the words name are asked for these, because a silent member takes the
+ * whole timeout. Throws UNAVAILABLE if DNS finds no member of such a role.
  */
 async function membersOf(words: readonly string[], context: Context): Promise<Endpoints> {
   const isNamed = ({ role }: Pick<Place, 'role'>): boolean => new RegExp(`\\b(all\\b|${role})`).test(words.join(' '));
@@ -103,7 +103,11 @@ async function membersOf(words: readonly string[], context: Context): Promise<En
   const told = await Promise.all(
     places.map(async (place) => (isNamed(place) ? (await askOne(place, list)).answer?.memberId : undefined)),
   );
-  return new Endpoints(withIds(places, told), context.endpoints.source);
+  const known = withIds(places, told);
+  for (const [at, place] of known.entries())
+    if (told[at] === undefined && place.id !== places[at]?.id)
+      context.io.err(showLine(`${place.address} does not tell its id, and is taken for ${nameOf(place)}`));
+  return new Endpoints(known, context.endpoints.source);
 }
 
 function partsAt(members: readonly Named[], others: readonly Named[], direction: FaultDirection): Part[] {

@@ -25,7 +25,7 @@ class InTheWay extends SynodError {
     const [what = ''] = messageOf(cause).split('. ');
     super(
       'FAILED_PRECONDITION',
-      isDenied(cause)
+      isDenied(cause) || isDenied((cause as Error).cause)
         ? `the journal of configuration ${String(number)} cannot be made: ${what}. Check the owner and the mode of the data folder and its files`
         : `a file is in the way of the journal of configuration ${String(number)}: ${what}. This acceptor has no record of using that journal, and its other journals are not affected. Unless its file "configurations" was put back from a copy, move the files configuration-${String(number)}.* out of its data folder`,
       'none',

@@ -284,7 +284,7 @@ export class Copying {
    */
   soundSlots(log: string): number {
     const { next, isWhole } = this.#questionAbout(log);
-    return isWhole ? (this.#mendings.get(log)?.from ?? 0) : next;
+    return isWhole ? Math.min(next, this.#mendings.get(log)?.from ?? 0) : next;
   }
 
   /**

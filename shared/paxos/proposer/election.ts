@@ -82,6 +82,11 @@ export class Election {
     return this.#peers.get(proposer)?.led.get(log);
   }
 
+  /** The ballots at which peers say that they lead the log. */
+  claimsOf(log: string): Ballot[] {
+    return [...this.#peers.values()].flatMap(({ led }) => led.get(log) ?? []);
+  }
+
   /** The live proposer that is first in line for a log without a leader. `without`: another one than this proposer. */
   first(log: string, without?: 'self'): number | undefined {
     const live = [...this.#peers.values()].filter((peer) => peer.alive).map((peer) => peer.id);

@@ -257,9 +257,8 @@ export class Leader {
   }
 
   /** A peer says that it leads the log at this ballot. */
-  onOtherLeader(ballot: Ballot): void {
-    this.#leadership?.onOtherLeader(ballot);
-    this.#endLeadership();
+  onClaim(ballot: Ballot): void {
+    this.#leadership?.onClaim(ballot);
   }
 
   /** The acceptor has a new stream: whatever it was sent before may be lost. */

@@ -74,6 +74,8 @@ export class Leaders {
   endTurn(act: (leader: Leader) => void): void {
     for (const leader of this.#touched) {
       act(leader);
+      // A claim may also have come before this one was elected.
+      for (const ballot of this.#election.claimsOf(leader.log)) leader.onClaim(ballot);
       // A tick in this turn may have found it at rest.
       if (leader.needsTick) this.#active.add(leader);
       this.#state(leader);

@@ -58,6 +58,8 @@ export class Leadership {
   /** The end of the slots that a learner last asked to be finished. */
   #wantedBelow = 0;
   #lostBecause: string | undefined;
+  /** The highest ballot of a peer about which it has asked the acceptors. */
+  #claimed: Ballot | undefined;
 
   /** Begins with what phase 1 found, and asks for the session table. */
   constructor(ctx: Context, log: string, phase1: Phase1, preparedAt: number, watched: Watched) {
@@ -380,10 +382,14 @@ export class Leadership {
     else if (!isReachable(this.#ctx.quorum, 2, this.#rejected)) this.#lostBecause = `a quorum promised ${promised}`;
   }
 
-  /** A peer says that it leads at this ballot. Acceptors tell a leader with values in flight that it has lost, but nobody tells an idle one. */
-  onOtherLeader(ballot: Ballot): void {
-    if (!this.hasFlights && compareBallots(ballot, this.ballot) > 0)
-      this.#lostBecause = `another proposer leads at ${formatBallot(ballot)}`;
+  /**
+   * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors, once. Only their
+   * refusals depose it: the claim may be false, or from another configuration.
+   */
+  onClaim(ballot: Ballot): void {
+    if (this.#finishing !== undefined || compareBallots(ballot, this.#claimed ?? this.ballot) <= 0) return;
+    this.#claimed = ballot;
+    sendTo(this.#ctx, undefined, this.#prepare({ from: this.next, to: this.next + 1 }));
   }
 
   // ── time ─────────────────────────────────────────────────────────────────────────────────────────────────────────────

@@ -149,11 +149,9 @@ export class Routing {
   /** A peer has begun or ceased to lead logs. An idle leader here may have been overtaken. */
   onLedChange(from: number, message: LedChange): void {
     this.#election.onLedChange(from, message);
-    for (const { log, ballot } of message.added) {
+    for (const { log } of message.added) {
       const leader = this.#leaders.find(log);
-      if (leader?.isLeading !== true) continue;
-      leader.onOtherLeader(ballot);
-      this.review(leader);
+      if (leader?.isLeading === true) this.#leaders.touch(leader);
     }
   }
 

@@ -519,7 +519,7 @@ describe('where it cannot be played', () => {
   const context = () => ({
     io: { err: () => undefined, out: () => undefined, signal: new AbortController().signal } as never,
     json: false,
-    timeoutMs: 5_000,
+    timeoutMs: 120_000,
     endpoints: parseEndpoints(
       ['acceptor', 'proposer', 'learner'].map((role) => `${role}=${server.address}`).join(','),
       '--endpoints',

@@ -86,11 +86,14 @@ async function inForce(): Promise<Record<string, string[]>> {
   return all;
 }
 
-test('a member whose position another one has as its id gets the id that is left, if it tells none', async () => {
+test('a silent member gets a free id if another member has the id of its position', async () => {
   const [first] = members.splice(3, 1) as [Member];
   const { code, err } = await fault('partition proposers from acceptor-1', `,proposer=${deadAddress()}`);
   members.push(first);
-  expect([code, err]).toEqual([0, [expect.stringContaining('without proposer-1: ')]]);
+  expect([code, err]).toEqual([
+    0,
+    [expect.stringContaining('is taken for proposer-1'), expect.stringContaining('without proposer-1: ')],
+  ]);
   expect(Object.keys(await inForce())).toEqual(['acceptor-1', 'proposer-2']);
 });
 

@@ -64,10 +64,19 @@ async function synodctl(
   return { code: await run([...line.split(' '), '--timeout', '60'], io as unknown as Io), lines: out.length, out, err };
 }
 
+/** The command waits 2 s for a learner. A run in which the machine has stalled for so long says nothing, and is repeated. */
+async function unstalled(line: string, learners: readonly string[]): ReturnType<typeof synodctl> {
+  for (let left = 20; ; left--) {
+    const began = performance.now();
+    const result = await synodctl(line, learners);
+    if (performance.now() - began < 2_000 || left === 0) return result;
+  }
+}
+
 test.each(['log trim x --below 5', 'log keep x --slots 5', 'log trim x --below 5 --json'])(
   '%s names the learners at which the log is stopped',
   async (line) => {
-    expect(await synodctl(line, [await learner('x'), await learner('y'), await learner('x')])).toEqual({
+    expect(await unstalled(line, [await learner('x'), await learner('y'), await learner('x')])).toEqual({
       code: 0,
       lines: 1,
       out: [expect.any(String)],
@@ -79,7 +88,7 @@ test.each(['log trim x --below 5', 'log keep x --slots 5', 'log trim x --below 5
 test.each(['log trim x --below 5', 'log end x'])(
   '%s names the learners whose log of limits is stopped',
   async (line) => {
-    const { err } = await synodctl(line, [await learner(), await learner(RETENTION_LOG)]);
+    const { err } = await unstalled(line, [await learner(), await learner(RETENTION_LOG)]);
     expect(err).toEqual([expect.stringContaining(`log ${RETENTION_LOG} is stopped at learner 2, so the entries of x`)]);
   },
 );

@@ -667,6 +667,10 @@ test('the sound slots of a lost log end at its first gap, wherever a read has st
   expect(first.soundSlots('plain')).toBe(0);
   await learners.pass(30_000);
   expect([first.lost([2]), first.soundSlots('plain'), second.soundSlots('other')]).toEqual([['plain'], 20, 0]);
+  // Damage that is found later counts at once.
+  damageSlot(disk, 10);
+  expect(() => first.store.readBatches('plain', 0, 100, Infinity)).toThrow('stopped at slot 10');
+  expect(first.soundSlots('plain')).toBe(10);
 });
 
 test.each([

@@ -348,15 +348,32 @@ describe('forwarding', () => {
 
 describe('failover', () => {
   test.each([
-    ['steps down when a peer leads at a higher ballot', classic(9, 2), 2],
-    ['stays when a peer claims a lower one', classic(0, 2), 1],
-  ])('an idle leader %s', (_, ballot, leader) => {
-    const rig = two();
-    lead(rig, new Acceptors(), MINE);
-    rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot }], removed: [] });
+    ['steps down if acceptors confirm', true, 2],
+    ['stays if acceptors do not confirm', false, 1],
+  ])('an idle leader %s that a peer leads at a higher ballot, and asks once', (_, isTrue, leader) => {
+    const [rig, acceptors, ballot] = [two(), new Acceptors(), classic(9, 2)];
+    lead(rig, acceptors, MINE);
+    const claim = (): void => {
+      rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot }], removed: [] });
+    };
+    claim();
+    const [asked] = rig.take('prepare');
+    claim();
+    expect([rig.take('prepare'), rig.machine.leaderOf(MINE)]).toEqual([[], 1]);
+    const own = asked!.ballot;
+    for (const a of [0, 1]) rig.from(a, isTrue ? rejected(own, ballot, { log: MINE }) : promised(own, { log: MINE }));
     expect(rig.machine.leaderOf(MINE)).toBe(leader);
+  });
+
+  test('a proposer that heard of a higher ballot during its campaign asks again once it is elected', () => {
+    const rig = two();
     rig.propose('x', { log: MINE });
-    expect(toPeers(rig, 'forward')).toHaveLength(leader - 1);
+    const { log, ballot } = rig.take('prepare')[0]!;
+    for (const a of [0, 1]) rig.from(a, { kind: 'would-promise', log, ballot, highest: -1, watermark: 0 });
+    rig.peer(2, { kind: 'led-change', full: false, added: [{ log, ballot: classic(9, 2) }], removed: [] });
+    rig.out.length = 0;
+    for (const a of [0, 1]) rig.from(a, promised(ballot, { log }));
+    expect(rig.take('prepare')).toMatchObject([{ log, ballot }]);
   });
 
   test('a peer whose connection is refused is silent at once: the next in line campaigns for what it led', () => {

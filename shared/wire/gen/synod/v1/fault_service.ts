@@ -44,7 +44,7 @@ export interface FaultServiceListResponse {
   /** Since the start of the process. */
   messagesDropped: number;
   messagesDelayed: number;
-  /** The member that answers. Unlike Status, this call passes every fault. */
+  /** The member that answers. Status tells that too, but a fault can affect it. */
   header: Header | undefined;
 }
 
