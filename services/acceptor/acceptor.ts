@@ -311,7 +311,7 @@ class AcceptorProcess implements RunningAcceptor {
         onUnmended: () => {
           log.warn(
             {},
-            'identity.json or its copy was damaged or missing, and there is no space to write both again. Free some space; the next start mends what is left',
+            'identity.json or its copy was damaged or missing, and both cannot be written again. Check the free space and the rights of these files; the next start mends what is left',
           );
         },
         onSpoiledReserve: (configuration) => {

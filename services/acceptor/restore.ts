@@ -55,7 +55,7 @@ export interface RestorePorts {
   readonly onSpoiledReserve?: (configuration: number) => void;
   /** The journal of this configuration is obsolete, but one of its files may not be deleted. */
   readonly onUndeleted?: (configuration: number, error: unknown) => void;
-  /** A copy of the stamp was damaged or missing, and the disk has no space to write both again. */
+  /** A copy of the stamp was damaged or missing, and there is no space, or no right, to write both again. */
   readonly onUnmended?: () => void;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;

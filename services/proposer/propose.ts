@@ -183,7 +183,7 @@ export class Propose {
     const from = leaderOf(log);
     const to = request.to === 0 ? this.#anyBut(from) : request.to;
     if (to !== this.#ports.self && this.#ports.addressOf(to) === undefined)
-      throw new SynodError('NOT_FOUND', `there is no proposer ${String(to)}; see synodctl status for those that are`);
+      throw new SynodError('NOT_FOUND', `there is no proposer ${String(to)}; synodctl status lists the proposers`);
     if (from === undefined) await this.#requireLog(log, timeoutOf(call) / 2);
     const timeoutMs = timeoutOf(call);
     const { token, answer } = intake.move(log, to);

@@ -47,7 +47,7 @@ const BEFORE_STAMP = /^(lock\.|identity\.new(\.moved-|$))/;
 /**
  * Reads the stamp of a folder and compares it. In an empty folder, writes a stamp with the disk id that `draw` returns, and the key
  * from `drawKey`. Rejects with FAILED_PRECONDITION for a folder of another member or a newer format, and with DATA_LOSS if both copies are
- * damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and the disk has no space to write both again.
+ * damaged. In these cases nothing is changed. `onUnmended`: a copy was damaged or missing, and there is no space, or no right, to write both again.
  */
 export async function openStamp(
   disk: Disk,
@@ -75,12 +75,12 @@ export async function openStamp(
   return stamp;
 }
 
-/** On a full disk, one copy will do until the next start. */
+/** On a full disk, or if the other file is protected, one copy will do until the next start. */
 async function mend(disk: Disk, stamp: Stamp, onUnmended?: () => void): Promise<void> {
   try {
     await write(disk, stamp);
   } catch (error) {
-    if (!isShortage(error)) throw error;
+    if (!isShortage(error) && !isDenied(error)) throw error;
     onUnmended?.();
   }
 }

@@ -15,7 +15,7 @@ import * as net from 'node:net';
 import { join, resolve } from 'node:path';
 import { SynodError } from '../base/errors.ts';
 import { giveToOwner } from './owner.ts';
-import { diskErrorCode } from '../ports/disk.ts';
+import { diskErrorCode, isDenied } from '../ports/disk.ts';
 import { folderError } from './disk-error.ts';
 import { isBrokenLink, isThere } from './whole-file.ts';
 
@@ -150,7 +150,7 @@ async function refuseIfHeld(folder: string, own: readonly string[], address: (na
     if (answer === 'forbidden')
       throw new HeldError(
         folder,
-        `the lock ${join(folder, name)} belongs to another user, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
+        `the lock ${join(folder, name)} belongs to another user or is protected, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
       );
     if (answer === 'alive') throw new HeldError(folder);
     if (own.length > 0) fs.rmSync(join(folder, name), { force: true });
@@ -175,7 +175,7 @@ function knock(address: string): Promise<'alive' | 'dead' | 'forbidden'> {
       const code = diskErrorCode(error);
       if (code === 'ECONNREFUSED' || isBrokenLink(error)) done('dead');
       // Anything else, a full backlog for one, may be a living owner.
-      else done(code === 'EACCES' ? 'forbidden' : 'alive');
+      else done(isDenied(error) ? 'forbidden' : 'alive');
     });
   });
 }

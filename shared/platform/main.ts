@@ -2,6 +2,7 @@
 import { fileURLToPath } from 'node:url';
 import type { z } from 'zod';
 import { SynodError, messageOf } from '../base/errors.ts';
+import { isDenied } from '../ports/disk.ts';
 import type { commonSettings } from './config/common.ts';
 import { loadConfig } from './config/load.ts';
 import type { Loaded } from './config/load.ts';
@@ -86,7 +87,13 @@ export function runMain(main: () => Promise<void>): void {
   process.once('beforeExit', onIdle);
   main().then(
     () => process.off('beforeExit', onIdle),
-    (error: unknown) => {
+    (thrown: unknown) => {
+      const error = isDenied(thrown)
+        ? new SynodError(
+            'FAILED_PRECONDITION',
+            `the start lacks a right: ${messageOf(thrown)}. Check the owner, mode and attributes of that file`,
+          )
+        : thrown;
       const refused = error instanceof SynodError && !MAY_PASS.includes(error.code);
       const text =
         error instanceof SynodError ? error.message : error instanceof Error ? String(error.stack) : messageOf(error);

@@ -14,7 +14,7 @@ import { ballotText } from '../../../shared/view/log-rows.ts';
 
 export async function moveLeader(log: string, proposer: string, context: Context): Promise<number> {
   readMovableLog(log);
-  const to = proposer === 'any' ? 0 : parseNumber(proposer, 'PROPOSER', 1, 65_535);
+  const to = proposer === 'any' ? 0 : parseNumber(proposer.replace(/^proposer-/, ''), 'PROPOSER', 1, 65_535);
   context.io.changing?.();
   const answer = await askToLead(context, log, to);
   const ballot = ballotText(answer.ballot);

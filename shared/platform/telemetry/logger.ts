@@ -28,7 +28,8 @@ export function createLogger(options: LoggerOptions): Log {
   let written = 0;
   const logger = pino(
     {
-      level: options.level,
+      // Even a silent process says why it ends.
+      level: options.level === 'silent' ? 'fatal' : options.level,
       base: { role: options.role, id: options.id },
       timestamp: pino.stdTimeFunctions.isoTime,
       formatters: { level: (level) => ({ level }) },

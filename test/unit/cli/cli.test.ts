@@ -608,7 +608,7 @@ describe('reading', () => {
 
 describe('operating', () => {
   test('leader move says who leads now', async () => {
-    const { code, out } = await synodctl(['leader', 'move', 'orders', '2']);
+    const { code, out } = await synodctl(['leader', 'move', 'orders', 'proposer-2']);
     expect([code, out]).toEqual([0, [`orders is led by proposer 2 at ballot ${BALLOT_TEXT} (before: proposer 1)`]]);
   });
 

@@ -104,6 +104,21 @@ describe('the stamp of a data folder', () => {
     await expect(markBegun(disk, stamp)).rejects.toMatchObject({ code: 'ENOSPC' });
   });
 
+  test.each([
+    ['EPERM', 'goes on'],
+    ['EIO', 'EIO'],
+  ])('a start that cannot replace a damaged copy because of %s: %s', async (code, outcome) => {
+    const disk = new MemoryDisk();
+    await openStamp(disk, owner, draw);
+    disk.put('identity.copy.json', new Uint8Array(3));
+    disk.rename = () => Promise.reject(Object.assign(new Error(code), { code }));
+    const said = await openStamp(disk, owner, never).then(
+      () => 'goes on',
+      (error: unknown) => (error as Error).message,
+    );
+    expect(said).toBe(outcome);
+  });
+
   test('a draft that may not be written gives way', async () => {
     const disk = await failing('EACCES', 'identity.new');
     disk.put('identity.new', new Uint8Array(3));

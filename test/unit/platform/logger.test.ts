@@ -72,3 +72,10 @@ test.each([
   log.info({}, FOLLOWS);
   expect(lines()).toMatchObject(Array<object>(count).fill({ level: 'info', role: 'learner', msg: 'a change' }));
 });
+
+test('at the level silent, only the reason for an end is written', () => {
+  const log = logger('silent');
+  log.error({}, 'an error');
+  log.fatal({}, 'the reason');
+  expect(lines()).toMatchObject([{ level: 'fatal', msg: 'the reason' }]);
+});
