@@ -16,6 +16,8 @@ export interface ForgettingOptions {
   readonly header: Header;
   /** This learner's own disk. */
   readonly disk: string;
+  /** A log that is damaged here; undefined if there is none. */
+  readonly damagedLog: () => string | undefined;
 }
 
 const TIMEOUT_MS = 2_000;
@@ -48,6 +50,7 @@ export class Forgetting {
   async #forget(request: ForgetLearnerRequest): Promise<ForgetLearnerResponse> {
     const disk = await this.#diskOf(request);
     this.#refuseLiving(disk);
+    if (!request.force) this.#refuseIfDamaged(disk);
     /** Acceptors that do not count the disk now, and those that did before. */
     const acceptors: number[] = [];
     const changed: number[] = [];
@@ -97,6 +100,17 @@ export class Forgetting {
         'FAILED_PRECONDITION',
         `learner ${String(living.id)} runs and would report its disk again; stop it first`,
       );
+  }
+
+  /** Acceptors still count this learner as a holder of slots whose damage only the check of its disk has found. */
+  #refuseIfDamaged(disk: string): void {
+    const log = this.#options.damagedLog();
+    if (log === undefined) return;
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `log ${JSON.stringify(log)} is damaged at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
+        'Try again once that log is mended; use --force only if its values may be lost',
+    );
   }
 
   #isLiving(disk: string): boolean {

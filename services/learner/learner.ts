@@ -410,6 +410,7 @@ class LearnerProcess implements RunningLearner {
         peers: this.#peers,
         header,
         disk: this.store.identity.disk,
+        damagedLog: () => this.#node.stopped.list().find(({ isDamaged }) => isDamaged === true)?.log,
       }),
       subscriptions: this.#subscriptions,
       peers: this.#peers,

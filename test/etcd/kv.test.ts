@@ -459,7 +459,9 @@ describe('a whole store', () => {
     const other = await another();
     await synodctl(['kv', 'lease', 'grant', '100', lease], {}, other);
     await synodctl(['kv', 'put', 'leased', 'x', '--lease', lease], {}, other);
-    expect(await synodctl(['import', '--from', store.address, '--replace'], {}, other)).toMatchObject({ code: 0 });
+    const imported = await synodctl(['import', '--from', store.address, '--replace', '--json'], {}, other);
+    // The key of the shorter lease goes with it.
+    expect([imported.code, JSON.parse(imported.out.at(-1)!)]).toMatchObject([0, { deleted: 1 }]);
     const { out } = await synodctl(['kv', 'lease', 'show', lease, '--json'], {}, other);
     expect((JSON.parse(out[0]!) as { left: number }).left).toBeGreaterThan(100);
     expect(await all(other)).toEqual(await all(store));

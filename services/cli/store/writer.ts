@@ -361,7 +361,10 @@ export class StoreWriter {
       const here = await this.#insist(() => this.#client.call(LeaseService.leaseTimeToLive, request, repeatable));
       // Another lease with the same id, too short for the keys that are copied. Its own keys go with it.
       if (here.grantedTTL < grantedTtl) {
+        const listing = { ID: id, keys: true };
+        const { keys } = await this.#insist(() => this.#client.call(LeaseService.leaseTimeToLive, listing, repeatable));
         await this.#revoke(id);
+        this.done.deleted += keys.length;
         return this.#grant(lease);
       }
       // It stays: it may be the copied one, which the store has raised to its minimum.

@@ -5,6 +5,7 @@ import { join } from 'node:path';
 import { expect, test } from '@jest/globals';
 import { AbsentDisks } from '../../../services/learner/absent.ts';
 import { keepDisputes, restoreDisputes } from '../../../services/learner/disputes.ts';
+import { Forgetting } from '../../../services/learner/forgetting.ts';
 import { Agreement } from '../../../shared/node/learner/agreement.ts';
 import type { Dispute } from '../../../shared/node/learner/agreement.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
@@ -16,18 +17,18 @@ import type { Member } from '../../../shared/platform/member.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 const [own, other] = ['a'.repeat(32), 'b'.repeat(32)];
+const header = {
+  cluster: 'c',
+  configuration: 'c'.repeat(16),
+  role: 'learner' as const,
+  id: 1,
+  incarnation: 'd'.repeat(16),
+};
 
 /** The acceptors know that the other disk holds 100 slots. */
 function absentDisks(): AbsentDisks {
   const holders = [{ learnerDisk: Buffer.from(other, 'hex'), held: 100 }];
   const acceptor = { connection: { unary: () => Promise.resolve({ logs: [{ holders }] }) } } as unknown as Member;
-  const header = {
-    cluster: 'c',
-    configuration: 'c'.repeat(16),
-    role: 'learner' as const,
-    id: 1,
-    incarnation: 'd'.repeat(16),
-  };
   return new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
 }
 
@@ -39,6 +40,18 @@ test('an absent disk is waited for only if it holds more than the sound slots he
   };
   expect(await isAwaited(100)).toBe(false);
   expect(await isAwaited(99)).toBe(true);
+});
+
+test('a learner with a damaged log forgets a disk only by force', async () => {
+  const acceptors = [{ id: 1, connection: { unary: () => Promise.resolve({ known: true, lost: [] }) } }];
+  const forget = (damaged: string | undefined, force: boolean): Promise<unknown> => {
+    const options = { acceptors, peers: { links: [] }, header, disk: own, damagedLog: () => damaged };
+    const request = { header: undefined, learnerDisk: Buffer.from(other, 'hex'), learner: 0, force };
+    return new Forgetting(options as never).forget(request);
+  };
+  await expect(forget('x', false)).rejects.toThrow('log "x" is damaged at learner 1');
+  await expect(forget('x', true)).resolves.toMatchObject({ acceptors: [1] });
+  await expect(forget(undefined, false)).resolves.toMatchObject({ acceptors: [1] });
 });
 
 test('a disk that had more of a log while it was present is waited for once it is absent', async () => {
