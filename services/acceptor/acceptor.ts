@@ -311,7 +311,7 @@ class AcceptorProcess implements RunningAcceptor {
         onUnmended: () => {
           log.warn(
             {},
-            'identity.json or its copy was damaged or missing, and both cannot be written again. Check the free space and the rights of these files; the next start mends what is left',
+            'identity.json or its copy was damaged or missing, and cannot be replaced. Check the free space and the permissions of these files before the acceptors are changed; the next start mends what is left',
           );
         },
         onSpoiledReserve: (configuration) => {

@@ -384,7 +384,7 @@ function operatorCommands(program: Command, add: Add, cluster: Cluster): void {
     add(
       leader,
       'move <log> <proposer>',
-      'Move the leadership of a log to another proposer, given by its number, or to any.',
+      'Move the leadership of a log to another proposer, such as 2 or proposer-2, or to any.',
       ['synodctl leader move orders 2'],
     ),
   ).action(cluster(([log = '', to = ''], _options, context) => moveLeader(log, to, context)));
@@ -401,7 +401,10 @@ function operatorCommands(program: Command, add: Add, cluster: Cluster): void {
       ['synodctl learner forget 2'],
     ),
   )
-    .option('--force', 'even if fewer than trim.holders disks remain for values that acceptors have dropped')
+    .option(
+      '--force',
+      'even if fewer than trim.holders disks remain for values that acceptors have dropped, or a log is damaged',
+    )
     .action(cluster(([id = ''], options, context) => forgetLearner(id, options.force ?? false, context)));
 }
 

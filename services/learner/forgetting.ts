@@ -102,14 +102,14 @@ export class Forgetting {
       );
   }
 
-  /** Acceptors still count this learner as a holder of slots whose damage only the check of its disk has found. */
+  /** Acceptors may not know of the damage, and still count this learner as a holder. */
   #refuseIfDamaged(disk: string): void {
     const log = this.#options.damagedLog();
     if (log === undefined) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
       `log ${JSON.stringify(log)} is damaged at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
-        'Try again once that log is mended; use --force only if its values may be lost',
+        'Try again once that log is mended; use --force only if its values may be lost; that skips the check of all other logs, too',
     );
   }
 

@@ -75,7 +75,7 @@ export async function openStamp(
   return stamp;
 }
 
-/** On a full disk, or if the other file is protected, one copy will do until the next start. */
+/** On a full disk, or if the other file is protected, one copy will do until the stamp changes, as at the first change of configuration. */
 async function mend(disk: Disk, stamp: Stamp, onUnmended?: () => void): Promise<void> {
   try {
     await write(disk, stamp);

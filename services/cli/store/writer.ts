@@ -18,6 +18,7 @@ import { isRefusal } from '../../../shared/client/store/client.ts';
 import { renewLeases } from '../../../shared/client/store/renewals.ts';
 import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { ALL_KEYS, nameOf, pagesOf } from '../../../shared/client/store/keys.ts';
+import { isTooLarge, mayPass } from './failures.ts';
 import { isInLine, Lines } from './lines.ts';
 import { Marker, NO_LEASE } from './marker.ts';
 import { isSame, leaseOf, Operations, txnOf } from './operations.ts';
@@ -28,7 +29,8 @@ import { showKey } from './shown.ts';
 
 /** What was done, for progress and for the end. */
 export interface Written {
-  /** Keys of the records that are in the store now; how many of them were written, and how many others were deleted. */
+  /** Keys of the records that are in the store now; how many of them were written, and how many were deleted. A key that
+   * went with a replaced lease counts as deleted, even if it is written again. */
   keys: number;
   written: number;
   deleted: number;
@@ -361,10 +363,9 @@ export class StoreWriter {
       const here = await this.#insist(() => this.#client.call(LeaseService.leaseTimeToLive, request, repeatable));
       // Another lease with the same id, too short for the keys that are copied. Its own keys go with it.
       if (here.grantedTTL < grantedTtl) {
-        const listing = { ID: id, keys: true };
-        const { keys } = await this.#insist(() => this.#client.call(LeaseService.leaseTimeToLive, listing, repeatable));
+        const keys = await this.#keysOn(id);
         await this.#revoke(id);
-        this.done.deleted += keys.length;
+        this.done.deleted += keys;
         return this.#grant(lease);
       }
       // It stays: it may be the copied one, which the store has raised to its minimum.
@@ -375,6 +376,17 @@ export class StoreWriter {
     }
     this.done.leases++;
     this.#leases.set(id, { renewAt: performance.now() + ttlMs / 2, hasEnded: false, keys: 0 });
+  }
+
+  /** 0 if they are too many for one answer: a count must not stop the copy. */
+  async #keysOn(ID: bigint): Promise<number> {
+    const list = () => this.#client.call(LeaseService.leaseTimeToLive, { ID, keys: true }, { repeatable: true });
+    try {
+      return (await this.#insist(list)).keys.length;
+    } catch (error) {
+      if (!isTooLarge(error)) throw error;
+      return 0;
+    }
   }
 
   async #revoke(ID: bigint): Promise<void> {
@@ -478,14 +490,4 @@ export class StoreWriter {
     await Promise.all(this.#flights);
     if (this.#error !== undefined) throw this.#error;
   }
-}
-
-function isTooLarge(error: unknown): boolean {
-  return error instanceof ClientError && /too large|larger than max/.test(error.message);
-}
-
-function mayPass(error: unknown): boolean {
-  if (!(error instanceof ClientError)) return false;
-  const isBusy = error.code === 'RESOURCE_EXHAUSTED' && error.message.startsWith('too many requests');
-  return isBusy || error.code === 'UNAVAILABLE' || error.code === 'DEADLINE_EXCEEDED';
 }

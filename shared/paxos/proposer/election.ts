@@ -82,9 +82,12 @@ export class Election {
     return this.#peers.get(proposer)?.led.get(log);
   }
 
-  /** The ballots at which peers say that they lead the log. */
-  claimsOf(log: string): Ballot[] {
-    return [...this.#peers.values()].flatMap(({ led }) => led.get(log) ?? []);
+  /** The peers that say that they lead the log, each with its ballot. */
+  *claimsOf(log: string): Iterable<[number, Ballot]> {
+    for (const { id, led } of this.#peers.values()) {
+      const ballot = led.get(log);
+      if (ballot !== undefined) yield [id, ballot];
+    }
   }
 
   /** The live proposer that is first in line for a log without a leader. `without`: another one than this proposer. */

@@ -257,8 +257,8 @@ export class Leader {
   }
 
   /** A peer says that it leads the log at this ballot. */
-  onClaim(ballot: Ballot): void {
-    this.#leadership?.onClaim(ballot);
+  onClaim(peer: number, ballot: Ballot): void {
+    this.#leadership?.onClaim(peer, ballot);
   }
 
   /** The acceptor has a new stream: whatever it was sent before may be lost. */

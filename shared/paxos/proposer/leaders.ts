@@ -75,7 +75,8 @@ export class Leaders {
     for (const leader of this.#touched) {
       act(leader);
       // A claim may also have come before this one was elected.
-      for (const ballot of this.#election.claimsOf(leader.log)) leader.onClaim(ballot);
+      if (leader.isLeading)
+        for (const [peer, ballot] of this.#election.claimsOf(leader.log)) leader.onClaim(peer, ballot);
       // A tick in this turn may have found it at rest.
       if (leader.needsTick) this.#active.add(leader);
       this.#state(leader);

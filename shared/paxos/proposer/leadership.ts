@@ -58,8 +58,8 @@ export class Leadership {
   /** The end of the slots that a learner last asked to be finished. */
   #wantedBelow = 0;
   #lostBecause: string | undefined;
-  /** The highest ballot of a peer about which it has asked the acceptors. */
-  #claimed: Ballot | undefined;
+  /** By peer: its last claim about which the acceptors were asked. */
+  #claims: Map<number, Ballot> | undefined;
 
   /** Begins with what phase 1 found, and asks for the session table. */
   constructor(ctx: Context, log: string, phase1: Phase1, preparedAt: number, watched: Watched) {
@@ -370,7 +370,7 @@ export class Leadership {
     if (message.reason === 'space' || message.reason === 'logs')
       this.#full.add(acceptor, message.reason, this.#ctx.now);
     if (message.reason === 'floor' && message.floor > this.watermark) {
-      this.#lostBecause = 'slots that were in flight are below a trim floor';
+      this.#lostBecause = 'acceptors have trimmed beyond its watermark';
       return;
     }
     if (message.reason !== 'ballot' || compareBallots(message.promised, this.ballot) <= 0) return;
@@ -386,9 +386,9 @@ export class Leadership {
    * A peer says that it leads at this ballot. An idle leader would not find out by itself, so it asks the acceptors, once. Only their
    * refusals depose it: the claim may be false, or from another configuration.
    */
-  onClaim(ballot: Ballot): void {
-    if (this.#finishing !== undefined || compareBallots(ballot, this.#claimed ?? this.ballot) <= 0) return;
-    this.#claimed = ballot;
+  onClaim(peer: number, ballot: Ballot): void {
+    if (this.#finishing !== undefined || compareBallots(ballot, this.#claims?.get(peer) ?? this.ballot) <= 0) return;
+    (this.#claims ??= new Map()).set(peer, ballot);
     sendTo(this.#ctx, undefined, this.#prepare({ from: this.next, to: this.next + 1 }));
   }
 
@@ -424,8 +424,9 @@ export class Leadership {
 
   /** The acceptor has a new stream: whatever it was sent before may be lost. */
   onAcceptorUp(acceptor: number): void {
-    // It must know that the log is led, and by whom: acceptors outside the quorum get the Prepare too.
-    if ((this.#promised & (1 << acceptor)) === 0) {
+    // It must know that the log is led, and by whom: acceptors outside the quorum get the Prepare too. So do all after a claim:
+    // the question may have been lost.
+    if ((this.#promised & (1 << acceptor)) === 0 || this.#claims !== undefined) {
       this.#preparedAt = this.#ctx.now;
       const range = { from: this.next, to: this.next + 1 };
       sendTo(this.#ctx, acceptor, this.#prepare(range));

@@ -131,7 +131,7 @@ export class Moves {
       this.#moves.delete(log);
       if (isMoved) this.#confirm(token, to, ballot);
       else {
-        const message = `proposer ${String(to)} has not taken over log "${log}" in time; synodctl status says whether it reaches enough acceptors. If it does not, the next proposal elects another leader`;
+        const message = `proposer ${String(to)} has not taken over log "${log}" in time; synodctl status says whether that proposer reaches enough acceptors. If not, the next proposal elects another leader`;
         this.#refuse(token, 'UNAVAILABLE', message);
       }
     }

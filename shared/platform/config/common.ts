@@ -60,7 +60,7 @@ export const commonSettings = {
     (given) => (isQuorumSetting(given) ? { value: given } : { must: `must be ${QUORUM_FORMS}` }),
   ),
   'log.level': choice(['debug', 'info', 'warn', 'error', 'silent'], {
-    describe: 'the lowest level that is logged',
+    describe: 'the lowest level that is logged; silent logs only why the process ends',
     default: 'info',
   }),
   'calls.max': integer({

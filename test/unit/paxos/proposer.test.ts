@@ -365,6 +365,33 @@ describe('failover', () => {
     expect(rig.machine.leaderOf(MINE)).toBe(leader);
   });
 
+  test('a leader asks about each peer that claims a higher ballot, and again when an acceptor has a new stream', () => {
+    const rig = new ProposerRig(owner(2), [1, 3, 4]);
+    rig.propose('first', { log: MINE });
+    converse(rig, owner(2), new Acceptors());
+    expect(rig.machine.leaderOf(MINE)).toBe(2);
+    const asksAfter = (event: () => unknown): boolean => {
+      rig.out.length = 0;
+      event();
+      return rig.take('prepare').length > 0;
+    };
+    const claim = (round: number, peer: number) => () =>
+      rig.peer(peer, {
+        kind: 'led-change',
+        full: false,
+        added: [{ log: MINE, ballot: classic(round, peer) }],
+        removed: [],
+      });
+    const up = (): unknown => rig.step({ kind: 'acceptor-up', acceptor: 0 });
+    expect([claim(1, 1), up, claim(1_000, 3), claim(2, 4), up].map(asksAfter)).toEqual([
+      false,
+      false,
+      true,
+      true,
+      true,
+    ]);
+  });
+
   test('a proposer that heard of a higher ballot during its campaign asks again once it is elected', () => {
     const rig = two();
     rig.propose('x', { log: MINE });
