@@ -399,15 +399,15 @@ async function claimPlace(options: ClusterOptions, shape: Shape): Promise<Place>
     const all = inOrder([...layout(shape, claim.base, options.data), ...further], (member) => member);
     const members = await besideEtcd(all, claim.base);
     await checkPorts(members, options.tls === true);
-    const folder = claimFolder(options.data, shape, claim.base);
-    const release = (): Promise<void> => {
-      folder.release();
-      return claim.release();
+    const folder = await claimFolder(options.data, shape, claim.base);
+    const release = async (): Promise<void> => {
+      await folder.release();
+      await claim.release();
     };
     try {
       if (options.tls === true) await certify(options.data, folder.cluster, members, options.say);
     } catch (error) {
-      folder.release();
+      await folder.release();
       throw error;
     }
     return { portBase: claim.base, members, folder, release };

@@ -3,13 +3,14 @@
  *
  *   cluster.json     the cluster's id and what must not change with it
  *   secret           what its members show one another
+ *   lock.….sock      held by the supervisor that runs; unlike a pid, it is seen from other containers
  *   supervisor.lock  the pid of the supervisor that runs, its start, and the port base of its cluster
  *   has-run          empty; made when the cluster is first ready
  *   logs/            what each role printed
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, linkSync, readFileSync, readdirSync, renameSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
@@ -18,6 +19,7 @@ import { newId } from '../../shared/platform/clock.ts';
 import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
+import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
@@ -34,18 +36,18 @@ export interface ClaimedFolder {
   readonly secret: string;
   readonly logs: string;
   /** Releases the folder for other supervisors. */
-  readonly release: () => void;
+  readonly release: () => Promise<void>;
 }
 
 /**
- * Locks the folder for this process, and creates it if it is missing or empty. Throws FAILED_PRECONDITION, and writes nothing, if it
+ * Locks the folder for this process, and creates it if it is missing or empty. Rejects with FAILED_PRECONDITION, and writes nothing, if it
  * contains something else or a cluster of another shape, or if another supervisor uses it.
  */
-export function claimFolder(folder: string, shape: Shape, portBase: number): ClaimedFolder {
+export async function claimFolder(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
   const quorum = settingOf(shape);
   const known = readCluster(folder, shape, quorum);
   try {
-    return takeFolder(folder, { acceptors: shape.acceptors, quorum }, known, portBase);
+    return await takeFolder(folder, { acceptors: shape.acceptors, quorum }, known, portBase);
   } catch (error) {
     if (error instanceof SynodError) throw error;
     const why = diskErrorText(error, existsSync(folder) ? folder : dirname(resolve(folder)));
@@ -53,18 +55,16 @@ export function claimFolder(folder: string, shape: Shape, portBase: number): Cla
   }
 }
 
-function takeFolder(
+async function takeFolder(
   folder: string,
   kept: Omit<Kept, 'cluster'>,
   known: string | undefined,
   portBase: number,
-): ClaimedFolder {
+): Promise<ClaimedFolder> {
   makeFolder(folder);
-  const lock = lockOf(folder);
-  takeLock(lock, folder, portBase);
-  const release = (): void => {
-    rmSync(lock, { force: true });
-  };
+  // It can name the process, and a supervisor of an earlier version holds no socket.
+  refuseRunning(folder);
+  const lock = await lockFolder(folder);
   try {
     const cluster = known ?? newId();
     if (known === undefined) {
@@ -72,10 +72,18 @@ function takeFolder(
       writeWhole(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
     }
     const secret = secretOf(folder);
+    noteOwner(folder, portBase);
+    const release = async (): Promise<void> => {
+      try {
+        rmSync(lockOf(folder), { force: true });
+      } finally {
+        await lock.release();
+      }
+    };
     // It is made with the first log, and the roles also run without it.
     return { cluster, secret, logs: join(folder, 'logs'), release };
   } catch (error) {
-    release();
+    await lock.release();
     throw error;
   }
 }
@@ -138,7 +146,7 @@ function lockOf(folder: string): string {
 }
 
 /** Allowed contents of a folder without a cluster: the remains of an interrupted start, and the data of `npm run monitor`. */
-const OWN = /^(supervisor\.lock(\.\d+(\.stale)?)?|cluster\.json\.tmp|prometheus)$/;
+const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|cluster\.json\.tmp|prometheus)$/;
 
 /** The id of the cluster in the folder, undefined if there is none yet. */
 function readCluster(folder: string, shape: Shape, quorum: string): string | undefined {
@@ -219,38 +227,9 @@ function isKept(value: unknown): value is Kept {
   return format === 1 && typeof cluster === 'string' && typeof acceptors === 'number';
 }
 
-/**
- * The lock names its owner by pid and start time, so that another process that got the same pid later is not mistaken for it. It is
- * created atomically, by a link. A stale lock is moved away first, so that only one of two processes that find it can win.
- */
-function takeLock(lock: string, folder: string, portBase: number): void {
-  const mine = `${lock}.${String(process.pid)}`;
-  try {
-    // What has this name may be a pipe.
-    rmSync(mine, { force: true });
-    writeFileSync(mine, `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)}\n`, { mode: 0o600 });
-    for (let tries = 0; tries < 3; tries++) {
-      try {
-        linkSync(mine, lock);
-        return;
-      } catch (error) {
-        if ((error as NodeJS.ErrnoException).code !== 'EEXIST') throw error;
-      }
-      refuseRunning(folder);
-      const stale = `${mine}.stale`;
-      try {
-        renameSync(lock, stale);
-        // Another start may have taken the place of the stale lock since it was looked at.
-        if (liveOwner(stale) !== undefined) linkSync(stale, lock);
-        rmSync(stale, { force: true });
-      } catch (error) {
-        if (!['ENOENT', 'EEXIST'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
-      }
-    }
-    throw new SynodError('FAILED_PRECONDITION', `The folder ${folder} is being taken by another start; try again.`);
-  } finally {
-    rmSync(mine, { force: true });
-  }
+/** The note names its owner by pid and start time, so that another process that got the same pid later is not mistaken for it. */
+function noteOwner(folder: string, portBase: number): void {
+  writeWhole(lockOf(folder), `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)}\n`);
 }
 
 function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {

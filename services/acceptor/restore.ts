@@ -28,7 +28,7 @@ import type { Folder, Opened } from '../../shared/node/configurations/parts.ts';
 import { Acceptor } from '../../shared/paxos/acceptor/acceptor.ts';
 import type { AcceptorOptions } from '../../shared/paxos/acceptor/acceptor.ts';
 import { provesTakingPart } from '../../shared/paxos/acceptor/inheritance.ts';
-import { diskErrorCode, isDenied } from '../../shared/ports/disk.ts';
+import { diskErrorCode, isProtected } from '../../shared/ports/disk.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import { decodeRecord, encodeRecord } from '../../shared/wire/codec/record.ts';
 import { sealer } from '../../shared/platform/seal.ts';
@@ -123,7 +123,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
 /** Nothing depends on an obsolete journal, so a file that is protected or mounted only costs its space. */
 async function removeObsolete(disk: Disk, number: number, ports: RestorePorts): Promise<void> {
   await removePart(disk, number, (error) => {
-    if (!isDenied(error) && diskErrorCode(error) !== 'EBUSY') throw error;
+    if (!isProtected(error)) throw error;
     ports.onUndeleted?.(number, error);
   });
 }

@@ -16,8 +16,8 @@ export interface ForgettingOptions {
   readonly header: Header;
   /** This learner's own disk. */
   readonly disk: string;
-  /** A log that is damaged here; undefined if there is none. */
-  readonly damagedLog: () => string | undefined;
+  /** A log that is damaged here, or lacks values that acceptors have dropped; undefined if there is none. */
+  readonly lackingLog: () => string | undefined;
 }
 
 const TIMEOUT_MS = 2_000;
@@ -50,7 +50,7 @@ export class Forgetting {
   async #forget(request: ForgetLearnerRequest): Promise<ForgetLearnerResponse> {
     const disk = await this.#diskOf(request);
     this.#refuseLiving(disk);
-    if (!request.force) this.#refuseIfDamaged(disk);
+    if (!request.force) this.#refuseIfLacking(disk);
     /** Acceptors that do not count the disk now, and those that did before. */
     const acceptors: number[] = [];
     const changed: number[] = [];
@@ -102,14 +102,14 @@ export class Forgetting {
       );
   }
 
-  /** Acceptors may not know of the damage, and still count this learner as a holder. */
-  #refuseIfDamaged(disk: string): void {
-    const log = this.#options.damagedLog();
+  /** Acceptors may count damaged copies as held, so only a learner that has the log itself can do without that disk. */
+  #refuseIfLacking(disk: string): void {
+    const log = this.#options.lackingLog();
     if (log === undefined) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `log ${JSON.stringify(log)} is damaged at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
-        'Try again once that log is mended; use --force only if its values may be lost; that skips the check of all other logs, too',
+      `log ${JSON.stringify(log)} is damaged or incomplete at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
+        'Try again once that learner has copied it, or ask another one; use --force only if its values may be lost; that skips the check of all other logs, too',
     );
   }
 

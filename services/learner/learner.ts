@@ -410,7 +410,7 @@ class LearnerProcess implements RunningLearner {
         peers: this.#peers,
         header,
         disk: this.store.identity.disk,
-        damagedLog: () => this.#node.stopped.list().find(({ isDamaged }) => isDamaged === true)?.log,
+        lackingLog: () => this.#node.lacking()[0],
       }),
       subscriptions: this.#subscriptions,
       peers: this.#peers,

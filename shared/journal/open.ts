@@ -1,7 +1,7 @@
 /** Opens a journal: scans it, judges how it ends, and makes the last write durable if that is not certain (R6). */
 import { SynodError, messageOf } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
-import { diskErrorCode, isDenied, isShortage } from '../ports/disk.ts';
+import { isShortage, isProtected } from '../ports/disk.ts';
 import type { Journal } from '../ports/journal.ts';
 import { SegmentedJournal } from './journal.ts';
 import type { JournalOptions } from './options.ts';
@@ -59,7 +59,7 @@ async function openOnce(disk: Disk, options: JournalOptions): Promise<OpenedJour
 
 /** The next segment may need that name, so the journal cannot go on beside such a file. */
 function refuseIfDenied(error: unknown): never {
-  if (!isDenied(error) && diskErrorCode(error) !== 'EBUSY') throw error;
+  if (!isProtected(error)) throw error;
   const message = `a temporary file of the journal cannot be deleted (${messageOf(error)}): nothing needs it, so allow its deletion`;
   throw new SynodError('FAILED_PRECONDITION', message, 'none', error);
 }

@@ -51,6 +51,11 @@ export function isShortage(error: unknown): boolean {
   return SHORTAGES.includes(diskErrorCode(error));
 }
 
+/** True if a file may not be deleted or replaced: it is protected, or something is mounted on it. */
+export function isProtected(error: unknown): boolean {
+  return isDenied(error) || diskErrorCode(error) === 'EBUSY';
+}
+
 /** True if the process lacks the right to a file or folder. */
 export function isDenied(error: unknown): boolean {
   return ['EACCES', 'EPERM'].includes(diskErrorCode(error));

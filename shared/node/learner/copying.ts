@@ -110,8 +110,9 @@ export class Copying {
   /** Every learner is asked at once. If none could help, the next round comes later each time: a copy that breaks off leaves work behind. */
   #waits(log: string): boolean {
     const failures = this.#failures.get(log);
-    if (failures === undefined || failures.passed >= Math.floor(failures.count / this.#ports.learners().length))
-      return false;
+    if (failures === undefined) return false;
+    const { length } = this.#ports.learners();
+    if (length === 0 || failures.passed >= Math.floor(failures.count / length)) return false;
     failures.passed++;
     return true;
   }
@@ -126,7 +127,10 @@ export class Copying {
     const learner = giver ?? among[turn++ % among.length];
     if (giver === undefined) this.#at++;
     this.#givers.delete(log);
-    if (learner === undefined) return;
+    if (learner === undefined) {
+      if (this.#questionAbout(log).isWhole) this.#findGapsAlone(log);
+      return;
+    }
     this.#running.set(log, undefined);
     this.#fetch(log, learner)
       .finally(() => {
@@ -146,6 +150,28 @@ export class Copying {
           this.#ports.log.warn(fields, 'a log could not be copied from another learner');
         },
       );
+  }
+
+  /** Nobody can be asked, but `soundSlots` decides which absent disks are waited for. */
+  #findGapsAlone(log: string): void {
+    this.#running.set(log, undefined);
+    this.#findGaps(log)
+      .finally(() => {
+        this.#end(log);
+      })
+      .catch((error: unknown) => {
+        this.#ports.log.warn({ log, error: messageOf(error) }, 'a damaged log could not be searched for gaps');
+      });
+  }
+
+  async #findGaps(log: string): Promise<Mending> {
+    const { store, applier } = this.#ports;
+    // The batch in which the log has stopped is applied to its end.
+    await applier.atRest(log);
+    const mending = this.#mendings.get(log) ?? store.mending(log);
+    this.#mendings.set(log, mending);
+    await this.#inTurns(mending.begin());
+    return mending;
   }
 
   async #fetch(log: string, learner: number): Promise<Outcome> {
@@ -177,12 +203,8 @@ export class Copying {
   /** Takes entries that are damaged here from a learner, as far as it has them. */
   async #mend(log: string, learner: number): Promise<'all' | 'some' | 'nothing'> {
     const { store, stopped, applier } = this.#ports;
-    // The batch in which the log has stopped is applied to its end.
-    await applier.atRest(log);
-    const mending = this.#mendings.get(log) ?? store.mending(log);
-    this.#mendings.set(log, mending);
+    const mending = await this.#findGaps(log);
     try {
-      await this.#inTurns(mending.begin());
       if (mending.from === undefined || !stopped.mayResume(log)) return 'nothing';
       const asked = this.#questionAbout(log);
       const copy = this.#open(log, learner, { next: mending.from, isWhole: true }, true);

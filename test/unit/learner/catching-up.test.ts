@@ -673,6 +673,17 @@ test('the sound slots of a lost log end at its first gap, wherever a read has st
   expect(first.soundSlots('plain')).toBe(10);
 });
 
+test('a learner that knows no other one finds the first gap of a damaged log, too', async () => {
+  const learners = new Learners();
+  const disk = new MemoryDisk();
+  const only = await learners.start(1, disk);
+  await learners.choose([only], 100, 'plain');
+  for (const slot of [20, 80]) damageSlot(disk, slot);
+  expect(() => only.store.readBatches('plain', 70, 100, Infinity)).toThrow('stopped at slot 80');
+  await learners.pass(30_000);
+  expect(only.soundSlots('plain')).toBe(20);
+});
+
 test.each([
   ['asks for the slots that were chosen meanwhile', 0, []],
   ['lacks those that acceptors have dropped meanwhile', 103, ['plain']],

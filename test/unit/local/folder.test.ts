@@ -18,6 +18,7 @@ import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../deploy/local/certificates.ts';
 import { claimFolder } from '../../../deploy/local/folder.ts';
+import type { ClaimedFolder } from '../../../deploy/local/folder.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
@@ -34,6 +35,12 @@ afterEach(() => {
   rmSync(folder, { recursive: true });
 });
 
+async function startAndStop(): Promise<ClaimedFolder> {
+  const claimed = await claimFolder(folder, SHAPE, 7000);
+  await claimed.release();
+  return claimed;
+}
+
 const NAMES = [
   'lost+found',
   '.DS_Store',
@@ -45,7 +52,7 @@ const NAMES = [
 
 test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an acceptor', async (name) => {
   mkdirSync(join(folder, name));
-  claimFolder(folder, SHAPE, 7000).release();
+  await startAndStop();
   mkdirSync(join(folder, 'acceptor-1', name), { recursive: true, mode: 0o700 });
   const disk = await openFolder(join(folder, 'acceptor-1'));
   await expect(openStamp(disk, OWNER, () => '0'.repeat(32))).resolves.toMatchObject({ begun: false });
@@ -53,51 +60,63 @@ test.each(NAMES)('a folder that holds only %s is empty for a cluster and for an 
 
 test('negative control: a folder that holds a letter is foreign to both', async () => {
   writeFileSync(join(folder, 'letter.txt'), '');
-  expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/holds other things \(letter\.txt\)/);
+  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/holds other things \(letter\.txt\)/);
   await expect(openStamp(await openFolder(folder), OWNER, () => '0'.repeat(32))).rejects.toThrow(/holds letter\.txt/);
 });
 
-test('a folder with members but without cluster.json is refused with a file that mends it', () => {
+test('a folder with members but without cluster.json is refused with a file that mends it', async () => {
   mkdirSync(join(folder, 'acceptor-1'));
-  expect(() => claimFolder(folder, SHAPE, 7000)).toThrow('anew: {"format": 1, "cluster": "ID", "acceptors": N}');
+  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(
+    'anew: {"format": 1, "cluster": "ID", "acceptors": N}',
+  );
   const cluster = 'a'.repeat(32);
   writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ format: 1, cluster, acceptors: SHAPE.acceptors }));
-  const claimed = claimFolder(folder, SHAPE, 7000);
-  claimed.release();
-  expect(claimed).toMatchObject({ cluster });
+  expect(await startAndStop()).toMatchObject({ cluster });
 });
 
-test('a folder whose logs cannot be written is taken all the same', () => {
-  claimFolder(folder, SHAPE, 7000).release();
+test('a folder whose logs cannot be written is taken all the same', async () => {
+  await startAndStop();
   writeFileSync(join(folder, 'logs'), '');
-  expect(() => claimFolder(folder, SHAPE, 7000).release()).not.toThrow();
+  await expect(startAndStop()).resolves.toBeDefined();
 });
 
-test('a cluster whose id somebody has chosen is refused for that, not for its version', () => {
+test('a cluster whose id somebody has chosen is refused for that, not for its version', async () => {
   writeFileSync(
     join(folder, 'cluster.json'),
     JSON.stringify({ format: 1, cluster: 'second', acceptors: SHAPE.acceptors }),
   );
-  expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/the cluster "second", but .* --cluster new/);
+  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/the cluster "second", but .* --cluster new/);
 });
 
-test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place of %s is named', (name) => {
-  claimFolder(folder, SHAPE, 7000).release();
+test.each(['supervisor.lock', 'cluster.json', 'secret'])('a folder in the place of %s is named', async (name) => {
+  await startAndStop();
   rmSync(join(folder, name), { force: true });
   mkdirSync(join(folder, name));
-  expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(`${name} is not a file`);
+  await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(`${name} is not a file`);
 });
 
 test.each([
   ['that is cut short is replaced', '012345678', /^[0-9a-f]{64}$/],
   ['that is partly zeros is replaced', 'a'.repeat(32) + '\0'.repeat(33), /^[0-9a-f]{64}$/],
   ['that members take is kept', 'a-secret-of-my-own,anybody\n', /^a-secret-of-my-own,anybody$/],
-])('a secret %s', (_, kept, wanted) => {
-  claimFolder(folder, SHAPE, 7000).release();
+])('a secret %s', async (_, kept, wanted) => {
+  await startAndStop();
   writeFileSync(join(folder, 'secret'), kept);
-  const { secret } = claimFolder(folder, SHAPE, 7000);
+  const { secret } = await startAndStop();
   expect(secret).toMatch(wanted);
   expect(readFileSync(join(folder, 'secret'), 'utf8')).toBe(`${secret}\n`);
+});
+
+test('a start whose pid cannot be seen from here keeps its folder and its lock', async () => {
+  const first = await claimFolder(folder, SHAPE, 7000);
+  const lock = join(folder, 'supervisor.lock');
+  // As it looks from another pid namespace.
+  writeFileSync(lock, '1 -1 7000\n');
+  await expect(startAndStop()).rejects.toThrow('another process uses the data folder');
+  expect(readFileSync(lock, 'utf8')).toBe('1 -1 7000\n');
+  await first.release();
+  writeFileSync(lock, '1 -1 7000\n');
+  await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
 });
 
 const testWithProc = existsSync('/proc/self/stat') ? test : test.skip;
@@ -119,13 +138,13 @@ testWithProc(
         writeFileSync(join(folder, 'supervisor.lock'), `${pid} ${fieldsOf(pid)[19]!} ${portBase}\n`);
       };
       owned(ended);
-      claimFolder(folder, SHAPE, 7000).release();
+      await startAndStop();
       // Negative control: its parent still runs.
       owned(parent.pid!);
-      expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/already runs.* --port-base 17000$/);
+      await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/already runs.* --port-base 17000$/);
       // The advice never names the ports of the cluster that runs.
       owned(parent.pid!, 17_000);
-      expect(() => claimFolder(folder, SHAPE, 7000)).toThrow(/already runs.* --port-base 27000$/);
+      await expect(claimFolder(folder, SHAPE, 7000)).rejects.toThrow(/already runs.* --port-base 27000$/);
     } finally {
       parent.kill('SIGKILL');
     }
@@ -172,9 +191,9 @@ test('a lock that a crash left empty is not held for long', () => {
 });
 
 // A device stands for a pipe here: a failure of these tests would never end.
-test('what has the name of the draft of the lock is not written to', () => {
-  symlinkSync('/dev/full', join(folder, `supervisor.lock.${process.pid}`));
-  expect(() => claimFolder(folder, SHAPE, 7000).release()).not.toThrow();
+test('what has the name of the draft of the lock is not written to', async () => {
+  symlinkSync('/dev/full', join(folder, 'supervisor.lock.tmp'));
+  await expect(startAndStop()).resolves.toBeDefined();
 });
 
 test.each(['ca.crt', 'ca.key', 'learner-1.crt', 'learner-1.key'])('tls/%s must be a file', async (name) => {
