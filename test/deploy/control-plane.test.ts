@@ -131,6 +131,12 @@ function localClaim(): object[] {
     await until(`acceptor ${id} is a spare`, () => isSpare(id));
   }
 
+  /** Only asks whether acceptor 1 may be evicted, as a drain would. */
+  function evict(): Promise<unknown> {
+    const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'synod-acceptor-1' } };
+    return plane.call('POST', '/api/v1/namespaces/synod/pods/synod-acceptor-1/eviction?dryRun=All', eviction);
+  }
+
   const claimOf3 = (): Promise<IPersistentVolumeClaim> =>
     plane.call('GET', `/api/v1/namespaces/synod/persistentvolumeclaims/${LOCAL_CLAIM}`);
 
@@ -206,9 +212,6 @@ function localClaim(): object[] {
 
   test('a pod and its claim are deleted: the cluster heals, and until then no other acceptor can be evicted', async () => {
     await loseDisk(3);
-    const eviction = { apiVersion: 'policy/v1', kind: 'Eviction', metadata: { name: 'synod-acceptor-1' } };
-    const evict = (): Promise<unknown> =>
-      plane.call('POST', '/api/v1/namespaces/synod/pods/synod-acceptor-1/eviction?dryRun=All', eviction);
     await expect(evict()).rejects.toThrow('disruption budget');
     await settled(3);
     expect(members()).toBe('1,2,3');
@@ -239,6 +242,27 @@ function localClaim(): object[] {
     await kubectl('scale statefulset/synod-acceptor --replicas=5');
     await settled(5);
     await until('five are members', () => Promise.resolve(members() === '1,2,3,4,5'));
+  });
+
+  test('one of five finds no node: with the budget of the production overlay, another can still be evicted', async () => {
+    const useBudgetOf = (overlay: 'kind' | 'production'): Promise<string> => {
+      const { spec } = objectsOf(overlay).find(
+        ({ kind, metadata }) => kind === 'PodDisruptionBudget' && metadata.name === 'synod-acceptor',
+      ) as { spec?: object };
+      return kubectl(`patch pdb synod-acceptor --type=merge -p ${JSON.stringify({ spec })}`);
+    };
+    await kubectl(`cordon -l ${ZONE}`);
+    await kubectl('delete pod synod-acceptor-5');
+    const healthy = (): Promise<string> => kubectl('get pdb synod-acceptor -o jsonpath={.status.currentHealthy}');
+    await until('the budget counts four', async () => (await healthy()) === '4');
+    // Negative control: the budget for three.
+    await expect(evict()).rejects.toThrow('disruption budget');
+    await useBudgetOf('production');
+    await until('an eviction is allowed', () => evict().then(Boolean, () => false));
+    expect(await healthy()).toBe('4');
+    await useBudgetOf('kind');
+    await kubectl(`uncordon -l ${ZONE}`);
+    await settled(5);
   });
 
   test('a zone with two acceptors goes for good: proposals go on, and both are made anew in the other zones', async () => {

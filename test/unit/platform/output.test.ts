@@ -281,6 +281,23 @@ test('a start survives a standard error that cannot be written, and does not end
   expect([code, said]).toEqual([78, 'it goes on\n']);
 });
 
+test.each([
+  ['that is denied a file says so in a sentence', 'EACCES', 78, /^permission was denied at the start: no\. [^\n]*\n$/],
+  ['that fails for an unknown reason prints its stack', 'EOTHER', 1, /^Error: no\n +at /],
+])('a start %s', async (_, code, exit, text) => {
+  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
+  const script = `
+    const { runMain } = await import(${JSON.stringify(here('../../../shared/platform/main.ts'))});
+    runMain(() => Promise.reject(Object.assign(new Error('no'), { code: '${code}' })));
+  `;
+  const loader = ['--no-warnings', '--import', here('../learner-store/typescript.mjs')];
+  const child = spawn(process.execPath, [...loader, '--input-type=module', '-e', script]);
+  let said = '';
+  child.stderr.on('data', (part: Buffer) => (said += part.toString()));
+  expect(await new Promise((resolve) => child.once('close', resolve))).toBe(exit);
+  expect(said).toMatch(text);
+});
+
 test('the reason for an end is left as one sentence where somebody asks for it, and nowhere else', () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-reason-'));
   const file = join(folder, 'termination-log');
