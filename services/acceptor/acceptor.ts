@@ -1,4 +1,5 @@
 /** An acceptor as a process runs it: its data folder, its core, its gRPC service, and when it is ready. */
+import { join } from 'node:path';
 import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { markRefused, requireUnrefused } from '../../shared/journal/index.ts';
@@ -18,6 +19,7 @@ import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/ho
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { watchDisk } from '../../shared/platform/watched.ts';
+import { requireMutable } from '../../shared/platform/whole-file.ts';
 import type { Member } from '../../shared/platform/member.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -307,6 +309,9 @@ class AcceptorProcess implements RunningAcceptor {
             { verdict, newest, first },
             `the journal is open: ${verdict.kind}`,
           );
+        },
+        requireReplaceable: (name) => {
+          requireMutable(join(config.data, name));
         },
         onUnmended: () => {
           log.warn(

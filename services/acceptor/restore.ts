@@ -18,6 +18,7 @@ import {
   readStamp,
   removeBlanks,
   removePart,
+  STAMP_NAMES,
   withFileNames,
   writeConfigurations,
   writeRoster,
@@ -57,6 +58,8 @@ export interface RestorePorts {
   readonly onUndeleted?: (configuration: number, error: unknown) => void;
   /** A copy of the stamp was damaged or missing, and there is no space, or no right, to write both again. */
   readonly onUnmended?: () => void;
+  /** Throws the error of the system if it is known that this file of the folder cannot be replaced. */
+  readonly requireReplaceable?: (name: string) => void;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
@@ -82,6 +85,8 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     disk: stamp.disk,
     state,
     async open(number, mayBeNew) {
+      // The first change rewrites the stamp when there is no way back. If that is bound to fail, this acceptor must not be counted on.
+      if (number > 1 && !hasChanged(stamp)) for (const name of STAMP_NAMES) ports.requireReplaceable?.(name);
       const create = mayBeNew && (number > 1 || !stamp.begun);
       const identity = { cluster, acceptor: id, disk: stamp.disk };
       const open = (): Promise<Opened> =>

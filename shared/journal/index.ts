@@ -29,6 +29,7 @@ export {
   lostStampError,
   markBegun,
   markChanged,
+  STAMP_NAMES,
   openStamp,
   readStamp,
 } from './stamp.ts';

@@ -37,7 +37,7 @@ type Drawn = Pick<Stamp, 'disk' | 'key'>;
 const FORMAT = 1;
 /** Of a folder that knows a later configuration. Earlier versions refuse it: they would vote in the first one again (R17). */
 const CHANGED_FORMAT = 2;
-const NAMES = ['identity.json', 'identity.copy.json'] as const;
+export const STAMP_NAMES = ['identity.json', 'identity.copy.json'] as const;
 const TEMPORARY = 'identity.new';
 /** The file with which a restore marks a folder until the whole cluster is written. No member starts beside it. */
 export const INCOMPLETE = 'restore.incomplete';
@@ -62,7 +62,7 @@ export async function openStamp(
   const [one, two] = whole;
   if (one === undefined) {
     if (copies.includes('damaged'))
-      throw new SynodError('DATA_LOSS', `both ${NAMES.join(' and ')} are damaged; restore one of them`);
+      throw new SynodError('DATA_LOSS', `both ${STAMP_NAMES.join(' and ')} are damaged; restore one of them`);
     return firstStamp(disk, owner, () => ({ disk: draw(), key: drawKey?.() }), names);
   }
   for (const copy of whole) compare(copy, owner);
@@ -128,7 +128,9 @@ async function readCopies(
     return 'damaged';
   };
   const copies = await Promise.all(
-    NAMES.map((name) => (names.includes(name) ? readCopy(disk, name).catch(unreadable) : Promise.resolve(undefined))),
+    STAMP_NAMES.map((name) =>
+      names.includes(name) ? readCopy(disk, name).catch(unreadable) : Promise.resolve(undefined),
+    ),
   );
   if (failures.length > 0 && !copies.some((copy) => typeof copy === 'object')) throw failures[0];
   return copies;
@@ -140,7 +142,7 @@ function isUnreadable(error: unknown): boolean {
 
 function requireOneDisk([one, two]: readonly Stamp[]): void {
   if (one !== undefined && two !== undefined && two.disk !== one.disk)
-    throw new SynodError('DATA_LOSS', `${NAMES.join(' and ')} name different disks: ${one.disk} and ${two.disk}`);
+    throw new SynodError('DATA_LOSS', `${STAMP_NAMES.join(' and ')} name different disks: ${one.disk} and ${two.disk}`);
 }
 
 /** Stamps a folder whose data was created without its process. Call it when all of the data is durable. */
@@ -159,7 +161,7 @@ export async function requireUnused(disk: Disk, role: string): Promise<void> {
 export function lostStampError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data folder is not empty: it holds a journal, but no whole ${NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${NAMES[0]} back from a copy of this folder; until then the others go on while they hold a quorum. Without such a copy, replace the disk: start the acceptor with an empty folder, and run synodctl acceptor replace`,
+    `the data folder is not empty: it holds a journal, but no whole ${STAMP_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${STAMP_NAMES[0]} back from a copy of this folder; until then the others go on while they hold a quorum. Without such a copy, replace the disk: start the acceptor with an empty folder, and run synodctl acceptor replace`,
   );
 }
 
@@ -168,7 +170,7 @@ function refuseUsed(names: readonly string[], role: string): void {
   if (other !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder is not empty and not Synod's: it holds ${other} and no ${NAMES[0]}; give the ${role} a folder of its own`,
+      `the data folder is not empty and not Synod's: it holds ${other} and no ${STAMP_NAMES[0]}; give the ${role} a folder of its own`,
     );
 }
 
@@ -200,7 +202,7 @@ function compare(stamp: Stamp, owner: StampOwner): void {
 async function write(disk: Disk, stamp: Stamp): Promise<void> {
   const bytes = new TextEncoder().encode(JSON.stringify({ ...stamp, check: checkOf(stamp) }, undefined, 2) + '\n');
   // One copy is durable before the other is changed.
-  for (const name of NAMES) await replaceFile(disk, TEMPORARY, name, bytes);
+  for (const name of STAMP_NAMES) await replaceFile(disk, TEMPORARY, name, bytes);
 }
 
 async function readCopy(disk: Disk, name: string): Promise<Stamp | 'damaged'> {

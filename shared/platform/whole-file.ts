@@ -1,6 +1,8 @@
 /** Small files that are there whole, or not at all, whatever happens to the power. */
 import {
+  accessSync,
   closeSync,
+  constants,
   fsyncSync,
   lstatSync,
   openSync,
@@ -46,6 +48,15 @@ export function isBrokenLink(error: unknown): boolean {
 /** Whether something has this name. Throws if the system cannot tell, where `existsSync` would say no. */
 export function isThere(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
+}
+
+/** Throws EPERM for an immutable file. Its mode does not matter: a file that may not be written can still be replaced. */
+export function requireMutable(path: string): void {
+  try {
+    accessSync(path, constants.W_OK);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code === 'EPERM') throw error;
+  }
 }
 
 export function notAFile(path: string): SynodError {

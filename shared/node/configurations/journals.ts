@@ -2,7 +2,7 @@
 import { messageOf, SynodError } from '../../base/errors.ts';
 import type { ConfigurationState } from '../../paxos/membership/successor.ts';
 import type { Clock } from '../../ports/clock.ts';
-import { isDenied, isShortage } from '../../ports/disk.ts';
+import { isDenied, isProtected, isShortage } from '../../ports/disk.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Folder, Opened } from './parts.ts';
 import { pause } from './peer.ts';
@@ -16,7 +16,7 @@ export interface JournalsPorts {
 
 /** What found no space is tried again after this. Milliseconds. */
 const AGAIN_MS = 250;
-/** The same for a file that a person has to move. */
+/** The same for a file that a person has to move or unprotect. */
 const LOOK_AGAIN_MS = 5_000;
 
 /** A file, or a lack of rights, keeps a new journal from being made. The advice for a damaged journal in use, to replace the disk, would be wrong here. */
@@ -26,7 +26,7 @@ class InTheWay extends SynodError {
     super(
       'FAILED_PRECONDITION',
       isDenied(cause) || isDenied((cause as Error).cause)
-        ? `the journal of configuration ${String(number)} cannot be made: ${what}. Check the owner and the mode of the data folder and its files`
+        ? `the journal of configuration ${String(number)} cannot be made: ${what}. Check the owner, mode and attributes of the data folder and its files`
         : `a file is in the way of the journal of configuration ${String(number)}: ${what}. This acceptor has no record of using that journal, and its other journals are not affected. Unless its file "configurations" was put back from a copy, move the files configuration-${String(number)}.* out of its data folder`,
       'none',
       cause,
@@ -71,7 +71,7 @@ export class Journals {
     });
   }
 
-  /** Replaces the state. Without space it waits; any other failure ends the process. */
+  /** Replaces the state. Without space, or while a file is protected, it waits; any other failure ends the process. */
   async save(state: ConfigurationState): Promise<void> {
     await this.#untilDone(() => this.#folder.save(state));
     this.state = state;
@@ -162,7 +162,7 @@ export class Journals {
         this.trouble = undefined;
         return result;
       } catch (error) {
-        if (error instanceof InTheWay) againMs = LOOK_AGAIN_MS;
+        if (error instanceof InTheWay || isProtected(error)) againMs = LOOK_AGAIN_MS;
         else if (!lacksSpace(error)) {
           onFatal('the configuration could not be stored (R4)', error);
           break;

@@ -146,8 +146,43 @@ test.each([
   const { disk } = cluster.running.get(3)!;
   disk.open = () => Promise.reject(Object.assign(new Error(code), { code }));
   const reserved = cluster.own(3).exchange({ from: 1, number: 1, history: cluster.own(1).history, reserve: true });
-  expect(await cluster.wait(reserved.catch(messageOf))).toContain(ends === 0 ? 'Check the owner and the mode' : code);
+  expect(await cluster.wait(reserved.catch(messageOf))).toContain(ends === 0 ? 'Check the owner, mode' : code);
   expect(cluster.ends).toHaveLength(ends);
+});
+
+test.each([
+  ['identity.json', 'EPERM', false],
+  ['configurations', 'EBUSY', false],
+  ['identity.json', 'EIO', true],
+])('only a failure of the disk ends an acceptor that cannot replace %s: %s', async (name, code, ends) => {
+  const cluster = await Cluster.formed();
+  await cluster.vote([1, 3], 'x');
+  const { disk } = cluster.running.get(3)!;
+  const rename = disk.rename.bind(disk);
+  let refusals = 0;
+  disk.rename = (from, to) => {
+    if (to !== name || refusals === 2) return rename(from, to);
+    refusals++;
+    return Promise.reject(Object.assign(new Error(code), { code }));
+  };
+  const changing = cluster.change({ add: await cluster.newcomers(4) });
+  if (ends) return expect(changing).rejects.toThrow('could not be stored (R4)');
+  await cluster.complete(await changing);
+  expect([await cluster.find([2, 3, 4]), cluster.ends, refusals]).toEqual(['x', [], 2]);
+});
+
+test('no first change is chosen while a quorum could not rewrite its stamps', async () => {
+  let isImmutable = true;
+  const cluster = await Cluster.formed({
+    requireReplaceable: (name) => {
+      if (isImmutable) throw Object.assign(new Error(`EPERM: ${name}`), { code: 'EPERM' });
+    },
+  });
+  const add = await cluster.newcomers(4);
+  await expect(cluster.change({ add })).rejects.toThrow('EPERM: identity.json');
+  expect([cluster.own(1).standing.number, cluster.ends]).toEqual([1, []]);
+  isImmutable = false;
+  await cluster.complete(await cluster.change({ add }));
 });
 
 describe('a damaged journal of the second configuration', () => {

@@ -40,6 +40,7 @@ export interface Settings {
   readonly machine?: Partial<AcceptorOptions>;
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
+  readonly requireReplaceable?: (name: string) => void;
 }
 
 export const SEGMENT_BYTES = 32 * 1024;
@@ -107,6 +108,7 @@ export class Cluster {
         newId: () => this.#newId(32),
         newKey: () => `key ${String(id)}`,
         onOpened: NOTHING,
+        requireReplaceable: this.#settings.requireReplaceable ?? NOTHING,
         onJournalFailed: (error) => this.ends.push(error.message),
       },
     );
