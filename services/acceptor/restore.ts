@@ -85,8 +85,7 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     disk: stamp.disk,
     state,
     async open(number, mayBeNew) {
-      // The first change rewrites the stamp when there is no way back. If that is bound to fail, this acceptor must not be counted on.
-      if (number > 1 && !hasChanged(stamp)) for (const name of STAMP_NAMES) ports.requireReplaceable?.(name);
+      if (number > 1) requireMarkable(stamp, ports);
       const create = mayBeNew && (number > 1 || !stamp.begun);
       const identity = { cluster, acceptor: id, disk: stamp.disk };
       const open = (): Promise<Opened> =>
@@ -123,6 +122,12 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),
   };
+}
+
+/** The first change rewrites the stamp when there is no way back. If that is bound to fail, this acceptor must not be counted on. */
+function requireMarkable(stamp: Stamp, ports: RestorePorts): void {
+  if (hasChanged(stamp)) return;
+  for (const name of STAMP_NAMES) ports.requireReplaceable?.(name);
 }
 
 /** Nothing depends on an obsolete journal, so a file that is protected or mounted only costs its space. */

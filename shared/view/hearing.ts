@@ -34,11 +34,14 @@ export function answeringOf(role: RoleName, members: readonly Member[]): { id: n
 /** Whether too few learners hear each other for `trim.holders`, or none. They compare nothing unless messages get through both ways. */
 export function areLearnersApart(members: readonly Member[]): boolean {
   const learners = answeringOf('learner', members);
-  const misses = (hearer: number, other: number): boolean =>
-    learners.some(({ id, said }) => {
+  const misses = (hearer: number, other: number): boolean => {
+    // A second process with a used id is refused everywhere, so one that hears is enough.
+    const heard = learners.flatMap(({ id, said }) => {
       const link = id === hearer ? linkOf(said, 'learner', other) : undefined;
-      return link !== undefined && !isHeard(said, link);
+      return link === undefined ? [] : isHeard(said, link);
     });
+    return heard.length > 0 && !heard.includes(true);
+  };
   const othersOf = (said: Said): Link[] => said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
   const alone = learners.filter(({ id, said }) =>
     othersOf(said).every((other) => misses(id, other.id) || misses(other.id, id)),

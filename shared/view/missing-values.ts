@@ -28,7 +28,7 @@ export function missingValues(members: readonly Member[]): string | undefined {
     [...new Set(logs)].filter((log) => !isProbeLog(log) && byLearner.every((each) => each.has(log)));
   const isCut = statuses.some(({ lost, lacking }) => Math.max(lost.length, lacking.length) >= LIMITS.statusLogsMax);
   const dropped = (logs: readonly string[]): string =>
-    `what was dropped or damaged in ${lostText(logs, isCut)}, which can be neither read nor written`;
+    `what was dropped or damaged in ${lostText(logs, isCut)}, so those values cannot be read, and nothing can be written there`;
   const lost = atAll(
     statuses.flatMap((each) => each.lost),
     answers.map(unservedBy),

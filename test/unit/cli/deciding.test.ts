@@ -156,7 +156,7 @@ describe('the first line of status', () => {
       'the list of stores is lost',
       { lost: { l1: ['synod.machine.stores'], l2: ['synod.machine.stores'] } },
       true,
-      'VALUES MISSING: no learner has what was dropped or damaged in log synod.machine.stores, which can be neither read nor written. Put back the data folder of a learner that had it, or see docs/salvage.md. Also, the list of stores is stopped or lost at learner 1 and 2',
+      'VALUES MISSING: no learner has what was dropped or damaged in log synod.machine.stores, so those values cannot be read, and nothing can be written there. Put back the data folder of a learner that had it, or see docs/salvage.md. Also, the list of stores is stopped or lost at learner 1 and 2',
     ],
     ['a minority is silent', { down: ['a3'] }, true, 'OK: values can be chosen, although 1 of 3 acceptors is silent'],
     [
@@ -305,7 +305,7 @@ describe('the first line of status', () => {
       'the learner that may have it is away',
       { lacking: { l1: ['x'] }, down: ['l2'] },
       true,
-      'VALUES MISSING: no learner that answers has what was dropped or damaged in log x, which can be neither read nor written. Start learner 2 with its data folder',
+      'VALUES MISSING: no learner that answers has what was dropped or damaged in log x, so those values cannot be read, and nothing can be written there. Start learner 2 with its data folder',
     ],
     [
       'a learner of an earlier version lacks it, and the other is away',

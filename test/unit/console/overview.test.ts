@@ -13,6 +13,7 @@ import type { Traced } from '../../../shared/client/trace-merge.ts';
 import type { Acceptor } from '../../../shared/paxos/acceptor/acceptor.ts';
 import { withConfigured } from '../../../shared/view/configured.ts';
 import { cutOffAmong } from '../../../shared/view/configuration/examined.ts';
+import { areLearnersApart } from '../../../shared/view/hearing.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import type { RoleName } from '../../../shared/view/endpoints.ts';
@@ -106,6 +107,12 @@ test('a learner that can call no proposer is a trouble', () => {
 test.each([/l.>l./, /l1>l2/])('learners are apart in the silence %s, although their connections stand', (silent) => {
   expect(decidingOf(cluster({ silent })).summary).toContain('too few learners can call one another');
   expect(decidingOf(cluster({})).summary).toBe('OK: values can be chosen');
+});
+
+test('learners are not apart because a second process with the id of one of them hears nobody', () => {
+  const second = cluster({ silent: /l.>l./ }).findLast(({ place }) => place.role === 'learner')!;
+  expect(areLearnersApart([...cluster({}), second])).toBe(false);
+  expect(areLearnersApart([...cluster({ silent: /l.>l./ }), second])).toBe(true);
 });
 
 test('status names a proposer that reaches no quorum while another one does', () => {
