@@ -62,7 +62,7 @@ async function takeFolder(
   portBase: number,
 ): Promise<ClaimedFolder> {
   makeFolder(folder);
-  // It can name the process, and a supervisor of an earlier version holds no socket.
+  // Checked first: the note names the pid, and earlier versions hold no socket.
   refuseRunning(folder);
   const lock = await lockFolder(folder);
   try {
@@ -72,10 +72,10 @@ async function takeFolder(
       writeWhole(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
     }
     const secret = secretOf(folder);
-    noteOwner(folder, portBase);
+    const removeNote = noteOwner(folder, portBase);
     const release = async (): Promise<void> => {
       try {
-        rmSync(lockOf(folder), { force: true });
+        removeNote();
       } finally {
         await lock.release();
       }
@@ -227,9 +227,18 @@ function isKept(value: unknown): value is Kept {
   return format === 1 && typeof cluster === 'string' && typeof acceptors === 'number';
 }
 
-/** The note names its owner by pid and start time, so that another process that got the same pid later is not mistaken for it. */
-function noteOwner(folder: string, portBase: number): void {
-  writeWhole(lockOf(folder), `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)}\n`);
+/**
+ * The note names its owner by pid and start time, so that another process that got the same pid later is not mistaken for it.
+ * Returns a function that removes it.
+ */
+function noteOwner(folder: string, portBase: number): () => void {
+  const file = lockOf(folder);
+  const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)}\n`;
+  writeWhole(file, note);
+  return () => {
+    // If somebody has removed the socket, another supervisor may have taken the folder.
+    if (existsSync(file) && readWhole(file).toString() === note) rmSync(file, { force: true });
+  };
 }
 
 function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {

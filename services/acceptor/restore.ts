@@ -58,8 +58,8 @@ export interface RestorePorts {
   readonly onUndeleted?: (configuration: number, error: unknown) => void;
   /** A copy of the stamp was damaged or missing, and there is no space, or no right, to write both again. */
   readonly onUnmended?: () => void;
-  /** Throws the error of the system if it is known that this file of the folder cannot be replaced. */
-  readonly requireReplaceable?: (name: string) => void;
+  /** Whether it is known that this file of the folder cannot be replaced. */
+  readonly isImmutable?: (name: string) => boolean;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
@@ -85,7 +85,6 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
     disk: stamp.disk,
     state,
     async open(number, mayBeNew) {
-      if (number > 1) requireMarkable(stamp, ports);
       const create = mayBeNew && (number > 1 || !stamp.begun);
       const identity = { cluster, acceptor: id, disk: stamp.disk };
       const open = (): Promise<Opened> =>
@@ -120,14 +119,18 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
       saved = next;
       if (next.history.length > 0) stamp = await markChanged(disk, stamp);
     },
+    requireChangeable: () => {
+      requireMarkable(stamp, ports);
+    },
     saveRoster: (number, roster) => writeRoster(partOf(disk, number), roster),
   };
 }
 
-/** The first change rewrites the stamp when there is no way back. If that is bound to fail, this acceptor must not be counted on. */
-function requireMarkable(stamp: Stamp, ports: RestorePorts): void {
-  if (hasChanged(stamp)) return;
-  for (const name of STAMP_NAMES) ports.requireReplaceable?.(name);
+function requireMarkable(stamp: Stamp, { isImmutable }: RestorePorts): void {
+  const name = hasChanged(stamp) ? undefined : STAMP_NAMES.find((each) => isImmutable?.(each) === true);
+  if (name === undefined) return;
+  const message = `its file ${name} is immutable, and the first change of the acceptors must replace it: remove that attribute (chattr -i)`;
+  throw new SynodError('FAILED_PRECONDITION', message);
 }
 
 /** Nothing depends on an obsolete journal, so a file that is protected or mounted only costs its space. */
@@ -154,6 +157,10 @@ async function withRoom(disk: Disk, write: () => Promise<Stamp>): Promise<Stamp>
     try {
       return await write();
     } catch (error) {
+      if (isProtected(error)) {
+        const message = `this start may not read or replace identity.json or its copy (${messageOf(error)}). Check the owner, mode and attributes of the data folder and its files, and that nothing is mounted on them`;
+        throw new SynodError('FAILED_PRECONDITION', message, 'none', error);
+      }
       if (diskErrorCode(error) !== 'ENOSPC' && diskErrorCode(error) !== 'EDQUOT') throw error;
       if (isLast)
         throw new SynodError(

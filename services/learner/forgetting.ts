@@ -16,6 +16,8 @@ export interface ForgettingOptions {
   readonly header: Header;
   /** This learner's own disk. */
   readonly disk: string;
+  /** Whether this learner has heard which logs exist. Until then it seems to lack nothing. */
+  readonly knowsAllLogs: () => boolean;
   /** A log that is damaged here, or lacks values that acceptors have dropped; undefined if there is none. */
   readonly lackingLog: () => string | undefined;
 }
@@ -104,12 +106,17 @@ export class Forgetting {
 
   /** Acceptors may count damaged copies as held, so only a learner that has the log itself can do without that disk. */
   #refuseIfLacking(disk: string): void {
+    if (!this.#options.knowsAllLogs())
+      throw new SynodError(
+        'UNAVAILABLE',
+        `learner ${String(this.#options.header.id)} has not heard from a quorum of acceptors which logs exist, so it cannot tell whether disk ${disk} is needed: try again`,
+      );
     const log = this.#options.lackingLog();
     if (log === undefined) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
       `log ${JSON.stringify(log)} is damaged or incomplete at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
-        'Try again once that learner has copied it, or ask another one; use --force only if its values may be lost; that skips the check of all other logs, too',
+        'Try again once the log is copied, or name another learner with --endpoints. Use --force only if its values may be lost; that skips the check of all other logs, too',
     );
   }
 

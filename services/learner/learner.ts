@@ -410,6 +410,7 @@ class LearnerProcess implements RunningLearner {
         peers: this.#peers,
         header,
         disk: this.store.identity.disk,
+        knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
         lackingLog: () => this.#node.lacking()[0],
       }),
       subscriptions: this.#subscriptions,

@@ -6,7 +6,7 @@ import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
 import { isNoMatter } from '../base/no-matter.ts';
 import { decodeText } from '../base/text.ts';
-import { diskErrorCode, isDenied, isShortage } from '../ports/disk.ts';
+import { diskErrorCode, isDenied, isProtected, isShortage } from '../ports/disk.ts';
 import type { Disk } from '../ports/disk.ts';
 import { journalOf } from './parts.ts';
 import { replaceFile } from './small-file.ts';
@@ -80,7 +80,7 @@ async function mend(disk: Disk, stamp: Stamp, onUnmended?: () => void): Promise<
   try {
     await write(disk, stamp);
   } catch (error) {
-    if (!isShortage(error) && !isDenied(error)) throw error;
+    if (!isShortage(error) && !isProtected(error)) throw error;
     onUnmended?.();
   }
 }

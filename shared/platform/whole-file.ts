@@ -50,12 +50,13 @@ export function isThere(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** Throws EPERM for an immutable file. Its mode does not matter: a file that may not be written can still be replaced. */
-export function requireMutable(path: string): void {
+/** Whether a file has the immutable attribute. Its mode does not matter: a file that may not be written can still be replaced. */
+export function isImmutable(path: string): boolean {
   try {
     accessSync(path, constants.W_OK);
+    return false;
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code === 'EPERM') throw error;
+    return (error as NodeJS.ErrnoException).code === 'EPERM';
   }
 }
 

@@ -31,20 +31,26 @@ export function answeringOf(role: RoleName, members: readonly Member[]): { id: n
   return members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === role ? { id, said } : []));
 }
 
-/** Whether too few learners hear each other for `trim.holders`, or none. They compare nothing unless messages get through both ways. */
-export function areLearnersApart(members: readonly Member[]): boolean {
-  const learners = answeringOf('learner', members);
-  const misses = (hearer: number, other: number): boolean => {
-    // A second process with a used id is refused everywhere, so one that hears is enough.
-    const heard = learners.flatMap(({ id, said }) => {
-      const link = id === hearer ? linkOf(said, 'learner', other) : undefined;
+/** Tells whether one member of a role does not hear another. A second process with a used id is refused everywhere, so one that hears is enough. */
+export function missesAmong(role: RoleName, members: readonly Member[]): (hearer: number, other: number) => boolean {
+  const answering = answeringOf(role, members);
+  return (hearer, other) => {
+    const heard = answering.flatMap(({ id, said }) => {
+      const link = id === hearer ? linkOf(said, role, other) : undefined;
       return link === undefined ? [] : isHeard(said, link);
     });
     return heard.length > 0 && !heard.includes(true);
   };
+}
+
+/** Whether too few learners hear each other for `trim.holders`, or none. They compare nothing unless messages get through both ways. */
+export function areLearnersApart(members: readonly Member[]): boolean {
+  const learners = answeringOf('learner', members);
+  const misses = missesAmong('learner', members);
   const othersOf = (said: Said): Link[] => said.status.links.filter(({ role }) => role === Role.ROLE_LEARNER);
-  const alone = learners.filter(({ id, said }) =>
-    othersOf(said).every((other) => misses(id, other.id) || misses(other.id, id)),
+  const count = (some: typeof learners): number => new Set(some.map(({ id }) => id)).size;
+  const alone = count(
+    learners.filter(({ id, said }) => othersOf(said).every((other) => misses(id, other.id) || misses(other.id, id))),
   );
   const silent = members.filter(
     ({ place, id, said, absent }) =>
@@ -53,11 +59,11 @@ export function areLearnersApart(members: readonly Member[]): boolean {
       absent !== 'not asked' &&
       learners.every((each) => misses(each.id, id)),
   );
-  const all = Math.max(learners.length, ...learners.map(({ said }) => 1 + othersOf(said).length - silent.length));
+  const all = Math.max(count(learners), ...learners.map(({ said }) => 1 + othersOf(said).length - silent.length));
   const holders = members.map(({ said }) =>
     typeof said !== 'string' && said.role === 'acceptor' ? (said.status.journal?.holders ?? 0) : 0,
   );
-  return learners.length > 1 && alone.length > 0 && all - alone.length < Math.max(2, ...holders);
+  return count(learners) > 1 && alone > 0 && all - alone < Math.max(2, ...holders);
 }
 
 /** Whether an acceptor hears fewer confirmed learners than its `trim.holders`. */

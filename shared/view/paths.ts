@@ -4,7 +4,7 @@ import type { Configuration } from '../paxos/membership/configuration.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
 import type { Link } from '../wire/gen/synod/v1/common.ts';
-import { answeringOf, isHeard, linkOf } from './hearing.ts';
+import { answeringOf, isHeard, linkOf, missesAmong } from './hearing.ts';
 import type { Member, Said } from './member.ts';
 
 export interface Reach {
@@ -116,10 +116,6 @@ export function withoutPhase1(members: readonly Member[], ids: readonly number[]
 /** Whether a proposer that answers does not hear another one that does. */
 export function areProposersApart(members: readonly Member[]): boolean {
   const proposers = answeringOf('proposer', members);
-  return proposers.some(({ said }) =>
-    proposers.some(({ id }) => {
-      const link = linkOf(said, 'proposer', id);
-      return link !== undefined && !isHeard(said, link);
-    }),
-  );
+  const misses = missesAmong('proposer', members);
+  return proposers.some((hearer) => proposers.some(({ id }) => misses(hearer.id, id)));
 }

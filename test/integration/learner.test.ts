@@ -370,6 +370,7 @@ describe('for operators', () => {
   });
 
   test('a learner forgets one disk at a time: its calls go before those of clients at the acceptors', async () => {
+    await untilReady();
     const request = { header: undefined, learnerDisk: Buffer.alloc(16, 0xd8), learner: 0, force: false };
     const all = await Promise.allSettled(
       Array.from({ length: 20 }, () => client.unary(service.forgetLearner, request, call)),
@@ -380,6 +381,7 @@ describe('for operators', () => {
   });
 
   test('forgetting another learner asks all acceptors, and passes their refusal on', async () => {
+    await untilReady();
     const disk = 'd7'.repeat(16);
     const request = { header: undefined, learnerDisk: Buffer.from(disk, 'hex'), learner: 0, force: false };
     const done = await client.unary(service.forgetLearner, request, call);

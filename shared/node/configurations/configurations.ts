@@ -204,7 +204,7 @@ export class Configurations implements Own, Peer {
       copied,
       logs,
       holdsPrevious: this.#parts.has(this.#number - 1),
-      trouble: silentBecause ?? trouble,
+      trouble: silentBecause ?? this.#journals.trouble ?? trouble,
       lacksSpace: this.#ports.lacksSpace?.() ?? false,
     };
   }
@@ -470,6 +470,7 @@ export class Configurations implements Own, Peer {
   #reserve(after: number): Promise<void> | undefined {
     // The acceptor that was asked for the change may be one that they have not reached.
     refuseEarlier(this.#ports.earlier?.());
+    this.#journals.requireChangeable();
     return after === this.#number ? this.#journals.reserve(after + 1) : undefined;
   }
 
@@ -490,6 +491,8 @@ export class Configurations implements Own, Peer {
           'UNAVAILABLE',
           this.silentBecause ?? 'it has not inherited all logs of the last change yet',
         );
+      // Heirs need a quorum of those that vote here, also if these leave.
+      this.#journals.requireChangeable();
       const register = grant(state.register, ballot, successor);
       if (register !== state.register) await this.#journals.save({ ...state, register });
       return { ...register, disk: this.disk };

@@ -84,6 +84,11 @@ export class Journals {
     await this.#untilDone(() => this.#folder.sweep(this.state));
   }
 
+  /** See `Folder.requireChangeable`. */
+  requireChangeable(): void {
+    this.#folder.requireChangeable();
+  }
+
   isComplete(number: number): boolean {
     return this.state.journals.some((journal) => journal.number === number && journal.isComplete);
   }

@@ -160,7 +160,7 @@ export class Tips {
     return new SynodError(
       'UNAVAILABLE',
       `the end of log "${log}" could not be read within ${String(Math.round(ms))} ms: ${String(answered)} of ${String(quorum.size)} acceptors answered ` +
-        `and ${String(connected())} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). Start or connect more acceptors. A read that is not linearizable (--local of synodctl log and kv get) needs none, but a learner serves a store or a state machine only once it has caught up with a quorum since its start`,
+        `and ${String(connected())} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). See synodctl status. A read that is not linearizable (--local of synodctl log and kv get) needs no quorum, but a learner serves a store or a state machine only once it has caught up with a quorum since its start`,
     );
   }
 }

@@ -171,17 +171,16 @@ test.each([
   expect([await cluster.find([2, 3, 4]), cluster.ends, refusals]).toEqual(['x', [], 2]);
 });
 
-test('no first change is chosen while a quorum could not rewrite its stamps', async () => {
-  let isImmutable = true;
-  const cluster = await Cluster.formed({
-    requireReplaceable: (name) => {
-      if (isImmutable) throw Object.assign(new Error(`EPERM: ${name}`), { code: 'EPERM' });
-    },
-  });
-  const add = await cluster.newcomers(4);
-  await expect(cluster.change({ add })).rejects.toThrow('EPERM: identity.json');
+test.each([
+  ['a quorum of the present members', [1, 2]],
+  ['a new member', [4]],
+])('no first change is chosen while %s could not rewrite the stamp', async (_, ids) => {
+  const immutable = new Set(ids);
+  const cluster = await Cluster.formed({ isImmutable: (id) => immutable.has(id) });
+  const add = await cluster.newcomers(4, 5);
+  await expect(cluster.change({ add })).rejects.toThrow('identity.json is immutable');
   expect([cluster.own(1).standing.number, cluster.ends]).toEqual([1, []]);
-  isImmutable = false;
+  immutable.clear();
   await cluster.complete(await cluster.change({ add }));
 });
 

@@ -40,7 +40,8 @@ export interface Settings {
   readonly machine?: Partial<AcceptorOptions>;
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
-  readonly requireReplaceable?: (name: string) => void;
+  /** Whether the stamp of this acceptor is immutable. */
+  readonly isImmutable?: (id: number) => boolean;
 }
 
 export const SEGMENT_BYTES = 32 * 1024;
@@ -108,7 +109,7 @@ export class Cluster {
         newId: () => this.#newId(32),
         newKey: () => `key ${String(id)}`,
         onOpened: NOTHING,
-        requireReplaceable: this.#settings.requireReplaceable ?? NOTHING,
+        isImmutable: () => this.#settings.isImmutable?.(id) === true,
         onJournalFailed: (error) => this.ends.push(error.message),
       },
     );

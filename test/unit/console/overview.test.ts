@@ -112,6 +112,7 @@ test.each([/l.>l./, /l1>l2/])('learners are apart in the silence %s, although th
 test('learners are not apart because a second process with the id of one of them hears nobody', () => {
   const second = cluster({ silent: /l.>l./ }).findLast(({ place }) => place.role === 'learner')!;
   expect(areLearnersApart([...cluster({}), second])).toBe(false);
+  expect(areLearnersApart([second, second])).toBe(false);
   expect(areLearnersApart([...cluster({ silent: /l.>l./ }), second])).toBe(true);
 });
 

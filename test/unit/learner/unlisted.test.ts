@@ -44,12 +44,20 @@ test('an absent disk is waited for only if it holds more than the sound slots he
 
 test('a learner that lacks values of a log forgets a disk only by force', async () => {
   const acceptors = [{ id: 1, connection: { unary: () => Promise.resolve({ known: true, lost: [] }) } }];
-  const forget = (damaged: string | undefined, force: boolean): Promise<unknown> => {
-    const options = { acceptors, peers: { links: [] }, header, disk: own, lackingLog: () => damaged };
+  const forget = (damaged: string | undefined, force: boolean, knows = true): Promise<unknown> => {
+    const options = {
+      acceptors,
+      peers: { links: [] },
+      header,
+      disk: own,
+      knowsAllLogs: () => knows,
+      lackingLog: () => damaged,
+    };
     const request = { header: undefined, learnerDisk: Buffer.from(other, 'hex'), learner: 0, force };
     return new Forgetting(options as never).forget(request);
   };
   await expect(forget('x', false)).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
+  await expect(forget(undefined, false, false)).rejects.toThrow('which logs exist');
   await expect(forget('x', true)).resolves.toMatchObject({ acceptors: [1] });
   await expect(forget(undefined, false)).resolves.toMatchObject({ acceptors: [1] });
 });

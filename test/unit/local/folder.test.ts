@@ -115,7 +115,8 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   await expect(startAndStop()).rejects.toThrow('another process uses the data folder');
   expect(readFileSync(lock, 'utf8')).toBe('1 -1 7000\n');
   await first.release();
-  writeFileSync(lock, '1 -1 7000\n');
+  // It is not the note that the first one wrote.
+  expect(existsSync(lock)).toBe(true);
   await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
 });
 

@@ -55,6 +55,10 @@ function faults(argv: string[], env: Record<string, string> = {}, file?: string)
   return [];
 }
 
+test('the last line of a refusal names a wrong setting', () => {
+  expect(() => load(['--cluster', 'c', '--nonsense', '1'])).toThrow(/--help.*\n.*--nonsense.*$/);
+});
+
 describe('where a setting comes from', () => {
   test('a default is read like any other text', () => {
     expect(load(['--cluster', 'c']).config).toEqual({
