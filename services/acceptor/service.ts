@@ -217,7 +217,10 @@ async function onForget(
   if (!before.known) return before;
   // It would be shut out, and report its disk again.
   if ([...followers.status()].some((learner) => learner.disk === disk))
-    throw new SynodError('FAILED_PRECONDITION', `the learner with disk ${disk} runs: stop it first`);
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `the learner with disk ${disk} is still connected, and may only be paused: end its process first`,
+    );
   const { force } = request;
   const answer = await core.calls.ask(call.timeoutMs, (from) => ({ kind: 'forget', from, disk, force }));
   assert(answer.kind === 'forgotten', 'R15', () => `a Forget was answered by ${answer.kind}`);

@@ -171,7 +171,7 @@ function notKnown(learner: number, orphans: readonly string[], unheard: string):
   const name = `learner ${String(learner)}`;
   const which =
     orphans.length === 0
-      ? 'the acceptors know no disk that is not of a learner that runs, so there may be nothing to forget'
+      ? 'all disks that the acceptors know belong to learners that run, so there may be nothing to forget'
       : `disks without a learner that runs are: ${orphans.slice(0, DISKS_MAX).join(', ')}`;
   return new SynodError(
     'NOT_FOUND',

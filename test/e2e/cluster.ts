@@ -258,12 +258,13 @@ export async function built(): Promise<void> {
   if (code !== 0) throw new Error(`the build failed:\n${out}${err}`);
 }
 
+/** A zombie has ended: in a container, process 1 may never reap it. */
 export function isAlive(pid: number): boolean {
   try {
     process.kill(pid, 0);
-    return true;
+    return process.platform !== 'linux' || !/^State:\s+Z/m.test(readFileSync(`/proc/${pid}/status`, 'utf8'));
   } catch (error) {
-    if ((error as NodeJS.ErrnoException).code !== 'ESRCH') throw error;
+    if (!['ESRCH', 'ENOENT'].includes((error as NodeJS.ErrnoException).code ?? '')) throw error;
     return false;
   }
 }

@@ -307,10 +307,13 @@ describe('what is held', () => {
     // The time after which the worker would be killed stands still.
     const now = jest.spyOn(performance, 'now').mockReturnValue(performance.now());
     abort.abort();
-    const result = await locked.finally(() => {
-      now.mockRestore();
-    });
-    expect(result).toMatchObject({ code: 143 });
+    // It goes on once the worker is done: where process 1 reaps no orphans, only that time ends the wait.
+    const isDone = (): boolean => existsSync(ended) && readFileSync(ended, 'utf8') !== '';
+    let isOver = false;
+    const over = locked.finally(() => (isOver = true));
+    await until(() => isOver || isDone());
+    now.mockRestore();
+    expect(await over).toMatchObject({ code: 143 });
     expect(readFileSync(ended, 'utf8')).toBe('1');
   });
 
