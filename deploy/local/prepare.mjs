@@ -186,12 +186,13 @@ function isAlive(pid) {
   }
 }
 
-/** In ticks since the machine's own start; `?` where the system does not tell, and then only the pid counts. */
+/** In ticks since the machine's own start; `?` where the system does not tell, and then only the pid counts. Empty for a zombie. */
 function startOf(pid) {
   const file = `/proc/${pid}/stat`;
   if (!existsSync(file)) return '?';
   const stat = readFileSync(file, 'utf8');
-  return stat.slice(stat.lastIndexOf(')') + 2).split(' ')[19] ?? '?';
+  const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
+  return fields[0] === 'Z' ? '' : (fields[19] ?? '?');
 }
 
 function say(line) {

@@ -61,7 +61,9 @@ export class AbsentDisks {
   async #firstAbsent(logs: ReadonlyMap<string, number>): Promise<string | undefined> {
     for (const [log, sound] of logs) {
       if (this.#nowhere.has(log)) continue;
-      const answers = await Promise.all(this.#acceptors.map((acceptor) => this.#disksAbove(acceptor, log, sound)));
+      const answers = await Promise.all(
+        this.#acceptors.map((acceptor) => disksAbove(acceptor, this.#header, log, sound)),
+      );
       const disk = answers.flatMap((disks) => disks ?? []).find((each) => !this.#present.has(each));
       if (disk !== undefined)
         return (
@@ -74,16 +76,21 @@ export class AbsentDisks {
     }
     return undefined;
   }
+}
 
-  /** The disks that hold more than so many slots of a log. Undefined if the acceptor does not say. */
-  async #disksAbove({ connection }: Asked, log: string, slots: number): Promise<string[] | undefined> {
-    const request = { header: writeHeader(this.#header), log, after: '', limit: 0, all: true };
-    try {
-      const { logs } = await connection.unary(AcceptorServiceService.logs, request, { timeoutMs: TIMEOUT_MS });
-      const holders = logs.flatMap((each) => each.holders).filter(({ held }) => held > slots);
-      return holders.map(({ learnerDisk }) => hexOf(learnerDisk, ID_BYTES, 'learner_disk'));
-    } catch {
-      return undefined;
-    }
+/** The disks that hold more than so many slots of a log. Undefined if the acceptor does not say. */
+export async function disksAbove(
+  { connection }: Asked,
+  header: Header,
+  log: string,
+  slots: number,
+): Promise<string[] | undefined> {
+  const request = { header: writeHeader(header), log, after: '', limit: 0, all: true };
+  try {
+    const { logs } = await connection.unary(AcceptorServiceService.logs, request, { timeoutMs: TIMEOUT_MS });
+    const holders = logs.flatMap((each) => each.holders).filter(({ held }) => held > slots);
+    return holders.map(({ learnerDisk }) => hexOf(learnerDisk, ID_BYTES, 'learner_disk'));
+  } catch {
+    return undefined;
   }
 }

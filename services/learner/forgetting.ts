@@ -8,6 +8,7 @@ import type { Header } from '../../shared/wire/codec/header.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { ForgetResponse } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import type { ForgetLearnerRequest, ForgetLearnerResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import { disksAbove } from './absent.ts';
 import type { Peers } from './peers.ts';
 
 export interface ForgettingOptions {
@@ -18,8 +19,8 @@ export interface ForgettingOptions {
   readonly disk: string;
   /** Whether this learner has heard which logs exist. Until then it seems to lack nothing. */
   readonly knowsAllLogs: () => boolean;
-  /** A log that is damaged here, or lacks values that acceptors have dropped; undefined if there is none. */
-  readonly lackingLog: () => string | undefined;
+  /** The logs that are damaged here, or lack values that acceptors have dropped, each with the slots that are sound here. */
+  readonly lacking: () => ReadonlyMap<string, number>;
 }
 
 const TIMEOUT_MS = 2_000;
@@ -52,7 +53,7 @@ export class Forgetting {
   async #forget(request: ForgetLearnerRequest): Promise<ForgetLearnerResponse> {
     const disk = await this.#diskOf(request);
     this.#refuseLiving(disk);
-    if (!request.force) this.#refuseIfLacking(disk);
+    if (!request.force) await this.#refuseIfLacking(disk);
     /** Acceptors that do not count the disk now, and those that did before. */
     const acceptors: number[] = [];
     const changed: number[] = [];
@@ -104,20 +105,33 @@ export class Forgetting {
       );
   }
 
-  /** Acceptors may count damaged copies as held, so only a learner that has the log itself can do without that disk. */
-  #refuseIfLacking(disk: string): void {
+  /** Acceptors may count damaged copies as held, so a disk is needed if it holds more of a log than is sound here. */
+  async #refuseIfLacking(disk: string): Promise<void> {
     if (!this.#options.knowsAllLogs())
       throw new SynodError(
         'UNAVAILABLE',
         `learner ${String(this.#options.header.id)} has not heard from a quorum of acceptors which logs exist, so it cannot tell whether disk ${disk} is needed: try again`,
       );
-    const log = this.#options.lackingLog();
+    const log = await this.#neededFor(disk);
     if (log === undefined) return;
     throw new SynodError(
       'FAILED_PRECONDITION',
       `log ${JSON.stringify(log)} is damaged or incomplete at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
         'Try again once the log is copied, or name another learner with --endpoints. Use --force only if its values may be lost; that skips the check of all other logs, too',
     );
+  }
+
+  /** A log that is lacking here, and of which that disk may have more. */
+  async #neededFor(disk: string): Promise<string | undefined> {
+    const { header, lacking } = this.#options;
+    let { acceptors } = this.#options;
+    for (const [log, sound] of lacking()) {
+      const answers = await Promise.all(acceptors.map((acceptor) => disksAbove(acceptor, header, log, sound)));
+      // A silent one would cost its time limit for each log.
+      acceptors = acceptors.filter((_, at) => answers[at] !== undefined);
+      if (acceptors.length === 0 || answers.some((disks) => disks?.includes(disk) === true)) return log;
+    }
+    return undefined;
   }
 
   #isLiving(disk: string): boolean {

@@ -317,9 +317,13 @@ class LearnerProcess implements RunningLearner {
     this.#node.comparison.askAbout(this.#stalled);
     const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
     void this.#absent?.look(
-      new Map(wanted.map((log) => [log, this.#node.soundSlots(log)])),
+      this.#withSoundSlots(wanted),
       new Set([this.store.identity.disk, ...links.map(({ disk }) => disk)]),
     );
+  }
+
+  #withSoundSlots(logs: readonly string[]): Map<string, number> {
+    return new Map(logs.map((log) => [log, this.#node.soundSlots(log)]));
   }
 
   #hears(): true | string {
@@ -411,7 +415,7 @@ class LearnerProcess implements RunningLearner {
         header,
         disk: this.store.identity.disk,
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
-        lackingLog: () => this.#node.lacking()[0],
+        lacking: () => this.#withSoundSlots(this.#node.lacking()),
       }),
       subscriptions: this.#subscriptions,
       peers: this.#peers,

@@ -42,24 +42,27 @@ test('an absent disk is waited for only if it holds more than the sound slots he
   expect(await isAwaited(99)).toBe(true);
 });
 
-test('a learner that lacks values of a log forgets a disk only by force', async () => {
-  const acceptors = [{ id: 1, connection: { unary: () => Promise.resolve({ known: true, lost: [] }) } }];
-  const forget = (damaged: string | undefined, force: boolean, knows = true): Promise<unknown> => {
+test('a disk that may hold what a learner lacks is forgotten only by force', async () => {
+  const forget = (sound: number, { force = false, knows = true, isSilent = false } = {}): Promise<unknown> => {
+    const holders = [{ learnerDisk: Buffer.from(other, 'hex'), held: 100 }];
+    const answer = { known: true, lost: [], logs: [{ holders }] };
+    const unary = () => (isSilent ? Promise.reject(new Error('silent')) : Promise.resolve(answer));
     const options = {
-      acceptors,
+      acceptors: [{ id: 1, connection: { unary } }],
       peers: { links: [] },
       header,
       disk: own,
       knowsAllLogs: () => knows,
-      lackingLog: () => damaged,
+      lacking: () => new Map([['x', sound]]),
     };
     const request = { header: undefined, learnerDisk: Buffer.from(other, 'hex'), learner: 0, force };
     return new Forgetting(options as never).forget(request);
   };
-  await expect(forget('x', false)).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
-  await expect(forget(undefined, false, false)).rejects.toThrow('which logs exist');
-  await expect(forget('x', true)).resolves.toMatchObject({ acceptors: [1] });
-  await expect(forget(undefined, false)).resolves.toMatchObject({ acceptors: [1] });
+  await expect(forget(99)).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
+  await expect(forget(100, { isSilent: true })).rejects.toThrow('may have the only sound copy');
+  await expect(forget(100, { knows: false })).rejects.toThrow('which logs exist');
+  await expect(forget(99, { force: true })).resolves.toMatchObject({ acceptors: [1] });
+  await expect(forget(100)).resolves.toMatchObject({ acceptors: [1] });
 });
 
 test('a disk that had more of a log while it was present is waited for once it is absent', async () => {

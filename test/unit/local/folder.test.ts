@@ -138,6 +138,9 @@ testWithProc(
       const owned = (pid: number, portBase = 7000): void => {
         writeFileSync(join(folder, 'supervisor.lock'), `${pid} ${fieldsOf(pid)[19]!} ${portBase}\n`);
       };
+      // The same holds for the lock of a build.
+      expect(isHeld(`${ended} ${fieldsOf(ended)[19]!}`)).toBe(false);
+      rmSync(join(folder, 'pid'));
       owned(ended);
       await startAndStop();
       // Negative control: its parent still runs.
