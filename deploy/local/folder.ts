@@ -10,13 +10,13 @@
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
-import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
+import { readWhole, removeFile, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
@@ -237,7 +237,7 @@ function noteOwner(folder: string, portBase: number): () => void {
   writeWhole(file, note);
   return () => {
     // If somebody has removed the socket, another supervisor may have taken the folder.
-    if (existsSync(file) && readWhole(file).toString() === note) rmSync(file, { force: true });
+    if (existsSync(file) && readWhole(file).toString() === note) removeFile(file);
   };
 }
 

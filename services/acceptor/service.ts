@@ -219,7 +219,7 @@ async function onForget(
   if ([...followers.status()].some((learner) => learner.disk === disk))
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the learner with disk ${disk} is still connected, and may only be paused: end its process first`,
+      `the learner with disk ${disk} is still connected (perhaps it is just paused): end its process first`,
     );
   const { force } = request;
   const answer = await core.calls.ask(call.timeoutMs, (from) => ({ kind: 'forget', from, disk, force }));

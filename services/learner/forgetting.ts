@@ -26,6 +26,8 @@ export interface ForgettingOptions {
 const TIMEOUT_MS = 2_000;
 /** Limit for the pages of an acceptor's logs that are searched for a learner's disk. */
 const PAGES_MAX = 20;
+/** Each lacking log takes a round trip. With more of them, the disk is taken to be needed. */
+const LACKING_MAX = 100;
 
 export class Forgetting {
   readonly #options: ForgettingOptions;
@@ -77,7 +79,7 @@ export class Forgetting {
         `no acceptor answered, so disk ${disk} may still count; try again`,
         'unknown',
       );
-    if (changed.length === 0) throw unknownDisk(disk, missing);
+    if (changed.length === 0) throw unknownDisk(disk, missing, [...this.#options.lacking().keys()]);
     return { learnerDisk: bytesOf(disk, ID_BYTES, 'learner_disk'), acceptors, missing, lost: [...lost] };
   }
 
@@ -101,7 +103,7 @@ export class Forgetting {
     if (living !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `learner ${String(living.id)} runs and would report its disk again; stop it first`,
+        `learner ${String(living.id)} runs and would report its disk again; end its process first`,
       );
   }
 
@@ -121,15 +123,14 @@ export class Forgetting {
     );
   }
 
-  /** A log that is lacking here, and of which that disk may have more. */
+  /** A log that is lacking here, and of which that disk may have more. A silent acceptor may be the only one that knows. */
   async #neededFor(disk: string): Promise<string | undefined> {
-    const { header, lacking } = this.#options;
-    let { acceptors } = this.#options;
-    for (const [log, sound] of lacking()) {
+    const { acceptors, header } = this.#options;
+    const lacking = this.#options.lacking();
+    for (const [log, sound] of lacking) {
+      if (lacking.size > LACKING_MAX) return log;
       const answers = await Promise.all(acceptors.map((acceptor) => disksAbove(acceptor, header, log, sound)));
-      // A silent one would cost its time limit for each log.
-      acceptors = acceptors.filter((_, at) => answers[at] !== undefined);
-      if (acceptors.length === 0 || answers.some((disks) => disks?.includes(disk) === true)) return log;
+      if (answers.some((disks) => disks === undefined || disks.includes(disk))) return log;
     }
     return undefined;
   }
@@ -185,7 +186,7 @@ function notKnown(learner: number, orphans: readonly string[], unheard: string):
   const name = `learner ${String(learner)}`;
   const which =
     orphans.length === 0
-      ? 'all disks that the acceptors know belong to learners that run, so there may be nothing to forget'
+      ? 'every disk known to the acceptors belongs to a running learner, so there may be nothing to forget'
       : `disks without a learner that runs are: ${orphans.slice(0, DISKS_MAX).join(', ')}`;
   return new SynodError(
     'NOT_FOUND',
@@ -195,12 +196,14 @@ function notKnown(learner: number, orphans: readonly string[], unheard: string):
 }
 
 /** `--force` does not help here: it is for data that would be lost, and nothing is lost with a disk that does not count. */
-function unknownDisk(disk: string, missing: readonly number[]): SynodError {
+function unknownDisk(disk: string, missing: readonly number[], [lacking]: readonly string[]): SynodError {
+  const keep =
+    lacking === undefined ? '' : `. Keep that disk: it may have the only sound copy of log ${JSON.stringify(lacking)}`;
   const silent = missing.length === 0 ? '' : `; acceptors ${missing.join(', ')} could not be asked`;
   return new SynodError(
     'NOT_FOUND',
     `no acceptor counts on disk ${disk}, so there is nothing to forget: it may be mistyped (a learner's log and its /status.json ` +
-      `name its disk), or not have reported since the acceptors started${silent}`,
+      `name its disk), or not have reported since the acceptors started${silent}${keep}`,
   );
 }
 

@@ -17,7 +17,7 @@ import { SynodError } from '../base/errors.ts';
 import { giveToOwner } from './owner.ts';
 import { diskErrorCode, isDenied } from '../ports/disk.ts';
 import { folderError } from './disk-error.ts';
-import { isBrokenLink, isThere } from './whole-file.ts';
+import { isBrokenLink, isThere, removeFile } from './whole-file.ts';
 
 export interface FolderLock {
   /** Lets the folder go. */
@@ -153,7 +153,7 @@ async function refuseIfHeld(folder: string, own: readonly string[], address: (na
         `the lock ${join(folder, name)} belongs to another user or is protected, so it is not known whether its process still runs; stop that process, or remove the file if there is none`,
       );
     if (answer === 'alive') throw new HeldError(folder);
-    if (own.length > 0) fs.rmSync(join(folder, name), { force: true });
+    if (own.length > 0) removeFile(join(folder, name));
   }
 }
 

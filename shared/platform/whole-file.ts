@@ -8,8 +8,8 @@ import {
   openSync,
   readFileSync,
   renameSync,
-  rmSync,
   statSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { dirname } from 'node:path';
@@ -67,6 +67,15 @@ export function notAFile(path: string): SynodError {
   );
 }
 
+/** Removes a file if it is there. In Node 20, `rmSync` reports ENOTDIR for a file that may not be removed. */
+export function removeFile(path: string): void {
+  try {
+    unlinkSync(path);
+  } catch (error) {
+    if ((error as NodeJS.ErrnoException).code !== 'ENOENT') throw error;
+  }
+}
+
 const DRAFTS_MAX = 100;
 
 /** Writes a file that only its owner reads, in the place of the one that was there. It is on disk when this returns. */
@@ -74,7 +83,7 @@ export function writeWhole(file: string, text: string | Uint8Array, draftsMax = 
   // What has this name may be a pipe, or readable by others.
   if (lstatSync(`${file}.tmp`, { throwIfNoEntry: false })?.isDirectory() === true) throw notAFile(`${file}.tmp`);
   for (let tries = 1; ; tries++) {
-    rmSync(`${file}.tmp`, { force: true });
+    removeFile(`${file}.tmp`);
     writeFileSync(`${file}.tmp`, text, { mode: 0o600, flush: true });
     try {
       renameSync(`${file}.tmp`, file);

@@ -131,7 +131,7 @@ describe('unary calls', () => {
     await expect(forget(LEARNER_DISK)).rejects.toMatchObject({
       code: 'FAILED_PRECONDITION',
       outcome: 'none',
-      message: expect.stringContaining('may only be paused: end its process first') as unknown,
+      message: expect.stringContaining('just paused): end its process first') as unknown,
     });
     follower.stop();
     while ((await forget(LEARNER_DISK).catch(() => undefined)) === undefined);

@@ -315,7 +315,7 @@ describe('the flags of npm start', () => {
   test('name every fault at once', () => {
     // One fault, not two: the 2 belongs to the unknown flag.
     expect(() => readOptions(['--lerners', '2'], {})).toThrow(
-      /^npm start --: --lerners is not a setting; did you mean --learners\?\n/,
+      /^Cannot start \(npm start -- --help .*\n {2}--lerners is not a setting; did you mean --learners\?$/,
     );
     const fault = (): unknown =>
       readOptions(['--acceptors', '2', '--learner', '3', '--data=', 'up', '--faults', 'extra'], {

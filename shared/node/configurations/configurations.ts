@@ -491,7 +491,7 @@ export class Configurations implements Own, Peer {
           'UNAVAILABLE',
           this.silentBecause ?? 'it has not inherited all logs of the last change yet',
         );
-      // Heirs need a quorum of those that vote here, also if these leave.
+      // Even a member that leaves must store the successor before it can hand over.
       this.#journals.requireChangeable();
       const register = grant(state.register, ballot, successor);
       if (register !== state.register) await this.#journals.save({ ...state, register });

@@ -37,7 +37,7 @@ export type Loaded<T> =
 export class ConfigError extends SynodError {
   readonly faults: readonly string[];
   constructor(name: string, faults: readonly string[]) {
-    super('INVALID_ARGUMENT', `These settings are wrong (${name} --help lists all):\n  ${faults.join('\n  ')}`);
+    super('INVALID_ARGUMENT', `Cannot start (${name} --help lists every setting):\n  ${faults.join('\n  ')}`);
     this.faults = faults;
   }
 }

@@ -92,8 +92,12 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
     return () => undefined;
   }
   return () => {
-    if (before === 0) storeIsReadable(folder);
-    else truncateSync(file, before);
+    try {
+      if (before === 0) storeIsReadable(folder);
+      else truncateSync(file, before);
+    } catch {
+      // This start counts, then. Why it ends matters more.
+    }
   };
 }
 

@@ -392,6 +392,14 @@ test('a folder in the place of the count of starts stops nothing', async () => {
   }).not.toThrow();
 });
 
+test('a count of starts that cannot be taken back does not hide why a start ends', async () => {
+  const folder = copy('counted');
+  writeFileSync(join(folder, 'unread'), '.');
+  const takeBack = await tryStore(folder, silentLog);
+  rmSync(join(folder, 'unread'));
+  expect(takeBack).not.toThrow();
+});
+
 describe.each(['lock.mdb', 'data.mdb'])('in the place of %s', (name) => {
   test.each<[string, (file: string) => unknown]>([
     ['a folder', (file) => mkdirSync(file, { recursive: true })],

@@ -43,12 +43,18 @@ test('an absent disk is waited for only if it holds more than the sound slots he
 });
 
 test('a disk that may hold what a learner lacks is forgotten only by force', async () => {
-  const forget = (sound: number, { force = false, knows = true, isSilent = false } = {}): Promise<unknown> => {
+  const forget = (
+    sound: number,
+    { force = false, knows = true, isSilent = false, known = true } = {},
+  ): Promise<unknown> => {
     const holders = [{ learnerDisk: Buffer.from(other, 'hex'), held: 100 }];
-    const answer = { known: true, lost: [], logs: [{ holders }] };
+    const answer = { known, lost: [], logs: [{ holders: known ? holders : [] }] };
     const unary = () => (isSilent ? Promise.reject(new Error('silent')) : Promise.resolve(answer));
     const options = {
-      acceptors: [{ id: 1, connection: { unary } }],
+      acceptors: [
+        { id: 1, connection: { unary } },
+        { id: 2, connection: { unary: () => Promise.resolve(answer) } },
+      ],
       peers: { links: [] },
       header,
       disk: own,
@@ -60,9 +66,10 @@ test('a disk that may hold what a learner lacks is forgotten only by force', asy
   };
   await expect(forget(99)).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
   await expect(forget(100, { isSilent: true })).rejects.toThrow('may have the only sound copy');
+  await expect(forget(99, { known: false })).rejects.toThrow(/nothing to forget.*Keep that disk/);
   await expect(forget(100, { knows: false })).rejects.toThrow('which logs exist');
-  await expect(forget(99, { force: true })).resolves.toMatchObject({ acceptors: [1] });
-  await expect(forget(100)).resolves.toMatchObject({ acceptors: [1] });
+  await expect(forget(99, { force: true })).resolves.toMatchObject({ acceptors: [1, 2] });
+  await expect(forget(100)).resolves.toMatchObject({ acceptors: [1, 2] });
 });
 
 test('a disk that had more of a log while it was present is waited for once it is absent', async () => {

@@ -2,6 +2,7 @@
 import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
 import {
+  chmodSync,
   cpSync,
   existsSync,
   mkdirSync,
@@ -19,6 +20,7 @@ import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../deploy/local/certificates.ts';
 import { claimFolder } from '../../../deploy/local/folder.ts';
 import type { ClaimedFolder } from '../../../deploy/local/folder.ts';
+import { diskErrorCode } from '../../../shared/ports/disk.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
@@ -118,6 +120,18 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   // It is not the note that the first one wrote.
   expect(existsSync(lock)).toBe(true);
   await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
+});
+
+test('a note that may not be removed is reported with that cause', async () => {
+  const claimed = await claimFolder(folder, SHAPE, 7000);
+  const lock = join(folder, 'supervisor.lock');
+  // Only root can make a file immutable; anybody else is stopped by the mode of the folder.
+  const isImmutable = spawnSync('chattr', ['+i', lock]).status === 0;
+  chmodSync(folder, 0o500);
+  const outcome = await claimed.release().then(() => 'removed', diskErrorCode);
+  spawnSync('chattr', ['-i', lock]);
+  chmodSync(folder, 0o700);
+  expect(outcome).toBe(isImmutable ? 'EPERM' : process.getuid?.() === 0 ? 'removed' : 'EACCES');
 });
 
 const testWithProc = existsSync('/proc/self/stat') ? test : test.skip;

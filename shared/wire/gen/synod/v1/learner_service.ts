@@ -224,7 +224,7 @@ export interface ForgetLearnerRequest {
   /** 16 bytes. Alternatively, give the learner's number. */
   learnerDisk: Uint8Array;
   learner: number;
-  /** Forget the disk even if fewer than `trim.holders` disks then hold values below a floor, or a log is damaged or incomplete here. */
+  /** Forget the disk even if fewer than `trim.holders` disks then hold values below a floor, or it may have a log's only sound copy. */
   force: boolean;
 }
 
