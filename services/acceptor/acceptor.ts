@@ -19,7 +19,7 @@ import type { RolePages, RolePorts, RunningRole } from '../../shared/platform/ho
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { watchDisk } from '../../shared/platform/watched.ts';
-import { isImmutable } from '../../shared/platform/whole-file.ts';
+import { isIrreplaceable } from '../../shared/platform/whole-file.ts';
 import type { Member } from '../../shared/platform/member.ts';
 import type { Disk } from '../../shared/ports/disk.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
@@ -310,7 +310,7 @@ class AcceptorProcess implements RunningAcceptor {
             `the journal is open: ${verdict.kind}`,
           );
         },
-        isImmutable: (name) => isImmutable(join(config.data, name)),
+        isIrreplaceable: (name) => isIrreplaceable(join(config.data, name)),
         onUnmended: () => {
           log.warn(
             {},

@@ -355,7 +355,7 @@ export class Followers {
     if (acceptor !== 0 && acceptor !== own)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `this is acceptor ${String(own)}, and learner ${String(id)} has its address for acceptor ${String(acceptor)}: correct --acceptors there`,
+        `this is acceptor ${String(own)}, and learner ${String(id)} has its address for acceptor ${String(acceptor)}. DNS may be late. If this lasts, correct --acceptors there`,
       );
     core.membership.admitLearner(String(id), remembered, hello.roster);
     const greeted = { learner: id, disk: learnerDisk };

@@ -59,7 +59,7 @@ export interface RestorePorts {
   /** A copy of the stamp was damaged or missing, and there is no space, or no right, to write both again. */
   readonly onUnmended?: () => void;
   /** Whether it is known that this file of the folder cannot be replaced. */
-  readonly isImmutable?: (name: string) => boolean;
+  readonly isIrreplaceable?: (name: string) => boolean;
   /** The journal cannot be written, now or later (R4). */
   readonly onJournalFailed: (error: Error) => void;
 }
@@ -126,10 +126,10 @@ export async function openFolderOf(disk: Disk, options: RestoreOptions, ports: R
   };
 }
 
-function requireMarkable(stamp: Stamp, { isImmutable }: RestorePorts): void {
-  const name = hasChanged(stamp) ? undefined : STAMP_NAMES.find((each) => isImmutable?.(each) === true);
+function requireMarkable(stamp: Stamp, { isIrreplaceable }: RestorePorts): void {
+  const name = hasChanged(stamp) ? undefined : STAMP_NAMES.find((each) => isIrreplaceable?.(each) === true);
   if (name === undefined) return;
-  const message = `its file ${name} is immutable, and the first change of the acceptors must replace it: remove that attribute (chattr -i)`;
+  const message = `its file ${name} is protected or mounted, and the first change of the acceptors must replace it: remove its attributes (chattr -ia), or unmount it`;
   throw new SynodError('FAILED_PRECONDITION', message);
 }
 

@@ -1,19 +1,22 @@
 /** Small files that are there whole, or not at all, whatever happens to the power. */
 import {
-  accessSync,
   closeSync,
   constants,
+  existsSync,
   fsyncSync,
   lstatSync,
   openSync,
   readFileSync,
+  realpathSync,
   renameSync,
   statSync,
   unlinkSync,
   writeFileSync,
 } from 'node:fs';
-import { dirname } from 'node:path';
+import { basename, dirname, join } from 'node:path';
 import { SynodError } from '../base/errors.ts';
+
+const MOUNTS = '/proc/self/mountinfo';
 
 /** Errors as `requireFile`. */
 export function readWhole(file: string): Buffer {
@@ -50,14 +53,28 @@ export function isThere(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
-/** Whether a file has the immutable attribute. Its mode does not matter: a file that may not be written can still be replaced. */
-export function isImmutable(path: string): boolean {
+/**
+ * Whether it is known that no other file can be renamed to this name: the file is immutable or append-only, or is a mount point. Its mode
+ * does not matter.
+ */
+export function isIrreplaceable(path: string): boolean {
   try {
-    accessSync(path, constants.W_OK);
+    if (mountPoints().includes(join(realpathSync(dirname(path)), basename(path)))) return true;
+    closeSync(openSync(path, constants.O_WRONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK));
     return false;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EPERM';
   }
+}
+
+/** Empty where the system does not list them. Linux writes spaces and the like in octal. */
+function mountPoints(): string[] {
+  if (!existsSync(MOUNTS)) return [];
+  const unescaped = (path = ''): string =>
+    path.replace(/\\([0-7]{3})/g, (_, code: string) => String.fromCharCode(parseInt(code, 8)));
+  return readFileSync(MOUNTS, 'utf8')
+    .split('\n')
+    .map((line) => unescaped(line.split(' ')[4]));
 }
 
 export function notAFile(path: string): SynodError {

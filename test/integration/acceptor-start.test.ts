@@ -225,7 +225,9 @@ describe('a disk that is not what it was', () => {
     const started = await start();
     const follower = follow(to(started.acceptor), { acceptor: 2, remembered: { start: 7, draw: 1, position: 3 } });
     await until(() => follower.errors.length === 1);
-    expect(follower.errors[0]?.message).toMatch(/this is acceptor 1, and learner 1 has its address for acceptor 2/);
+    expect(follower.errors[0]?.message).toMatch(
+      /this is acceptor 1, and learner 1 has its address for acceptor 2. DNS may be late/,
+    );
     expect(started.refusals).toEqual([]);
     const right = follow(to(started.acceptor), { acceptor: 1 });
     await until(() => right.welcomes.length === 1);

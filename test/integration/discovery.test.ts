@@ -113,20 +113,40 @@ describe('a lookup of members', () => {
     expect(found.get('learner-2.synod-learner.test')).toEqual([]);
   });
 
-  test('asks in the search domains, and first where it found them', async () => {
+  test('asks in the search domains in order, also after it has found the service in a later one', async () => {
     members(['learner-1', '127.0.0.1:7301']);
     const short = new DnsLookup({ server: server.at, resolvConf: 'search other.test test\noptions ndots:5' });
-    await short.find(name({ host: 'synod-learner' }));
-    await short.find(name({ host: 'synod-learner' }));
-    expect(server.asked.filter((each) => each.startsWith('_grpc'))).toEqual([
-      ...['_grpc._tcp.synod-learner.other.test', SERVICE, SERVICE],
-    ]);
+    const find = () => short.find(name({ host: 'synod-learner' }));
+    expect(await find()).toMatchObject([{ addresses: ['127.0.0.1:7301'] }]);
+    server.set('_grpc._tcp.synod-learner.other.test', new Map([['learner-1', '127.0.0.2:7301']]));
+    expect(await find()).toMatchObject([{ addresses: ['127.0.0.2:7301'] }]);
+    // A failure there is no reason to take the members of another domain.
+    server.moods.set('_grpc._tcp.synod-learner.other.test', 'failing');
+    await expect(find()).rejects.toBeInstanceOf(NoAnswer);
+  });
+
+  test('finds the service although DNS fails for another of its full names', async () => {
+    server.set('_grpc._tcp.synod.ns.test', new Map([['learner-1', '127.0.0.1:7301']]));
+    server.moods.set('_grpc._tcp.synod.ns', 'failing');
+    const dotted = new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:2' });
+    expect(await dotted.find(name({ host: 'synod.ns' }))).toHaveLength(1);
+  });
+
+  test('believes the first search domain that a host without a domain has no members, although DNS fails outside', async () => {
+    const find = (host: string) =>
+      new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:5' }).find(name({ host }));
+    for (const host of ['x', 'x.example']) server.moods.set(`_grpc._tcp.${host}`, 'failing');
+    await expect(find('x')).rejects.not.toBeInstanceOf(NoAnswer);
+    // Negative controls: the name that fails may be the one that is meant.
+    await expect(find('x.example')).rejects.toBeInstanceOf(NoAnswer);
+    server.moods.set('_grpc._tcp.x.test', 'failing');
+    await expect(find('x')).rejects.toBeInstanceOf(NoAnswer);
   });
 
   test('says for which names there is nothing', async () => {
     const short = new DnsLookup({ server: server.at, resolvConf: 'search test' });
     await expect(short.find(name({ host: 'x' }))).rejects.toThrow(
-      'DNS has no SRV record of _grpc._tcp.x, nor of _grpc._tcp.x.test',
+      'DNS has no SRV record of _grpc._tcp.x.test, nor of _grpc._tcp.x',
     );
   });
 

@@ -20,6 +20,8 @@ export class DnsServer {
   readonly hosts = new Map<string, readonly string[]>();
   /** `silent` answers nothing, `failing` says that it cannot answer. */
   mood: 'well' | 'silent' | 'failing' = 'well';
+  /** The same for single names, as for those that a server has to ask others about. */
+  readonly moods = new Map<string, 'silent' | 'failing'>();
   /** Names that were asked for, in order. */
   readonly asked: string[] = [];
   /**
@@ -69,11 +71,12 @@ export class DnsServer {
     const { name, end } = readName(question);
     const type = question.readUInt16BE(end);
     this.asked.push(name);
-    if (this.mood === 'silent') return undefined;
+    const mood = this.moods.get(name) ?? this.mood;
+    if (mood === 'silent') return undefined;
     const found = this.#cached(name, type);
     const head = Buffer.alloc(12);
     question.copy(head, 0, 0, 2);
-    const code = this.mood === 'failing' ? SERVFAIL : found === undefined ? NXDOMAIN : 0;
+    const code = mood === 'failing' ? SERVFAIL : found === undefined ? NXDOMAIN : 0;
     head.writeUInt16BE(0x8180 | code, 2);
     head.writeUInt16BE(1, 4);
     const answers = code === 0 ? (found ?? []) : [];

@@ -56,6 +56,10 @@ const LEADER_TEXTS: Readonly<Record<LogRow['state'], string>> = {
   unknown: 'unknown',
 };
 
+export function leaderText({ state, leader }: Pick<LogRow, 'state' | 'leader'>): string {
+  return state === 'led' && leader !== null ? `proposer ${String(leader)}` : LEADER_TEXTS[state];
+}
+
 /** `applied` is that of the slowest learner. What is usually the same at all of them, or 0, is a note when it is not. */
 function shownLog(row: LogRow): Row {
   const applied = Object.values(row.applied);
@@ -63,7 +67,7 @@ function shownLog(row: LogRow): Row {
   return {
     cells: [
       showName(row.log),
-      row.state === 'led' && row.leader !== null ? `proposer ${String(row.leader)}` : LEADER_TEXTS[row.state],
+      leaderText(row),
       row.ballot ?? '–',
       String(row.end),
       String(row.watermark ?? '–'),

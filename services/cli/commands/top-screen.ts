@@ -1,7 +1,7 @@
 /** The lines of `synodctl top`: everything in 80 columns, and in as many lines as there are. */
 import { painted } from '../sheet.ts';
 import { bytesText, columnsOf, cutTo, showLine, showName, timeText } from '../../../shared/view/text.ts';
-import { noLogsText } from './log-rows.ts';
+import { leaderText, noLogsText } from './log-rows.ts';
 import { ENDS } from './top-view.ts';
 import type { Quantiles, Row, View } from './top-view.ts';
 
@@ -111,7 +111,7 @@ function logLines({ logs, acceptors, deciding }: View, rows: number): string[] {
       .map((log) =>
         line(LOGS, [
           cutTo(showName(log.log), 26),
-          log.state === 'led' && log.leader !== null ? `proposer ${String(log.leader)}` : log.state,
+          leaderText(log),
           log.ballot ?? '–',
           String(log.end),
           rateText(log.chosenPerSecond),

@@ -438,7 +438,11 @@ export class Configurations implements Own, Peer {
       await pause(clock, CATCH_UP_MS);
     const part = this.partIn(named);
     if (part !== undefined) return part;
-    throw new SynodError('NOT_FOUND', `${this.#name} has no part in configuration ${String(number)} (${named.id})`);
+    const why = isAhead() && this.#journals.trouble !== undefined ? ` yet: ${this.#journals.trouble}` : '';
+    throw new SynodError(
+      'NOT_FOUND',
+      `${this.#name} has no part in configuration ${String(number)} (${named.id})${why}`,
+    );
   }
 
   /** R5 holds in each configuration, also in a closed one. */

@@ -199,10 +199,14 @@ export function explicit(acceptors: Acceptors, sets: ExplicitSets): QuorumSystem
   const fast = sets.fast === undefined ? undefined : holdsOneOf(masks(sets.fast));
   const text = (...rules: (((members: number) => boolean) | undefined)[]): string =>
     `sets:${rules.flatMap((rule) => (rule === undefined ? [] : [setsText(ids, minimalSets(tableOf(n, rule)))])).join('/')}`;
+  const listed = (rule: (members: number) => boolean): string => {
+    const { length } = minimalSets(tableOf(n, rule));
+    return length === 1 ? 'one set' : `any of ${String(length)} sets`;
+  };
   const safePhase2 = meetsAll(n, phase1);
   const safeFast = (): ((members: number) => boolean) => atLeast(leastFast(n, phase1, bitCount, n));
   return build(ids, {
-    name: `sets: ${String(minimalSets(tableOf(n, phase1)).length)} promise, ${String(minimalSets(tableOf(n, phase2)).length)} choose`,
+    name: `sets: ${listed(phase1)} promises, ${listed(phase2)} chooses`,
     setting: text(phase1, phase2, fast),
     asked: text(phase1, phase2, fast),
     phase1,

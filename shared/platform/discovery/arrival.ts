@@ -103,7 +103,7 @@ export class Arrival {
   async #findMissing(): Promise<string | undefined> {
     const { others, isPatient = false } = this.#options;
     const asked = others();
-    if (asked === undefined) return 'it is not known yet who the others are';
+    if (asked === undefined) return 'it is not known yet who the others are, because DNS has not answered';
     const mayBeCutOff = this.#mayBeCutOff();
     const answers = await Promise.all(asked.map((other) => this.#ask(other)));
     this.#isAlone = asked.length > 0 && answers.every((answer) => answer === undefined);

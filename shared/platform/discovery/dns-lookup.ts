@@ -26,7 +26,7 @@ const TRIES = 2;
 export class DnsLookup implements MemberLookup {
   readonly #resolver = new Resolver({ timeout: TIMEOUT_MS, tries: TRIES });
   readonly #search: Search;
-  /** Under which full name the service was found: asked first. */
+  /** Under which full name the service was last found. */
   readonly #found = new Map<string, string>();
   readonly #patientUntil: number;
 
@@ -53,22 +53,33 @@ export class DnsLookup implements MemberLookup {
     );
   }
 
+  /** Asks for the full names in order each time: an earlier one may have no records only while its pods have no addresses. */
   async #records(service: string): Promise<readonly { readonly name: string; readonly port: number }[]> {
     const names = fullNames(service, this.#search);
     const found = this.#found.get(service);
-    for (const name of found === undefined ? names : [found, ...names.filter((each) => each !== found)]) {
+    const failures = new Map<string, unknown>();
+    const absent: string[] = [];
+    for (const name of names) {
+      // A server that is silent for one search domain probably is for all.
+      const isSilent = [...failures].some(([each, error]) => each !== service && codeOf(error) === 'ETIMEOUT');
+      if (isSilent && name !== found) continue;
       try {
         const records = await this.#patiently(() => this.#resolver.resolveSrv(name));
-        if (records.length === 0) continue;
-        this.#found.set(service, name);
-        return records;
+        if (records.length > 0) {
+          this.#found.set(service, name);
+          return records;
+        }
       } catch (error) {
-        if (isAbsent(error)) continue;
-        const why = codeOf(error) ?? messageOf(error);
-        throw new NoAnswer('UNAVAILABLE', `DNS does not say who is ${name}: ${why}`, 'none', error);
+        if (!isAbsent(error)) failures.set(name, error);
       }
+      if (!failures.has(name)) absent.push(name);
+      else if (name === found) break;
     }
-    throw new SynodError('UNAVAILABLE', `DNS has no SRV record of ${names.join(', nor of ')}`);
+    // Other names may go to servers outside, whose failure says nothing about the service that is meant.
+    const meant = found ?? (isShort(service) ? names[0] : undefined);
+    const failure = [...failures].find(([name]) => meant === undefined || name === meant);
+    if (failure !== undefined) throw noAnswer(...failure);
+    throw new SynodError('UNAVAILABLE', `DNS has no SRV record of ${absent.join(', nor of ')}`);
   }
 
   async #patiently<T>(query: () => Promise<T>): Promise<T> {
@@ -97,6 +108,20 @@ export class DnsLookup implements MemberLookup {
       }
     return [];
   }
+}
+
+function noAnswer(name: string, error: unknown): NoAnswer {
+  return new NoAnswer(
+    'UNAVAILABLE',
+    `DNS does not say who is ${name}: ${codeOf(error) ?? messageOf(error)}`,
+    'none',
+    error,
+  );
+}
+
+/** Whether the host of a service's name has no domain, as in `_grpc._tcp.synod-learners`. */
+function isShort(service: string): boolean {
+  return service.split('.').filter((label) => !label.startsWith('_')).length === 1;
 }
 
 /** DNS answered, and there is nothing. */
@@ -130,11 +155,11 @@ export function readSearch(conf: string): Search {
   return { domains: domains.filter((domain) => domain !== ''), dots };
 }
 
-/** The names to ask for, in order, as the resolver of the C library would. */
+/** The names to ask for, in order, as the resolver of the C library would; but the dots of `_grpc._tcp.` make no host a full name. */
 export function fullNames(name: string, { domains, dots }: Search): string[] {
   if (name.endsWith('.')) return [name.slice(0, -1)];
   const searched = domains.map((domain) => `${name}.${domain}`);
-  return name.split('.').length - 1 >= dots ? [name, ...searched] : [...searched, name];
+  return !isShort(name) && name.split('.').length - 1 >= dots ? [name, ...searched] : [...searched, name];
 }
 
 function systemConf(): string {

@@ -171,14 +171,22 @@ test.each([
   expect([await cluster.find([2, 3, 4]), cluster.ends, refusals]).toEqual(['x', [], 2]);
 });
 
+test('an acceptor that cannot store a configuration tells the others why it has no part in it', async () => {
+  const cluster = await Cluster.formed();
+  cluster.running.get(3)!.disk.rename = () => Promise.reject(Object.assign(new Error('EPERM'), { code: 'EPERM' }));
+  await expect(cluster.change({ add: await cluster.newcomers(4) })).rejects.toThrow('not so after');
+  const asked = cluster.own(3).awaitPart(cluster.own(1).history.at(-1)!);
+  expect(await cluster.wait(asked.catch(messageOf))).toContain('yet: the configuration cannot be stored: EPERM');
+});
+
 test.each([
   ['a quorum of the present members', [1, 2]],
   ['a new member', [4]],
 ])('no first change is chosen while %s could not rewrite the stamp', async (_, ids) => {
   const immutable = new Set(ids);
-  const cluster = await Cluster.formed({ isImmutable: (id) => immutable.has(id) });
+  const cluster = await Cluster.formed({ isIrreplaceable: (id) => immutable.has(id) });
   const add = await cluster.newcomers(4, 5);
-  await expect(cluster.change({ add })).rejects.toThrow('identity.json is immutable');
+  await expect(cluster.change({ add })).rejects.toThrow('identity.json is protected');
   expect([cluster.own(1).standing.number, cluster.ends]).toEqual([1, []]);
   immutable.clear();
   await cluster.complete(await cluster.change({ add }));

@@ -40,8 +40,8 @@ export interface Settings {
   readonly machine?: Partial<AcceptorOptions>;
   readonly bytesMax?: number;
   readonly replaceAfterMs?: number;
-  /** Whether the stamp of this acceptor is immutable. */
-  readonly isImmutable?: (id: number) => boolean;
+  /** Whether the stamp of this acceptor cannot be replaced. */
+  readonly isIrreplaceable?: (id: number) => boolean;
 }
 
 export const SEGMENT_BYTES = 32 * 1024;
@@ -109,7 +109,7 @@ export class Cluster {
         newId: () => this.#newId(32),
         newKey: () => `key ${String(id)}`,
         onOpened: NOTHING,
-        isImmutable: () => this.#settings.isImmutable?.(id) === true,
+        isIrreplaceable: () => this.#settings.isIrreplaceable?.(id) === true,
         onJournalFailed: (error) => this.ends.push(error.message),
       },
     );

@@ -12,6 +12,7 @@ import {
   type QuorumSystem,
 } from '../../../shared/paxos/quorum/quorum.ts';
 import { tableOf } from '../../../shared/paxos/quorum/check.ts';
+import { quorumSystem } from '../../../shared/paxos/quorum/setting.ts';
 
 const SIZES = [3, 4, 5, 6, 7];
 
@@ -140,6 +141,9 @@ describe('quorums', () => {
 
   test('have a name for people, and one canonical setting', () => {
     expect(majority(5).name).toBe('majority: any 3 of 5');
+    expect(quorumSystem('sets:1+2,1+3,2+3/1+2+3', [1, 2, 3]).name).toBe(
+      'sets: any of 3 sets promises, one set chooses',
+    );
     expect(bySize(4, 3, 2).name).toBe('sizes: any 3 of 4 promise, any 2 choose');
     expect(bySize(4, 3, 2).setting).toBe('sizes:3,2,3');
     expect(bySize(4, 3, 2, 4).setting).toBe('sizes:3,2,4');

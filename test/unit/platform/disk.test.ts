@@ -1,6 +1,6 @@
 /** Goal: what stands in place of a file of a role's folder is named, and nothing waits for it. Method: a folder and a pipe on disk. */
-import { execFileSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
+import { execFileSync, spawnSync } from 'node:child_process';
+import { chmodSync, mkdirSync, mkdtempSync, rmSync, statSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -10,7 +10,7 @@ import type { ConfigurationState } from '../../../shared/paxos/membership/succes
 import { folderError } from '../../../shared/platform/disk-error.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { holdsData, makeFolder } from '../../../shared/platform/make-folder.ts';
-import { isThere } from '../../../shared/platform/whole-file.ts';
+import { isIrreplaceable, isThere } from '../../../shared/platform/whole-file.ts';
 import type { Disk } from '../../../shared/ports/disk.ts';
 
 const folder = mkdtempSync(join(tmpdir(), 'synod-disk-'));
@@ -119,6 +119,22 @@ test('a name that the system cannot look up is not taken for missing', () => {
   symlinkSync('loop', join(folder, 'loop'));
   expect(() => isThere(join(folder, 'loop', 'x'))).toThrow('ELOOP');
   expect(() => holdsData(join(folder, 'loop'))).toThrow('ELOOP');
+});
+
+// Without privileges, or a file system that has attributes, only the control runs.
+test.each([
+  ['immutable', 'i'],
+  ['append-only', 'a'],
+])('a file that the system has made %s cannot be replaced, but one that is only read-only can', (what, attribute) => {
+  const file = join(folder, `an ${what} file`);
+  writeFileSync(file, '', { mode: 0o400 });
+  expect(isIrreplaceable(file)).toBe(false);
+  chmodSync(file, 0o600);
+  const isMade = spawnSync('chattr', [`+${attribute}`, file]).status === 0;
+  const found = isIrreplaceable(file);
+  spawnSync('chattr', [`-${attribute}`, file]);
+  rmSync(file);
+  expect(found).toBe(isMade);
 });
 
 test('a file is opened', async () => {
