@@ -114,25 +114,28 @@ export class Forgetting {
         'UNAVAILABLE',
         `learner ${String(this.#options.header.id)} has not heard from a quorum of acceptors which logs exist, so it cannot tell whether disk ${disk} is needed: try again`,
       );
-    const log = await this.#neededFor(disk);
-    if (log === undefined) return;
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `log ${JSON.stringify(log)} is damaged or incomplete at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
-        'Try again once the log is copied, or name another learner with --endpoints. Use --force only if its values may be lost; that skips the check of all other logs, too',
-    );
-  }
-
-  /** A log that is lacking here, and of which that disk may have more. A silent acceptor may be the only one that knows. */
-  async #neededFor(disk: string): Promise<string | undefined> {
-    const { acceptors, header } = this.#options;
     const lacking = this.#options.lacking();
     for (const [log, sound] of lacking) {
-      if (lacking.size > LACKING_MAX) return log;
-      const answers = await Promise.all(acceptors.map((acceptor) => disksAbove(acceptor, header, log, sound)));
-      if (answers.some((disks) => disks === undefined || disks.includes(disk))) return log;
+      const advice =
+        lacking.size > LACKING_MAX
+          ? `Try again once at most ${String(LACKING_MAX)} logs lack slots there`
+          : await this.#adviceIfNeeded(disk, log, sound);
+      if (advice === undefined) continue;
+      throw new SynodError(
+        'FAILED_PRECONDITION',
+        `log ${JSON.stringify(log)} is damaged or incomplete at learner ${String(this.#options.header.id)}, and disk ${disk} may have the only sound copy. ` +
+          `${advice}, or name another learner with --endpoints. Use --force only if its values may be lost; that skips the check of all other logs, too`,
+      );
     }
-    return undefined;
+  }
+
+  /** Undefined if the disk has no more of the log than is sound here. A silent acceptor may be the only one that knows. */
+  async #adviceIfNeeded(disk: string, log: string, sound: number): Promise<string | undefined> {
+    const { acceptors, header } = this.#options;
+    const answers = await Promise.all(acceptors.map((acceptor) => disksAbove(acceptor, header, log, sound)));
+    if (answers.some((disks) => disks?.includes(disk) === true)) return 'Try again once the log is copied';
+    const silent = acceptors.find((_, at) => answers[at] === undefined);
+    return silent === undefined ? undefined : `Try again once acceptor ${String(silent.id)} answers`;
   }
 
   #isLiving(disk: string): boolean {

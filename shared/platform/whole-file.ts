@@ -54,8 +54,8 @@ export function isThere(path: string): boolean {
 }
 
 /**
- * Whether it is known that no other file can be renamed to this name: the file is immutable or append-only, or is a mount point. Its mode
- * does not matter.
+ * Whether it is known that no other file can be renamed to this name: the file is immutable or append-only, or is a mount point. A read-only
+ * file can be replaced, and its mode may hide that it is append-only.
  */
 export function isIrreplaceable(path: string): boolean {
   try {

@@ -113,26 +113,38 @@ describe('a lookup of members', () => {
     expect(found.get('learner-2.synod-learner.test')).toEqual([]);
   });
 
-  test('asks in the search domains in order, also after it has found the service in a later one', async () => {
-    members(['learner-1', '127.0.0.1:7301']);
+  const EARLIER = '_grpc._tcp.synod-learner.other.test';
+  function searching(): () => Promise<string | undefined> {
     const short = new DnsLookup({ server: server.at, resolvConf: 'search other.test test\noptions ndots:5' });
-    const find = () => short.find(name({ host: 'synod-learner' }));
-    expect(await find()).toMatchObject([{ addresses: ['127.0.0.1:7301'] }]);
-    server.set('_grpc._tcp.synod-learner.other.test', new Map([['learner-1', '127.0.0.2:7301']]));
-    expect(await find()).toMatchObject([{ addresses: ['127.0.0.2:7301'] }]);
-    // A failure there is no reason to take the members of another domain.
-    server.moods.set('_grpc._tcp.synod-learner.other.test', 'failing');
-    await expect(find()).rejects.toBeInstanceOf(NoAnswer);
+    return async () => (await short.find(name({ host: 'synod-learner' })))[0]?.addresses[0];
+  }
+
+  test('asks first where it found the members, but returns to an earlier search domain within five lookups', async () => {
+    members(['learner-1', '127.0.0.1:7301']);
+    const find = searching();
+    expect(await find()).toBe('127.0.0.1:7301');
+    server.set(EARLIER, new Map([['learner-1', '127.0.0.2:7301']]));
+    const next = [await find(), await find(), await find(), await find(), await find()];
+    expect(next).toEqual([1, 1, 1, 2, 2].map((host) => `127.0.0.${host}:7301`));
   });
 
-  test('finds the service although DNS fails for another of its full names', async () => {
+  test('does not pass over a search domain that fails, except to where it found the members before', async () => {
+    members(['learner-1', '127.0.0.1:7301']);
+    const find = searching();
+    await find();
+    server.moods.set(EARLIER, 'failing');
+    await expect(searching()()).rejects.toBeInstanceOf(NoAnswer);
+    for (let lookups = 0; lookups < 5; lookups++) expect(await find()).toBe('127.0.0.1:7301');
+  });
+
+  test('goes on to the search domains if DNS fails for the bare name', async () => {
     server.set('_grpc._tcp.synod.ns.test', new Map([['learner-1', '127.0.0.1:7301']]));
     server.moods.set('_grpc._tcp.synod.ns', 'failing');
     const dotted = new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:2' });
     expect(await dotted.find(name({ host: 'synod.ns' }))).toHaveLength(1);
   });
 
-  test('believes the first search domain that a host without a domain has no members, although DNS fails outside', async () => {
+  test('finds nobody for a host without a dot if all search domains say so, although its bare name fails', async () => {
     const find = (host: string) =>
       new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:5' }).find(name({ host }));
     for (const host of ['x', 'x.example']) server.moods.set(`_grpc._tcp.${host}`, 'failing');
@@ -146,7 +158,7 @@ describe('a lookup of members', () => {
   test('says for which names there is nothing', async () => {
     const short = new DnsLookup({ server: server.at, resolvConf: 'search test' });
     await expect(short.find(name({ host: 'x' }))).rejects.toThrow(
-      'DNS has no SRV record of _grpc._tcp.x.test, nor of _grpc._tcp.x',
+      'DNS has no SRV record of _grpc._tcp.x, nor of _grpc._tcp.x.test',
     );
   });
 

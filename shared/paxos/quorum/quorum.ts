@@ -201,12 +201,12 @@ export function explicit(acceptors: Acceptors, sets: ExplicitSets): QuorumSystem
     `sets:${rules.flatMap((rule) => (rule === undefined ? [] : [setsText(ids, minimalSets(tableOf(n, rule)))])).join('/')}`;
   const listed = (rule: (members: number) => boolean): string => {
     const { length } = minimalSets(tableOf(n, rule));
-    return length === 1 ? 'one set' : `any of ${String(length)} sets`;
+    return `${String(length)} listed ${length === 1 ? 'set' : 'sets'}`;
   };
   const safePhase2 = meetsAll(n, phase1);
   const safeFast = (): ((members: number) => boolean) => atLeast(leastFast(n, phase1, bitCount, n));
   return build(ids, {
-    name: `sets: ${listed(phase1)} promises, ${listed(phase2)} chooses`,
+    name: `sets: ${listed(phase1)} can promise, ${listed(phase2)} can choose`,
     setting: text(phase1, phase2, fast),
     asked: text(phase1, phase2, fast),
     phase1,

@@ -2,6 +2,7 @@
  * Members by DNS: the SRV records of a service, and the addresses of the names in them. Asked with c-ares, which takes no thread of
  * the pool that journals sync with, as getaddrinfo would.
  */
+import type { SrvRecord } from 'node:dns';
 import { Resolver } from 'node:dns/promises';
 import { readFileSync } from 'node:fs';
 import { SynodError, messageOf } from '../../base/errors.ts';
@@ -22,12 +23,15 @@ export interface DnsLookupOptions {
 /** How long one server may take, and how often it is asked. */
 const TIMEOUT_MS = 1_000;
 const TRIES = 2;
+/** Every so many lookups of a service ask for its full names in their order. */
+const IN_ORDER_EVERY = 5;
 
 export class DnsLookup implements MemberLookup {
   readonly #resolver = new Resolver({ timeout: TIMEOUT_MS, tries: TRIES });
   readonly #search: Search;
   /** Under which full name the service was last found. */
   readonly #found = new Map<string, string>();
+  readonly #lookups = new Map<string, number>();
   readonly #patientUntil: number;
 
   constructor({ server, resolvConf, patienceMs = 0 }: DnsLookupOptions = {}) {
@@ -53,33 +57,45 @@ export class DnsLookup implements MemberLookup {
     );
   }
 
-  /** Asks for the full names in order each time: an earlier one may have no records only while its pods have no addresses. */
-  async #records(service: string): Promise<readonly { readonly name: string; readonly port: number }[]> {
-    const names = fullNames(service, this.#search);
+  async #records(service: string): Promise<readonly SrvRecord[]> {
     const found = this.#found.get(service);
-    const failures = new Map<string, unknown>();
+    const names = this.#namesToAsk(service);
     const absent: string[] = [];
+    let failure: NoAnswer | undefined;
+    let mayGoOn = true;
     for (const name of names) {
-      // A server that is silent for one search domain probably is for all.
-      const isSilent = [...failures].some(([each, error]) => each !== service && codeOf(error) === 'ETIMEOUT');
-      if (isSilent && name !== found) continue;
+      // A later search domain may have the members of another cluster.
+      if (!mayGoOn && name !== found) continue;
+      // Hardly any DNS has this name, and the question goes to servers outside, which may be out of reach.
+      const isUnlikely = name === service && name !== found && isShort(service) && names.length > 1;
+      const query = (): Promise<SrvRecord[]> => this.#resolver.resolveSrv(name);
       try {
-        const records = await this.#patiently(() => this.#resolver.resolveSrv(name));
+        const records = await (isUnlikely ? query() : this.#patiently(query));
         if (records.length > 0) {
           this.#found.set(service, name);
           return records;
         }
+        absent.push(name);
       } catch (error) {
-        if (!isAbsent(error)) failures.set(name, error);
+        if (isAbsent(error)) absent.push(name);
+        else if (name === found) throw noAnswer(name, error);
+        else if (!isUnlikely) failure ??= noAnswer(name, error);
+        mayGoOn &&= isAbsent(error) || name === service;
       }
-      if (!failures.has(name)) absent.push(name);
-      else if (name === found) break;
     }
-    // Other names may go to servers outside, whose failure says nothing about the service that is meant.
-    const meant = found ?? (isShort(service) ? names[0] : undefined);
-    const failure = [...failures].find(([name]) => meant === undefined || name === meant);
-    if (failure !== undefined) throw noAnswer(...failure);
+    // The name that was found before has said that it has no records now.
+    if (failure !== undefined && found === undefined) throw failure;
     throw new SynodError('UNAVAILABLE', `DNS has no SRV record of ${absent.join(', nor of ')}`);
+  }
+
+  /** The last name that had records comes first, but not always: an earlier one may have had none just because its pods had no addresses yet. */
+  #namesToAsk(service: string): string[] {
+    const names = fullNames(service, this.#search);
+    const found = this.#found.get(service);
+    const lookups = (this.#lookups.get(service) ?? 0) + 1;
+    this.#lookups.set(service, lookups);
+    if (found === undefined || lookups % IN_ORDER_EVERY === 0) return names;
+    return [found, ...names.filter((each) => each !== found)];
   }
 
   async #patiently<T>(query: () => Promise<T>): Promise<T> {
@@ -155,11 +171,11 @@ export function readSearch(conf: string): Search {
   return { domains: domains.filter((domain) => domain !== ''), dots };
 }
 
-/** The names to ask for, in order, as the resolver of the C library would; but the dots of `_grpc._tcp.` make no host a full name. */
+/** The names to ask for, in order, as the resolver of the C library would. */
 export function fullNames(name: string, { domains, dots }: Search): string[] {
   if (name.endsWith('.')) return [name.slice(0, -1)];
   const searched = domains.map((domain) => `${name}.${domain}`);
-  return !isShort(name) && name.split('.').length - 1 >= dots ? [name, ...searched] : [...searched, name];
+  return name.split('.').length - 1 >= dots ? [name, ...searched] : [...searched, name];
 }
 
 function systemConf(): string {

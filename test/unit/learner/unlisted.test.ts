@@ -65,7 +65,7 @@ test('a disk that may hold what a learner lacks is forgotten only by force', asy
     return new Forgetting(options as never).forget(request);
   };
   await expect(forget(99)).rejects.toThrow('log "x" is damaged or incomplete at learner 1');
-  await expect(forget(100, { isSilent: true })).rejects.toThrow('may have the only sound copy');
+  await expect(forget(100, { isSilent: true })).rejects.toThrow('once acceptor 1 answers');
   await expect(forget(99, { known: false })).rejects.toThrow(/nothing to forget.*Keep that disk/);
   await expect(forget(100, { knows: false })).rejects.toThrow('which logs exist');
   await expect(forget(99, { force: true })).resolves.toMatchObject({ acceptors: [1, 2] });

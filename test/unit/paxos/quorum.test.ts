@@ -142,7 +142,7 @@ describe('quorums', () => {
   test('have a name for people, and one canonical setting', () => {
     expect(majority(5).name).toBe('majority: any 3 of 5');
     expect(quorumSystem('sets:1+2,1+3,2+3/1+2+3', [1, 2, 3]).name).toBe(
-      'sets: any of 3 sets promises, one set chooses',
+      'sets: 3 listed sets can promise, 1 listed set can choose',
     );
     expect(bySize(4, 3, 2).name).toBe('sizes: any 3 of 4 promise, any 2 choose');
     expect(bySize(4, 3, 2).setting).toBe('sizes:3,2,3');
