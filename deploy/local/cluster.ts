@@ -10,7 +10,7 @@ import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
-import { claimFolder, hasLostAll, noteRun, refuseRunning } from './folder.ts';
+import { claimFolder, hasLostAll, mayHoldData, noteRun, refuseRunning } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
 import {
   CLAIMED_MEMBERS_MAX,
@@ -112,7 +112,7 @@ export interface Cluster {
   ready(members?: readonly Pick<Member, 'role' | 'id'>[]): Promise<void>;
   /** Stops proposers, then learners, then acceptors, and frees the folder. Fails only if its lock cannot be removed. */
   stop(): Promise<void>;
-  /** Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no quorum is left. */
+  /** Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no quorum is left, or when all data is gone. */
   readonly refused: Promise<string>;
 }
 
@@ -151,6 +151,7 @@ class LocalCluster implements Cluster {
   #deciders: Deciders;
   #reportRefusal: (why: string) => void = () => undefined;
   #isStarted = false;
+  #hadData = false;
   #stopping: Promise<void> | undefined;
   /** Of each acceptor: the last line that people were told of it as a spare. */
   readonly #told = new Map<number, string>();
@@ -202,6 +203,7 @@ class LocalCluster implements Cluster {
     this.#options.onStarting?.(this);
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
     this.#isStarted = true;
+    this.#hadData = mayHoldData(this.members);
     noteRun(this.#options.data);
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
     for (const each of this.#processes)
@@ -332,6 +334,16 @@ class LocalCluster implements Cluster {
     else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
   }
 
+  /** Roles that all begin on empty folders would form a new cluster under the same id, and give slots second values (R5). */
+  #mayRestart(): boolean {
+    if (!this.#hadData || mayHoldData(this.members)) return true;
+    this.#reportRefusal(
+      `The data of all members in ${this.#options.data} is gone, so none is started again: they would form an empty cluster under the same id. ` +
+        'If the folder was moved, start with its new name (--data).',
+    );
+    return false;
+  }
+
   #processOf(member: Member): RoleProcess {
     const options = this.#options;
     const files = options.tls === true ? filesFor(options.data, member) : undefined;
@@ -351,6 +363,7 @@ class LocalCluster implements Cluster {
       command: options.roleCommand,
       logFolder: this.#place.folder.logs,
       say: this.#say,
+      mayRestart: () => this.#mayRestart(),
       onRefused: (who) => {
         this.#onRefused(who);
       },

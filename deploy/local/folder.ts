@@ -4,13 +4,13 @@
  *   cluster.json     the cluster's id and what must not change with it
  *   secret           what its members show one another
  *   lock.….sock      held by the supervisor that runs; unlike a pid, it is seen from other containers
- *   supervisor.lock  the pid of the supervisor that runs, its start, and the port base of its cluster
+ *   supervisor.lock  the pid of the supervisor that runs, its start, the port base of its cluster, and the folder's inode
  *   has-run          empty; made when the cluster is first ready
  *   logs/            what each role printed
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
@@ -114,11 +114,16 @@ export function refuseRunning(folder: string): void {
 
 /** Whether the cluster in this folder was ready once, and no member has its data any more. Roles cannot tell that from a first start. */
 export function hasLostAll(folder: string, members: readonly Member[]): boolean {
+  return existsSync(join(folder, HAS_RUN)) && !mayHoldData(members);
+}
+
+/** False only if it is known that none of the members has data. */
+export function mayHoldData(members: readonly Member[]): boolean {
   try {
-    return existsSync(join(folder, HAS_RUN)) && !members.some(({ data }) => data !== undefined && holdsData(data));
+    return members.some(({ data }) => data !== undefined && holdsData(data));
   } catch {
     // A role says by itself what is wrong with its folder.
-    return false;
+    return true;
   }
 }
 
@@ -233,12 +238,16 @@ function isKept(value: unknown): value is Kept {
  */
 function noteOwner(folder: string, portBase: number): () => void {
   const file = lockOf(folder);
-  const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)}\n`;
+  const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)} ${inodeOf(folder)}\n`;
   writeWhole(file, note);
   return () => {
     // If somebody has removed the socket, another supervisor may have taken the folder.
     if (existsSync(file) && readWhole(file).toString() === note) removeFile(file);
   };
+}
+
+function inodeOf(folder: string): string {
+  return String(statSync(folder, { bigint: true }).ino);
 }
 
 function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {
@@ -250,7 +259,9 @@ function liveOwner(lock: string): { readonly pid: string; readonly portBase: num
     if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
     throw error;
   }
-  const [pid = '', start = '', portBase] = text.trim().split(' ');
+  const [pid = '', start = '', portBase, inode] = text.trim().split(' ');
+  // It was copied with the folder of a cluster that runs.
+  if (inode !== undefined && inode !== inodeOf(dirname(lock))) return undefined;
   try {
     process.kill(Number(pid), 0);
   } catch (error) {

@@ -57,7 +57,7 @@ export async function main(argv: readonly string[]): Promise<void> {
   await cluster.stop().catch((error: unknown) => {
     standardError().write(`The members are stopped, but the data folder was not released: ${messageOf(error)}\n`);
   });
-  say('Stopped. The data is kept.');
+  say(refusal === undefined ? 'Stopped. The data is kept.' : 'Stopped.');
   process.exit(refusal === undefined ? EXIT.ok : EXIT.failed);
 }
 

@@ -45,6 +45,8 @@ export interface RoleProcessOptions {
   readonly say: (line: string) => void;
   /** The role refused its configuration or data. It is not restarted; `refusal` says why. */
   readonly onRefused: (who: RoleProcess) => void;
+  /** Asked just before a process that has ended is started again. Default: yes. */
+  readonly mayRestart?: () => boolean;
 }
 
 /**
@@ -270,6 +272,7 @@ export class RoleProcess {
     if (!this.#signalled) this.#restarts++;
     this.#options.say(`${this.name} ${how}; starting it again in ${String(waitMs)} ms (log ${this.logFile}).`);
     this.#timer = setTimeout(() => {
+      if (this.#options.mayRestart?.() === false) return;
       this.start();
       const pid = this.#child?.pid;
       if (pid !== undefined) this.#options.say(`${this.name} now has pid ${String(pid)}.`);

@@ -13,7 +13,7 @@ export function bindError(error: unknown, address: string, setting: string): Syn
   if (message.includes('EADDRINUSE'))
     return new SynodError(
       'UNAVAILABLE',
-      `${address} is in use by another process; choose another with ${setting}`,
+      `${address} is in use by another process, or by another setting of this one; choose another with ${setting}`,
       'none',
       error,
     );

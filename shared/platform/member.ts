@@ -155,7 +155,7 @@ export class Member {
   wrongAddress(from: Pick<Header, 'role' | 'id'>): SynodError {
     return new SynodError(
       'FAILED_PRECONDITION',
-      `${from.role} ${String(from.id)} answers at ${this.address}, the address given for ${this.#name} (--${this.role}s)`,
+      `${from.role} ${String(from.id)} answers at ${this.address}, the address given for ${this.#name} (${this.role === 'acceptor' ? 'by --acceptors, or for a change' : `--${this.role}s`})`,
     );
   }
 

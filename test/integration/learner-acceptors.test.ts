@@ -114,7 +114,7 @@ test('a port in use gets one clear sentence, and the folder is let go', async ()
   const ports = { log: silentLog, onFatal: () => undefined, onRefused: () => undefined };
   const taken = learnerSettings.parse({ ...given, listen: local(port ?? 0), learners: `1=${local(port ?? 0)}` });
   await expect(startLearner(taken, ports)).rejects.toThrow(
-    /is in use by another process; choose another with --listen/,
+    /is in use by another process, or by another setting of this one; choose another with --listen/,
   );
   const free = learnerSettings.parse({ ...given, listen: local(other ?? 0), learners: `1=${local(other ?? 0)}` });
   const learner = await startLearner(free, ports);

@@ -5,10 +5,19 @@
 import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
-import { existsSync, mkdirSync, mkdtempSync, readFileSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
+import {
+  existsSync,
+  mkdirSync,
+  mkdtempSync,
+  readFileSync,
+  readdirSync,
+  renameSync,
+  rmSync,
+  writeFileSync,
+} from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { join } from 'node:path';
+import { dirname, join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startCluster } from '../../deploy/local/cluster.ts';
 import { readOptions } from '../../deploy/local/main.ts';
@@ -244,6 +253,22 @@ describe('a running cluster', () => {
     await cluster.ready();
     expect(lines.join('\n')).toMatch(/learner 2 was ended by SIGKILL; starting it again in 200 ms/);
     expect(lines.join('\n')).toMatch(/learner 2 now has pid \d+/);
+  });
+
+  test('starts nobody again once the data of all members is gone', async () => {
+    await (await start()).stop();
+    const kept = join(data(), 'learner-1', 'data.mdb');
+    mkdirSync(dirname(kept), { recursive: true });
+    writeFileSync(kept, '');
+    const cluster = await start();
+    const before = cluster.pid('acceptor', 1);
+    // Negative control: one member has its data.
+    cluster.kill('acceptor', 1);
+    await until(() => ![before, undefined].includes(cluster.pid('acceptor', 1)));
+    renameSync(data(), join(folder, 'moved'));
+    cluster.kill('acceptor', 1);
+    expect(await cluster.refused).toContain('is gone, so none is started again');
+    expect(cluster.pid('acceptor', 1)).toBeUndefined();
   });
 
   test('leaves it down where a test asks for that, until it is restarted', async () => {

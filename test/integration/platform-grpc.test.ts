@@ -281,7 +281,7 @@ describe('a server', () => {
   test('says which port is in use and which setting changes it', async () => {
     const server = await start();
     await expect(start({}, { address: server.address })).rejects.toThrow(
-      `${server.address} is in use by another process; choose another with --listen`,
+      `${server.address} is in use by another process, or by another setting of this one; choose another with --listen`,
     );
   });
 

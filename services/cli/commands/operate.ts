@@ -8,7 +8,7 @@ import { OK, parseNumber } from '../context.ts';
 import { askToLead } from '../../../shared/view/leader.ts';
 import { askAny, untilInterrupted } from '../../../shared/view/reach.ts';
 import type { Context } from '../context.ts';
-import { EXIT } from '../exit.ts';
+import { EXIT, PartialError } from '../exit.ts';
 import { showLine, showName } from '../../../shared/view/text.ts';
 import { ballotText } from '../../../shared/view/log-rows.ts';
 
@@ -61,6 +61,8 @@ export async function forgetLearner(learner: string, force: boolean, context: Co
     for (const line of lost) context.io.out(showLine(`lost: ${line}`));
   }
   if (missing.length === 0) return OK;
-  context.io.err(`acceptors ${missing.join(', ')} could not be reached: run this again when they are back`);
-  return EXIT.refused;
+  throw new PartialError(
+    `acceptors ${missing.join(', ')} could not be reached, and may still count the disk: run this again when they are back`,
+    EXIT.refused,
+  );
 }

@@ -185,6 +185,7 @@ function faultOf(issue: z.core.$ZodIssue, given: ReadonlyMap<string, Given>, sch
     if (issue.code === 'custom') return `${flagOf(key)} ${issue.message}`;
     return `${flagOf(key)} is missing (${meta?.describe ?? key}; also ${envOf(key)}, or ${key} in the file of --config)`;
   }
+  if (value.text === '' && issue.message.includes('empty')) return `${value.from} ${issue.message}`;
   const shown = meta?.secret === true ? '(hidden)' : JSON.stringify(value.text);
   return `${value.from} ${issue.message}, not ${shown}`;
 }

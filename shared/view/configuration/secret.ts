@@ -60,7 +60,7 @@ function secretIn(data: string): string {
   }
 }
 
-/** The secret of one cluster must not go to another. The supervisor's lock ends with its port base (`deploy/local/folder.ts`). */
+/** The secret of one cluster must not go to another. The supervisor's lock names its port base (`deploy/local/folder.ts`). */
 function runsIn(data: string, portBase: number | undefined): boolean {
   const lock = join(data, 'supervisor.lock');
   if (portBase === undefined || !existsSync(lock)) return false;

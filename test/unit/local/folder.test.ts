@@ -122,6 +122,15 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
 });
 
+test('a copy of the folder of a running cluster is not taken for that folder', async () => {
+  const running = await claimFolder(join(folder, 'first'), SHAPE, 7000);
+  mkdirSync(join(folder, 'copy'));
+  cpSync(join(folder, 'first', 'supervisor.lock'), join(folder, 'copy', 'supervisor.lock'));
+  await (await claimFolder(join(folder, 'copy'), SHAPE, 17_000)).release();
+  await expect(claimFolder(join(folder, 'first'), SHAPE, 17_000)).rejects.toThrow('already runs');
+  await running.release();
+});
+
 test('a note that may not be removed is reported with that cause', async () => {
   const claimed = await claimFolder(folder, SHAPE, 7000);
   const lock = join(folder, 'supervisor.lock');

@@ -146,7 +146,7 @@ describe('what is wrong', () => {
     [['--cluster', 'c', 'up'], '"up" is not expected: settings are written as --name value'],
     [['--cluster', 'c', '--cluster', 'd'], '--cluster is given twice'],
     [['--cluster', 'c', '--mode'], '--mode needs a value'],
-    [['--cluster', ''], '--cluster must not be empty, not ""'],
+    [['--cluster', ''], '--cluster must not be empty'],
     [['--cluster', 'c', '--peers', '1=a'], '7102, not "1=a"'],
     [['--cluster', 'c', '--peers', '1=a:1,2=b'], '(see "2=b"), not "1=a:1,2=b"'],
     [['--cluster', 'c', '--peers', '1=a:1,1=b:1'], 'must name each id once (1 is there twice)'],

@@ -279,7 +279,9 @@ describe('the admin pages', () => {
       eventLoop: loop,
       log: createLogger({ role: 'acceptor', id: 1, level: 'silent' }),
     });
-    await expect(second).rejects.toThrow(`${first.address} is in use by another process; choose another with --http`);
+    await expect(second).rejects.toThrow(
+      `${first.address} is in use by another process, or by another setting of this one; choose another with --http`,
+    );
   });
 });
 
