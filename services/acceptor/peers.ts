@@ -16,6 +16,8 @@ import { ConfigurationServiceService as Service } from '../../shared/wire/gen/sy
 
 /** A connection that nobody has asked for in this time is closed. Milliseconds. */
 const UNUSED_MS = 120_000;
+/** A failure is forgotten after so long without a call. Milliseconds. */
+const FAILED_MS = 2_000;
 
 export class Peers {
   readonly #host: MemberPorts;
@@ -33,7 +35,10 @@ export class Peers {
       member: new Member('acceptor', acceptor, address, this.#host, FOR_VALUES),
       usedAt: 0,
     };
-    known.usedAt = this.#host.clock.now();
+    const now = this.#host.clock.now();
+    // grpc-js would fail the next call with the old error before it looks the name up again.
+    if (now - known.usedAt >= FAILED_MS && known.member.connection.hasFailed) known.member.connection.renew();
+    known.usedAt = now;
     this.#members.set(key, known);
     if (this.#isClosed) known.member.close();
     return known.member;

@@ -137,6 +137,13 @@ describe('a lookup of members', () => {
     for (let lookups = 0; lookups < 5; lookups++) expect(await find()).toBe('127.0.0.1:7301');
   });
 
+  test('asks for a name with a dot as it was given, although a search domain fails', async () => {
+    server.set('_grpc._tcp.synod.example', new Map([['learner-1', '127.0.0.1:7301']]));
+    server.moods.set('_grpc._tcp.synod.example.test', 'failing');
+    const dotted = new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:5' });
+    expect(await dotted.find(name({ host: 'synod.example' }))).toHaveLength(1);
+  });
+
   test('goes on to the search domains if DNS fails for the bare name', async () => {
     server.set('_grpc._tcp.synod.ns.test', new Map([['learner-1', '127.0.0.1:7301']]));
     server.moods.set('_grpc._tcp.synod.ns', 'failing');

@@ -63,6 +63,6 @@ export async function forgetLearner(learner: string, force: boolean, context: Co
   if (missing.length === 0) return OK;
   throw new PartialError(
     `acceptors ${missing.join(', ')} could not be reached, and may still count the disk: run this again when they are back`,
-    EXIT.refused,
+    EXIT.unknown,
   );
 }

@@ -65,7 +65,7 @@ export class DnsLookup implements MemberLookup {
     let mayGoOn = true;
     for (const name of names) {
       // A later search domain may have the members of another cluster.
-      if (!mayGoOn && name !== found) continue;
+      if (!mayGoOn && name !== found && (name !== service || isShort(service))) continue;
       // Hardly any DNS has this name, and the question goes to servers outside, which may be out of reach.
       const isUnlikely = name === service && name !== found && isShort(service) && names.length > 1;
       const query = (): Promise<SrvRecord[]> => this.#resolver.resolveSrv(name);

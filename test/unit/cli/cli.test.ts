@@ -678,6 +678,18 @@ describe('operating', () => {
     expect((await forget(`learner=${first.address}`)).code).toBe(3);
   });
 
+  test('learner forget does not claim that nothing has changed if one acceptor was not reached', async () => {
+    learner.missing.push(4);
+    const { code, err } = await synodctl([
+      'learner',
+      'forget',
+      'ab'.repeat(16),
+      '--endpoints',
+      `learner=${learner.address}`,
+    ]);
+    expect([code, err.join()]).toEqual([3, expect.stringContaining('acceptors 4 could not be reached')]);
+  });
+
   test("status names Synod's own logs as what a journal is kept for only with --all", async () => {
     const acceptor = await fakeAcceptor('log "synod.probe.1": slots 0 to 9 above its trim floor');
     cleanups.push(acceptor.stop);

@@ -291,6 +291,8 @@ export interface FakeLearner extends Fake {
   readonly subscribed: SubscribeRequest[];
   readonly reads: ReadRequest[];
   readonly forgets: ForgetLearnerRequest[];
+  /** Acceptors that a forget does not reach. */
+  readonly missing: number[];
   /** While set, calls to forget a learner end at once as they do when their time is over: DEADLINE_EXCEEDED, without an outcome. */
   timesOut: boolean;
 }
@@ -305,6 +307,7 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
     subscribed: [] as SubscribeRequest[],
     reads: [] as ReadRequest[],
     forgets: [] as ForgetLearnerRequest[],
+    missing: [] as number[],
     timesOut: false,
     stop: () => server.forceShutdown(),
   };
@@ -328,7 +331,7 @@ export async function fakeLearner(log: FakeLog): Promise<FakeLearner> {
       ) => {
         fake.forgets.push(request);
         if (fake.timesOut) answer({ code: Status.DEADLINE_EXCEEDED });
-        else answer(null, { learnerDisk: request.learnerDisk, acceptors: [1, 2, 3], missing: [], lost: [] });
+        else answer(null, { learnerDisk: request.learnerDisk, acceptors: [1, 2, 3], missing: fake.missing, lost: [] });
       },
       read: ({ request }: ServerUnaryCall<ReadRequest, ReadResponse>, answer: sendUnaryData<ReadResponse>) => {
         fake.reads.push(request);

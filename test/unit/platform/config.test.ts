@@ -55,6 +55,10 @@ function faults(argv: string[], env: Record<string, string> = {}, file?: string)
   return [];
 }
 
+test('an empty value is not quoted', () => {
+  expect(() => load(['--cluster', ''])).toThrow(/must not be empty$/);
+});
+
 test('the last line of a refusal names a wrong setting', () => {
   expect(() => load(['--cluster', 'c', '--nonsense', '1'])).toThrow(/--help.*\n.*--nonsense.*$/);
 });

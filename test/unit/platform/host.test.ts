@@ -4,7 +4,8 @@
  */
 import { once } from 'node:events';
 import { connect as connectHttp2 } from 'node:http2';
-import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
+import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import { Peers } from '../../../services/acceptor/peers.ts';
 import { SynodError } from '../../../shared/base/errors.ts';
 import type { Asked } from '../../../shared/platform/discovery/arrival.ts';
 import { Faults } from '../../../shared/platform/faults/faults.ts';
@@ -215,6 +216,28 @@ describe('another member, as a role sees it', () => {
   });
   afterEach(() => {
     member.close();
+  });
+
+  test('an acceptor renews a connection that has failed before it uses it again after a pause', () => {
+    const peers = new Peers({
+      header: HEADER,
+      log: silentLog,
+      clock,
+      faults: new Faults({ on: false, self: HEADER, log: silentLog }),
+      membership: new MembershipSecret(undefined),
+    });
+    const use = (): Member => peers.member(4, '127.0.0.1:9');
+    const { connection } = use();
+    const renew = jest.spyOn(connection, 'renew');
+    clock.advance(2_000);
+    use();
+    jest.spyOn(connection, 'hasFailed', 'get').mockReturnValue(true);
+    use();
+    expect(renew).not.toHaveBeenCalled();
+    clock.advance(2_000);
+    use();
+    expect(renew).toHaveBeenCalledTimes(1);
+    peers.close();
   });
 
   test('a failure is logged once, whatever its words, until the member works again', () => {
