@@ -198,7 +198,7 @@ function notKnown(learner: number, orphans: readonly string[], unheard: string):
   );
 }
 
-/** `--force` does not help here: it is for data that would be lost, and nothing is lost with a disk that does not count. */
+/** `--force` does not help here: no acceptor has anything to forget. The disk may still hold a log that is `lacking` here. */
 function unknownDisk(disk: string, missing: readonly number[], [lacking]: readonly string[]): SynodError {
   const keep =
     lacking === undefined ? '' : `. Keep that disk: it may have the only sound copy of log ${JSON.stringify(lacking)}`;

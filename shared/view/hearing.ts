@@ -31,7 +31,7 @@ export function answeringOf(role: RoleName, members: readonly Member[]): { id: n
   return members.flatMap(({ id, said }) => (typeof said !== 'string' && said.role === role ? { id, said } : []));
 }
 
-/** Tells whether one member of a role does not hear another. A second process with a used id is refused everywhere, so one that hears is enough. */
+/** Returns a test of whether one member of a role does not hear another. If two processes have the hearer's id, it is enough that one of them hears. */
 export function missesAmong(role: RoleName, members: readonly Member[]): (hearer: number, other: number) => boolean {
   const answering = answeringOf(role, members);
   return (hearer, other) => {

@@ -96,7 +96,7 @@ export async function tryStore(folder: string, log: Log): Promise<() => void> {
       if (before === 0) storeIsReadable(folder);
       else truncateSync(file, before);
     } catch {
-      // This start counts, then. Why it ends matters more.
+      // This start stays counted. An error here would hide the reason why it ends.
     }
   };
 }
