@@ -9,9 +9,10 @@
  *   logs/            what each role printed
  *   acceptor-1/ …    one folder for each role that keeps something
  */
-import { randomBytes } from 'node:crypto';
+import { randomBytes, randomInt } from 'node:crypto';
 import { existsSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
@@ -19,7 +20,7 @@ import { newId } from '../../shared/platform/clock.ts';
 import { readWhole, removeFile, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
-import { lockFolder } from '../../shared/platform/journal-lock.ts';
+import { HeldError, lockFolder } from '../../shared/platform/journal-lock.ts';
 import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
@@ -28,6 +29,9 @@ import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts
 import type { Member, Shape } from './layout.ts';
 
 const HAS_RUN = 'has-run';
+/** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
+const CLAIMS_MAX = 6;
+const PAUSE_MS_MAX = 150;
 
 export interface ClaimedFolder {
   /** The cluster id, generated with the folder. */
@@ -44,6 +48,17 @@ export interface ClaimedFolder {
  * contains something else or a cluster of another shape, or if another supervisor uses it.
  */
 export async function claimFolder(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
+  for (let claims = 1; ; claims++) {
+    try {
+      return await claimOnce(folder, shape, portBase);
+    } catch (error) {
+      if (!(error instanceof HeldError) || claims === CLAIMS_MAX) throw error;
+    }
+    await sleep(randomInt(PAUSE_MS_MAX));
+  }
+}
+
+async function claimOnce(folder: string, shape: Shape, portBase: number): Promise<ClaimedFolder> {
   const quorum = settingOf(shape);
   const known = readCluster(folder, shape, quorum);
   try {

@@ -157,7 +157,8 @@ async function refuseIfHeld(folder: string, own: readonly string[], address: (na
   }
 }
 
-class HeldError extends SynodError {
+/** Another process holds the folder, or may do so. */
+export class HeldError extends SynodError {
   constructor(folder: string, message = `another process uses the data folder ${folder}; stop it first`) {
     super('FAILED_PRECONDITION', message);
   }

@@ -1,5 +1,6 @@
 /** Small files that are there whole, or not at all, whatever happens to the power. */
 import {
+  chmodSync,
   closeSync,
   constants,
   existsSync,
@@ -54,16 +55,28 @@ export function isThere(path: string): boolean {
 }
 
 /**
- * Whether it is known that no other file can be renamed to this name: the file is immutable or append-only, or is a mount point. A read-only
- * file can be replaced, and its mode may hide that it is append-only.
+ * Whether it is known that no other file can be renamed to this name: the file is immutable or append-only, or is a mount point. A file
+ * that is only read-only can be replaced.
  */
 export function isIrreplaceable(path: string): boolean {
   try {
     if (mountPoints().includes(join(realpathSync(dirname(path)), basename(path)))) return true;
-    closeSync(openSync(path, constants.O_WRONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK));
+    requireUnprotected(path);
     return false;
   } catch (error) {
     return (error as NodeJS.ErrnoException).code === 'EPERM';
+  }
+}
+
+/** Throws EPERM if the file is immutable or append-only. */
+function requireUnprotected(path: string): void {
+  try {
+    closeSync(openSync(path, constants.O_WRONLY | constants.O_NOFOLLOW | constants.O_NONBLOCK));
+  } catch (error) {
+    // The system checks the mode before it checks for append-only. Only the attributes keep an owner from setting the same mode again.
+    const { uid, mode } = lstatSync(path);
+    if ((error as NodeJS.ErrnoException).code !== 'EACCES' || uid !== process.geteuid?.()) throw error;
+    chmodSync(path, mode);
   }
 }
 

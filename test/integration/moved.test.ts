@@ -68,7 +68,7 @@ test('acceptors that find one another at the wrong addresses take part once the 
     for (const id of ids) names.set(nameOf('acceptors', id), '127.0.0.9');
     names.expire();
     await Promise.all(ids.map((id) => cluster.startAcceptor(id)));
-    await untilReadiness((text) => /acceptor \d answers at/.test(text));
+    await untilReadiness((text) => /acceptor \d answers at .* \(by --acceptors, or for a change\)/.test(text));
     for (const id of ids) names.set(nameOf('acceptors', id), '127.0.0.1');
     names.expire();
     await untilReadiness((text) => text.includes('[+] member'));

@@ -133,12 +133,15 @@ export const SELDOM: readonly string[] = [
   'replaced without an operator',
   'struck while it proposes',
   'struck while it votes',
-  'all first disks are lost',
 ];
+
+/** What about one seed in 400 meets: one run of 1,000 seeds in twelve would miss it by chance. */
+const RARE: readonly string[] = ['all first disks are lost'];
 
 /** From so many seeds on each of these must have happened. */
 export const COVERED_FROM_SEEDS = 200;
 const SELDOM_FROM_SEEDS = 1_000;
+const RARE_FROM_SEEDS = 5_000;
 
 /** What never happened in so many seeds, by name. */
 export function holesOf(coverage: Readonly<Record<string, number>>, seeds: number): string[] {
@@ -146,6 +149,7 @@ export function holesOf(coverage: Readonly<Record<string, number>>, seeds: numbe
     ...SOMETIMES,
     ...(seeds >= COVERED_FROM_SEEDS ? IN_CHANGES : []),
     ...(seeds >= SELDOM_FROM_SEEDS ? SELDOM : []),
+    ...(seeds >= RARE_FROM_SEEDS ? RARE : []),
   ];
   return wanted.filter((what) => (coverage[what] ?? 0) === 0);
 }

@@ -507,6 +507,16 @@ describe('a screen', () => {
     if (rows === 50) expect(lines.at(-1)).toMatch(/^… and \d+ more logs/);
   });
 
+  test.each([
+    ['closed', 'none now'],
+    ['unknown', 'unknown'],
+  ])('says of the leader of a log that is %s: %s', (state, text) => {
+    const view = viewOf(undefined, { at: 0, members: [], notFound: new Map() });
+    const logs = [{ log: 'orders', state, leader: null, end: 1 }] as unknown as typeof view.logs;
+    const lines = screenOf({ ...view, logs }, 0, { columns: 80, rows: 24, live: false });
+    expect(lines.find((line) => line.startsWith('orders'))).toContain(text);
+  });
+
   test('does not call a member down that was only not asked', () => {
     const place = { role: 'learner', id: 2, address: 'a:1', listening: false } as const;
     const members = [{ place, id: 2, said: 'learner 1 hears it', absent: 'not asked' } as const];

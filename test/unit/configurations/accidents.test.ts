@@ -50,6 +50,20 @@ test('a start that must finish marking the identity takes the space of a blank s
   expect(await readStamp(disk)).toMatchObject({ format: 2 });
 });
 
+test('a start that must finish marking the identity, and may not replace it, names what to check', async () => {
+  const cluster = await Cluster.formed();
+  const unmarked = cluster.running.get(3)!.disk.bytesOf('identity.json').slice();
+  await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+  const disk = cluster.stop(3);
+  disk.put('identity.json', unmarked);
+  const rename = disk.rename.bind(disk);
+  disk.rename = () => Promise.reject(Object.assign(new Error('EPERM'), { code: 'EPERM' }));
+  await expect(cluster.start(3, disk)).rejects.toThrow('Check the owner, mode and attributes');
+  disk.rename = rename;
+  await cluster.start(3, disk);
+  expect(await readStamp(disk)).toMatchObject({ format: 2 });
+});
+
 describe('a file in the way of the next journal', () => {
   test.each(['roster', '0000000000.seg', '0000000001.seg'])('gives way if it is empty: %s', async (name) => {
     const cluster = await Cluster.formed();

@@ -122,6 +122,13 @@ test('a start whose pid cannot be seen from here keeps its folder and its lock',
   await expect(startAndStop()).resolves.toMatchObject({ cluster: first.cluster });
 });
 
+test('of two starts at the same instant one gets the folder, and the other is told who has it', async () => {
+  const tried = await Promise.allSettled([claimFolder(folder, SHAPE, 7000), claimFolder(folder, SHAPE, 7000)]);
+  for (const each of tried) if (each.status === 'fulfilled') await each.value.release();
+  const refusals = tried.flatMap((each) => (each.status === 'rejected' ? String(each.reason) : []));
+  expect(refusals).toEqual([expect.stringContaining('This cluster already runs')]);
+});
+
 test('a copy of the folder of a running cluster is not taken for that folder', async () => {
   const running = await claimFolder(join(folder, 'first'), SHAPE, 7000);
   mkdirSync(join(folder, 'copy'));

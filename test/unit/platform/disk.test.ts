@@ -137,6 +137,47 @@ test.each([
   expect(found).toBe(isMade);
 });
 
+const WHOLE_FILE = new URL('../../../dist/shared/platform/whole-file.js', import.meta.url).href;
+
+/** A command that prints whether the file is irreplaceable. */
+function asking(file: string): string[] {
+  const script = `import { isIrreplaceable } from '${WHOLE_FILE}'; console.log(isIrreplaceable(process.argv[1]))`;
+  return [process.execPath, '--input-type=module', '--eval', script, file];
+}
+
+function outputOf([command = '', ...rest]: readonly string[]): string {
+  return execFileSync(command, rest, { encoding: 'utf8' }).trim();
+}
+
+// Root may set attributes. Without this capability, modes bind it as they bind anybody.
+const BOUND_BY_MODES = '--bounding-set=-dac_override';
+const asRoot =
+  process.getuid?.() === 0 && spawnSync('setpriv', [BOUND_BY_MODES, 'true']).status === 0 ? test : test.skip;
+asRoot('a read-only mode does not hide from the owner of a file that it is append-only', () => {
+  const file = join(folder, 'read-only');
+  writeFileSync(file, '', { mode: 0o400 });
+  const ask = (): string => outputOf(['setpriv', BOUND_BY_MODES, ...asking(file)]);
+  expect(ask()).toBe('false');
+  const isMade = spawnSync('chattr', ['+a', file]).status === 0;
+  try {
+    expect(ask()).toBe(String(isMade));
+  } finally {
+    spawnSync('chattr', ['-a', file]);
+    rmSync(file);
+  }
+});
+
+const OWN_MOUNTS = ['--map-root-user', '--mount', 'sh', '-c'];
+const withMounts = spawnSync('unshare', [...OWN_MOUNTS, 'mount --bind /tmp /tmp']).status === 0 ? test : test.skip;
+withMounts('a file on which another is mounted cannot be replaced', () => {
+  const file = join(folder, 'a mounted file');
+  writeFileSync(file, '');
+  const ask = (first: string): string =>
+    outputOf(['unshare', ...OWN_MOUNTS, `${first} && exec "$@"`, file, ...asking(file)]);
+  expect([ask('true'), ask('mount --bind "$0" "$0"')]).toEqual(['false', 'true']);
+  rmSync(file);
+});
+
 test('a file is opened', async () => {
   const file = await disk.open('file', 'write');
   expect(await file.size()).toBe(1);
