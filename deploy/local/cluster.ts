@@ -194,7 +194,8 @@ class LocalCluster implements Cluster {
 
   async start(): Promise<void> {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
-    if (hasLostAll(this.#options.data, this.members))
+    await this.#readFolders();
+    if (hasLostAll(this.#options.data, this.#withoutSpares))
       this.#say(
         `The data of all members in ${this.#options.data} is gone, so the cluster begins empty, under its old id.`,
       );
@@ -203,7 +204,7 @@ class LocalCluster implements Cluster {
     this.#options.onStarting?.(this);
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
     this.#isStarted = true;
-    this.#hadData = mayHoldData(this.members);
+    this.#hadData = mayHoldData(this.#withoutSpares);
     noteRun(this.#options.data);
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
     for (const each of this.#processes)
@@ -334,9 +335,13 @@ class LocalCluster implements Cluster {
     else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
   }
 
+  get #withoutSpares(): Member[] {
+    return this.members.filter(({ role, id }) => role !== 'acceptor' || this.#deciders.ids.includes(id));
+  }
+
   /** Roles that all begin on empty folders would form a new cluster under the same id, and give slots second values (R5). */
   #mayRestart(): boolean {
-    if (!this.#hadData || mayHoldData(this.members)) return true;
+    if (!this.#hadData || mayHoldData(this.#withoutSpares)) return true;
     this.#reportRefusal(
       `The data of all members in ${this.#options.data} is gone, so none is started again: they would form an empty cluster under the same id. ` +
         'If the folder was moved, start with its new name (--data).',

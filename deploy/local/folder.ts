@@ -10,18 +10,19 @@
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes, randomInt } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync, statSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
+import { STAMP_NAMES } from '../../shared/journal/stamp.ts';
 import { newId } from '../../shared/platform/clock.ts';
-import { readWhole, removeFile, writeWhole } from '../../shared/platform/whole-file.ts';
+import { inodeOf, isThere, readWhole, removeFile, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { HeldError, lockFolder } from '../../shared/platform/journal-lock.ts';
-import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
+import { makeFolder } from '../../shared/platform/make-folder.ts';
 import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { shellText } from '../../shared/view/text.ts';
@@ -29,6 +30,8 @@ import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts
 import type { Member, Shape } from './layout.ts';
 
 const HAS_RUN = 'has-run';
+/** Other files prove nothing: a role whose folder is emptied may write some before it notices. */
+const SIGNS_OF_DATA = [...STAMP_NAMES, 'data.mdb'];
 /** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
 const CLAIMS_MAX = 6;
 const PAUSE_MS_MAX = 150;
@@ -135,7 +138,7 @@ export function hasLostAll(folder: string, members: readonly Member[]): boolean 
 /** False only if it is known that none of the members has data. */
 export function mayHoldData(members: readonly Member[]): boolean {
   try {
-    return members.some(({ data }) => data !== undefined && holdsData(data));
+    return members.some(({ data }) => data !== undefined && SIGNS_OF_DATA.some((name) => isThere(join(data, name))));
   } catch {
     // A role says by itself what is wrong with its folder.
     return true;
@@ -253,16 +256,12 @@ function isKept(value: unknown): value is Kept {
  */
 function noteOwner(folder: string, portBase: number): () => void {
   const file = lockOf(folder);
-  const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)} ${inodeOf(folder)}\n`;
+  const note = `${String(process.pid)} ${startOf(process.pid)} ${String(portBase)} ${inodeOf(folder) ?? '?'}\n`;
   writeWhole(file, note);
   return () => {
     // If somebody has removed the socket, another supervisor may have taken the folder.
     if (existsSync(file) && readWhole(file).toString() === note) removeFile(file);
   };
-}
-
-function inodeOf(folder: string): string {
-  return String(statSync(folder, { bigint: true }).ino);
 }
 
 function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {

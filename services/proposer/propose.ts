@@ -5,7 +5,7 @@ import { bytesEqual } from '../../shared/base/batch.ts';
 import { SynodError } from '../../shared/base/errors.ts';
 import { LIMITS } from '../../shared/base/limits.ts';
 import { Turns } from '../../shared/base/shares.ts';
-import { decodeEntry, encodeEntry } from '../../shared/machine/entry.ts';
+import { encodeEntry } from '../../shared/machine/entry.ts';
 import { RETENTION_LOG, STORES_LOG } from '../../shared/machine/machines.ts';
 import type { Answer, Chosen } from '../../shared/paxos/peers.ts';
 import { newId } from '../../shared/platform/clock.ts';
@@ -28,6 +28,7 @@ import type {
   ProposeWithProgressRequest,
   ProposeWithProgressResponse,
 } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
+import { decreeIn, noDecree } from '../../shared/node/proposer/decree.ts';
 import { RefusedError } from '../../shared/node/proposer/intake.ts';
 import type { Intake, OnProgress, Origin, ProposalRoom } from '../../shared/node/proposer/intake.ts';
 import type { OwnAnswer, OwnSessions } from '../../shared/node/proposer/own-sessions.ts';
@@ -225,15 +226,13 @@ export class Propose {
     const entry = encodeEntry({ kind: 'decree', client, payload });
     const asked = { log, entry, protocol, decree: true, retry, timeoutMs, origin } as const;
     const chosen = this.#chosen(await this.#ports.intake.ask(asked, onProgress));
-    const value = chosen.entry === undefined ? undefined : readable(chosen.entry);
-    if (chosen.entry === undefined || value?.kind !== 'decree')
-      throw new SynodError(
-        'FAILED_PRECONDITION',
-        `slot 0 of log "${log}" holds no decree: the log is a sequence; a decree needs a log of its own`,
-        retry ? 'unknown' : 'none',
-      );
+    const value = decreeIn(chosen.entry);
+    if (chosen.entry === undefined || value === undefined) {
+      const { code, message, outcome } = noDecree(log, retry);
+      throw new SynodError(code, message, outcome);
+    }
     const own = bytesEqual(chosen.entry, entry);
-    return { ...this.#responseOf(demand, chosen, { client, session: 0, sequence: 0 }), payload: value.payload, own };
+    return { ...this.#responseOf(demand, chosen, { client, session: 0, sequence: 0 }), payload: value, own };
   }
 
   /** All who wait for a decree hear of it at once, and each answer has a copy of its value, however short the request was. */
@@ -322,12 +321,3 @@ export function leaderElsewhere(
 }
 
 const PATHS = { fast: Path.PATH_FAST, recovered: Path.PATH_RECOVERED, classic: Path.PATH_CLASSIC } as const;
-
-/** Any client may have proposed the entry. If its bytes cannot be decoded, it is no decree, and the caller made no mistake. */
-function readable(bytes: Uint8Array): ReturnType<typeof decodeEntry> | undefined {
-  try {
-    return decodeEntry(bytes);
-  } catch {
-    return undefined;
-  }
-}

@@ -1,16 +1,15 @@
 /**
  * Files that a process has open can be removed or replaced by others, and nothing says so: it goes on with a file that is gone when it ends.
  */
-import { statSync } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../base/errors.ts';
 import type { Disk } from '../ports/disk.ts';
-import { isThere, readWhole, writeWhole } from './whole-file.ts';
+import { inodeOf, isThere, readWhole, writeWhole } from './whole-file.ts';
 
 const LOOK_MS = 250;
 
 type OnGone = (reason: string) => void;
-type Inodes = readonly (readonly [string, number | undefined])[];
+type Inodes = readonly (readonly [string, string | undefined])[];
 
 /** Calls `onGone` once, if the name leads to another file than now, or to none. Returns the function that ends this. */
 export function watchFile(file: string, onGone: OnGone): () => void {
@@ -31,7 +30,7 @@ export function watchDisk(
   onGone: OnGone,
   small: { readonly names: RegExp; readonly onMissing: (file: string, failure?: string) => void },
 ): { readonly disk: Disk; readonly unwatch: () => void } {
-  const inodes = new Map<string, number | undefined>();
+  const inodes = new Map<string, string | undefined>();
   const kept = new Map<string, Kept>();
   const keptAs = (path: string, from = path): Kept | undefined => (small.names.test(path) ? keep(from) : undefined);
   const watched: Disk = {
@@ -120,11 +119,6 @@ function putBack(file: string, { bytes }: Kept, open: Inodes): string | undefine
 
 function firstGone(inodes: Inodes): string | undefined {
   return inodes.find(([file, inode]) => inode === undefined || inodeOf(file) !== inode)?.[0];
-}
-
-/** Undefined where the file or its folder is missing. */
-function inodeOf(file: string): number | undefined {
-  return statSync(file, { throwIfNoEntry: false })?.ino;
 }
 
 function goneText(file: string): string {

@@ -54,6 +54,12 @@ export function isThere(path: string): boolean {
   return lstatSync(path, { throwIfNoEntry: false }) !== undefined;
 }
 
+/** The device and number of a file's inode; undefined if there is no file. A snapshot of a file system has the same numbers on another device. */
+export function inodeOf(path: string): string | undefined {
+  const found = statSync(path, { bigint: true, throwIfNoEntry: false });
+  return found === undefined ? undefined : `${String(found.dev)}:${String(found.ino)}`;
+}
+
 /**
  * Whether it is known that no other file can be renamed to this name: the file is immutable or append-only, or is a mount point. A file
  * that is only read-only can be replaced.

@@ -299,7 +299,7 @@ describe('a data folder', () => {
     writeFileSync(join(path, 'letter.txt'), 'dear');
     const data = await openData(path);
     cleanups.push(data.release);
-    await expect(start(configOf(), data.disk)).rejects.toThrow("is not empty and not Synod's: it holds letter.txt");
+    await expect(start(configOf(), data.disk)).rejects.toThrow('is not empty: it holds letter.txt');
   });
 
   test('of real files is written and read again', async () => {

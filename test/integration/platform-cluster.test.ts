@@ -271,6 +271,19 @@ describe('a running cluster', () => {
     expect(cluster.pid('acceptor', 1)).toBeUndefined();
   });
 
+  test('does not take the folder of a spare for the data of a member', async () => {
+    await (await start()).stop();
+    for (const name of ['acceptor-1', 'acceptor-4']) {
+      mkdirSync(join(data(), name), { recursive: true });
+      writeFileSync(join(data(), name, 'identity.json'), '');
+    }
+    const cluster = await start();
+    expect(cluster.pid('acceptor', 4)).toBeDefined();
+    rmSync(join(data(), 'acceptor-1'), { recursive: true });
+    cluster.kill('acceptor', 1);
+    expect(await cluster.refused).toContain('is gone, so none is started again');
+  });
+
   test('leaves it down where a test asks for that, until it is restarted', async () => {
     const cluster = await start({ restart: false });
     cluster.kill('acceptor', 1);

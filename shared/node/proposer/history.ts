@@ -17,6 +17,7 @@ import type { ProposalCount, ProposalRecord } from '../../wire/gen/synod/v1/hist
 import type { HistoryResponse } from '../../wire/gen/synod/v1/proposer_service.ts';
 import { EntryKind } from '../../wire/gen/synod/v1/values.ts';
 import { codeNumber } from '../../wire/status.ts';
+import { decreeIn, noDecree } from './decree.ts';
 
 export interface HistoryOptions {
   /** How many records to keep. With 0 there are no records, only counts. */
@@ -66,7 +67,8 @@ export class History {
   }
 
   /** Adds a proposal that has ended. */
-  add(proposal: Proposal, answer: Answer): void {
+  add(proposal: Proposal, given: Answer): void {
+    const answer = proposal.isDecree === true ? toldToDecree(proposal, given) : given;
     const { log, entry, via, rounds, cameAsRetry: retry, lastSlot, earlierSlot } = proposal;
     const { proposalsMax, steadyNow } = this.#options;
     const [slot, ballot, chosen] = answer.kind === 'chosen' ? [answer.slot, answer.ballot, answer.entry] : [];
@@ -191,6 +193,10 @@ export class History {
       atMs: Math.max(0, Math.round(wallNow() - (steadyNow() - endedAt))),
     };
   }
+}
+
+function toldToDecree({ log, cameAsRetry }: Proposal, answer: Answer): Answer {
+  return answer.kind === 'chosen' && decreeIn(answer.entry) === undefined ? noDecree(log, cameAsRetry) : answer;
 }
 
 function bytesIn({ log, message, ballot }: Kept): number {

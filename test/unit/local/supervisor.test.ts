@@ -163,16 +163,16 @@ describe('the acceptors of a changed cluster', () => {
   });
 });
 
-test('a cluster has lost all if it was ready once, and the folders of its members hold nothing', () => {
+test('a cluster has lost all if it was ready once, and the folders of its members hold only leftovers', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   const members = [memberOf('acceptor', 1, 7000, data)];
   const seen = [hasLostAll(data, members)];
   noteRun(data);
   mkdirSync(join(data, 'acceptor-1'));
-  for (const name of ['.DS_Store', 'roster']) {
+  for (const name of ['.DS_Store', '0000000002.tmp', 'identity.json']) {
     writeFileSync(join(data, 'acceptor-1', name), '');
     seen.push(hasLostAll(data, members));
   }
   rmSync(data, { recursive: true });
-  expect(seen).toEqual([false, true, false]);
+  expect(seen).toEqual([false, true, true, false]);
 });

@@ -8,6 +8,8 @@ import {
   renameSync,
   rmSync,
   statSync,
+  symlinkSync,
+  unlinkSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -55,6 +57,23 @@ test.each([
   change();
   await until(() => gone.length > 0);
   expect(gone).toEqual([expect.stringContaining('was removed or replaced while it was open')]);
+  unwatch();
+});
+
+// On Linux, the roots of these two file systems have the same inode number, as a file and its copy in a snapshot have.
+const TWINS = ['/proc', '/sys'];
+const withTwins = TWINS.every((path) => statSync(path, { throwIfNoEntry: false })?.ino === 1) ? test : test.skip;
+withTwins('a file that is replaced by one with the same inode number on another device', async () => {
+  const leadTo = (target = ''): void => {
+    unlinkSync(file);
+    symlinkSync(target, file);
+  };
+  const gone: string[] = [];
+  leadTo(TWINS[0]);
+  const unwatch = watchFile(file, (reason) => gone.push(reason));
+  leadTo(TWINS[1]);
+  await until(() => gone.length > 0);
+  expect(gone).toEqual([expect.stringContaining('was removed or replaced')]);
   unwatch();
 });
 

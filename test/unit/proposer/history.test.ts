@@ -132,6 +132,21 @@ describe('a record', () => {
       [false, undefined, EntryKind.ENTRY_KIND_DECREE],
     ]);
   });
+
+  test('of a decree is a refusal if slot 0 holds an entry of a sequence', () => {
+    const ring = history();
+    const entry = encodeEntry({ kind: 'decree', client: CLIENT, payload: new Uint8Array([1]) });
+    const decree = proposal(1, { entry, protocol: 'basic', isDecree: true });
+    for (const found of [entry, proposal(1).entry]) ring.add(decree, chosen(0, { entry: found }));
+    expect(ring.read(ALL).records).toMatchObject([
+      {
+        end: ProposalEnd.PROPOSAL_END_REFUSED,
+        message: expect.stringContaining('holds no decree'),
+        othersValue: false,
+      },
+      { end: ProposalEnd.PROPOSAL_END_CHOSEN },
+    ]);
+  });
 });
 
 describe('the ring', () => {
