@@ -194,8 +194,10 @@ class LocalCluster implements Cluster {
 
   async start(): Promise<void> {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
+    const first = this.#deciders;
     await this.#readFolders();
-    if (hasLostAll(this.#options.data, this.#withoutSpares))
+    // A retired acceptor that knows a later configuration keeps the others from beginning again.
+    if (this.#deciders === first && hasLostAll(this.#options.data, this.#withoutSpares))
       this.#say(
         `The data of all members in ${this.#options.data} is gone, so the cluster begins empty, under its old id.`,
       );
@@ -336,7 +338,9 @@ class LocalCluster implements Cluster {
   }
 
   get #withoutSpares(): Member[] {
-    return this.members.filter(({ role, id }) => role !== 'acceptor' || this.#deciders.ids.includes(id));
+    return this.#processes
+      .flatMap(({ member, spare }) => (spare === undefined ? member : []))
+      .filter(({ role, id }) => role !== 'acceptor' || this.#deciders.ids.includes(id));
   }
 
   /** Roles that all begin on empty folders would form a new cluster under the same id, and give slots second values (R5). */

@@ -22,7 +22,7 @@ import { inodeOf, isThere, readWhole, removeFile, writeWhole } from '../../share
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { HeldError, lockFolder } from '../../shared/platform/journal-lock.ts';
-import { makeFolder } from '../../shared/platform/make-folder.ts';
+import { holdsData, makeFolder } from '../../shared/platform/make-folder.ts';
 import { isSecret } from '../../shared/platform/membership-secret.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { shellText } from '../../shared/view/text.ts';
@@ -30,8 +30,6 @@ import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts
 import type { Member, Shape } from './layout.ts';
 
 const HAS_RUN = 'has-run';
-/** Other files prove nothing: a role whose folder is emptied may write some before it notices. */
-const SIGNS_OF_DATA = [...STAMP_NAMES, 'data.mdb'];
 /** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
 const CLAIMS_MAX = 6;
 const PAUSE_MS_MAX = 150;
@@ -132,13 +130,20 @@ export function refuseRunning(folder: string): void {
 
 /** Whether the cluster in this folder was ready once, and no member has its data any more. Roles cannot tell that from a first start. */
 export function hasLostAll(folder: string, members: readonly Member[]): boolean {
-  return existsSync(join(folder, HAS_RUN)) && !mayHoldData(members);
+  return existsSync(join(folder, HAS_RUN)) && !mayHold(members, holdsData);
 }
 
-/** False only if it is known that none of the members has data. */
+/**
+ * False only if it is known that no member has its stamp or its store. Other files do not count here: a role whose folder is emptied while
+ * it runs may write some before it notices.
+ */
 export function mayHoldData(members: readonly Member[]): boolean {
+  return mayHold(members, (data) => [...STAMP_NAMES, 'data.mdb'].some((name) => isThere(join(data, name))));
+}
+
+function mayHold(members: readonly Member[], holds: (data: string) => boolean): boolean {
   try {
-    return members.some(({ data }) => data !== undefined && SIGNS_OF_DATA.some((name) => isThere(join(data, name))));
+    return members.some(({ data }) => data !== undefined && holds(data));
   } catch {
     // A role says by itself what is wrong with its folder.
     return true;

@@ -170,7 +170,7 @@ function refuseUsed(names: readonly string[], role: string): void {
   if (other !== undefined)
     throw new SynodError(
       'FAILED_PRECONDITION',
-      `the data folder is not empty: it holds ${other} and no ${STAMP_NAMES[0]}. If it is not this ${role}'s, give the ${role} a folder of its own. If it is, files were removed from it: put them back, or treat its disk as lost`,
+      `the data folder is not empty: it holds ${other} and no ${STAMP_NAMES[0]}. Give the ${role} a folder of its own. If this one was its own, files were removed: put them back, or replace its disk as docs/operations.md says`,
     );
 }
 

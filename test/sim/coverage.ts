@@ -135,7 +135,7 @@ export const SELDOM: readonly string[] = [
   'struck while it votes',
 ];
 
-/** What about one seed in 400 meets: one run of 1,000 seeds in twelve would miss it by chance. */
+/** Events that only about one seed in 400 meets. A run of 1,000 seeds would often miss them by chance. */
 const RARE: readonly string[] = ['all first disks are lost'];
 
 /** From so many seeds on each of these must have happened. */

@@ -1,6 +1,7 @@
 /**
  * How the latest proposals of this proposer ended: a limited number of records, and a limit on the bytes of their texts. Adding a record
- * must be cheap, because every proposal causes one: ids are decoded only when somebody reads them. No decision depends on the history.
+ * must be cheap, because every proposal causes one: only a decree's entry is decoded then, and ids when somebody reads them.
+ * No decision depends on the history.
  */
 import { bytesEqual } from '../../base/batch.ts';
 import { ENTRY_ID_BYTES, readEntryId } from '../../machine/entry.ts';

@@ -73,7 +73,7 @@ describe('the stamp of a data folder', () => {
       return openStamp(disk, owner, never);
     };
     await expect(refusal('0000000000.seg')).rejects.toThrow(/holds a journal.*keep the folder/);
-    await expect(refusal('letter.txt')).rejects.toThrow(/holds letter.txt.*a folder of its own/);
+    await expect(refusal('letter.txt')).rejects.toThrow(/holds letter.txt.*a folder of its own.*put them back/);
   });
 
   /** A stamped disk on which these files cannot be opened until they are replaced. */

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { acceptorsIn, addressLines, checkPortBase } from '../../../deploy/local/acceptors.ts';
-import { hasLostAll, noteRun } from '../../../deploy/local/folder.ts';
+import { hasLostAll, mayHoldData, noteRun } from '../../../deploy/local/folder.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
 import { decidersOf, suffices } from '../../../deploy/local/ready.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
@@ -163,16 +163,27 @@ describe('the acceptors of a changed cluster', () => {
   });
 });
 
-test('a cluster has lost all if it was ready once, and the folders of its members hold only leftovers', () => {
+test('a cluster has lost all if it was ready once, and the folders of its members hold nothing', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   const members = [memberOf('acceptor', 1, 7000, data)];
   const seen = [hasLostAll(data, members)];
   noteRun(data);
   mkdirSync(join(data, 'acceptor-1'));
-  for (const name of ['.DS_Store', '0000000002.tmp', 'identity.json']) {
+  for (const name of ['.DS_Store', 'roster']) {
     writeFileSync(join(data, 'acceptor-1', name), '');
     seen.push(hasLostAll(data, members));
   }
   rmSync(data, { recursive: true });
-  expect(seen).toEqual([false, true, true, false]);
+  expect(seen).toEqual([false, true, false]);
+});
+
+test('an empty segment that an acceptor has left in its emptied folder is no data', () => {
+  const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
+  mkdirSync(join(data, 'acceptor-1'));
+  const seen = ['0000000002.tmp', 'identity.json'].map((name) => {
+    writeFileSync(join(data, 'acceptor-1', name), '');
+    return mayHoldData([memberOf('acceptor', 1, 7000, data)]);
+  });
+  rmSync(data, { recursive: true });
+  expect(seen).toEqual([false, true]);
 });

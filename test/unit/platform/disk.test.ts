@@ -137,45 +137,36 @@ test.each([
   expect(found).toBe(isMade);
 });
 
-const WHOLE_FILE = new URL('../../../dist/shared/platform/whole-file.js', import.meta.url).href;
-
-/** A command that prints whether the file is irreplaceable. */
-function asking(file: string): string[] {
-  const script = `import { isIrreplaceable } from '${WHOLE_FILE}'; console.log(isIrreplaceable(process.argv[1]))`;
-  return [process.execPath, '--input-type=module', '--eval', script, file];
-}
-
-function outputOf([command = '', ...rest]: readonly string[]): string {
-  return execFileSync(command, rest, { encoding: 'utf8' }).trim();
-}
-
-// Root may set attributes. Without this capability, modes bind it as they bind anybody.
-const BOUND_BY_MODES = '--bounding-set=-dac_override';
-const asRoot =
-  process.getuid?.() === 0 && spawnSync('setpriv', [BOUND_BY_MODES, 'true']).status === 0 ? test : test.skip;
-asRoot('a read-only mode does not hide from the owner of a file that it is append-only', () => {
-  const file = join(folder, 'read-only');
+describe('the check whether a file can be replaced, in a process with other rights', () => {
+  const code = new URL('../../../dist/shared/platform/whole-file.js', import.meta.url).href;
+  const script = `import { isIrreplaceable } from '${code}'; console.log(isIrreplaceable(process.argv[1]))`;
+  const file = join(folder, 'asked for');
+  /** What the check says under this command; empty where the system does not allow the command. */
+  const under = (command: string, ...rest: string[]): string => {
+    const asking = [process.execPath, '--input-type=module', '--eval', script, file];
+    const { status, stdout } = spawnSync(command, [...rest, ...asking], { encoding: 'utf8' });
+    return status === 0 ? stdout.trim() : '';
+  };
+  const chattr = (change: string): boolean => spawnSync('chattr', [change, file]).status === 0;
+  // Without this capability, modes bind root as they bind anybody.
+  const boundByModes = (): string => under('setpriv', '--bounding-set=-dac_override');
+  const mountedOn = (target: string): string =>
+    under('unshare', '--map-root-user', '--mount', 'sh', '-c', 'mount --bind "$0" "$0" && exec "$@"', target);
   writeFileSync(file, '', { mode: 0o400 });
-  const ask = (): string => outputOf(['setpriv', BOUND_BY_MODES, ...asking(file)]);
-  expect(ask()).toBe('false');
-  const isMade = spawnSync('chattr', ['+a', file]).status === 0;
-  try {
-    expect(ask()).toBe(String(isMade));
-  } finally {
-    spawnSync('chattr', ['-a', file]);
-    rmSync(file);
-  }
-});
 
-const OWN_MOUNTS = ['--map-root-user', '--mount', 'sh', '-c'];
-const withMounts = spawnSync('unshare', [...OWN_MOUNTS, 'mount --bind /tmp /tmp']).status === 0 ? test : test.skip;
-withMounts('a file on which another is mounted cannot be replaced', () => {
-  const file = join(folder, 'a mounted file');
-  writeFileSync(file, '');
-  const ask = (first: string): string =>
-    outputOf(['unshare', ...OWN_MOUNTS, `${first} && exec "$@"`, file, ...asking(file)]);
-  expect([ask('true'), ask('mount --bind "$0" "$0"')]).toEqual(['false', 'true']);
-  rmSync(file);
+  const withAttributes = chattr('+a') && chattr('-a') && boundByModes() !== '' ? test : test.skip;
+  withAttributes('finds a read-only file replaceable, unless it is also append-only', () => {
+    const before = boundByModes();
+    chattr('+a');
+    const after = boundByModes();
+    chattr('-a');
+    expect([before, after]).toEqual(['false', 'true']);
+  });
+
+  const withMounts = mountedOn(folder) === '' ? test.skip : test;
+  withMounts('finds a file irreplaceable if it is a mount point, but not if its folder is one', () => {
+    expect([mountedOn(file), mountedOn(folder)]).toEqual(['true', 'false']);
+  });
 });
 
 test('a file is opened', async () => {
