@@ -2,7 +2,7 @@
  * A whole cluster on this machine, with one process per role, for `npm start`, end-to-end tests and the benchmark. It starts the
  * roles, restarts crashed ones, and stops all of them in order.
  */
-import { rmSync } from 'node:fs';
+import { existsSync, rmSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
@@ -10,7 +10,7 @@ import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
-import { claimFolder, hasLostAll, mayHoldData, noteRun, refuseRunning } from './folder.ts';
+import { claimFolder, hasRun, isGone, noteRun, refuseRunning } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
 import {
   CLAIMED_MEMBERS_MAX,
@@ -112,7 +112,7 @@ export interface Cluster {
   ready(members?: readonly Pick<Member, 'role' | 'id'>[]): Promise<void>;
   /** Stops proposers, then learners, then acceptors, and frees the folder. Fails only if its lock cannot be removed. */
   stop(): Promise<void>;
-  /** Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no quorum is left, or when all data is gone. */
+  /** Resolves with an explanation when so many members refuse to run, because of their configuration or data, that no quorum is left, or when the cluster's folder is gone. */
   readonly refused: Promise<string>;
 }
 
@@ -151,7 +151,8 @@ class LocalCluster implements Cluster {
   #deciders: Deciders;
   #reportRefusal: (why: string) => void = () => undefined;
   #isStarted = false;
-  #hadData = false;
+  #hasRun = false;
+  #whyGone: string | undefined;
   #stopping: Promise<void> | undefined;
   /** Of each acceptor: the last line that people were told of it as a spare. */
   readonly #told = new Map<number, string>();
@@ -194,19 +195,13 @@ class LocalCluster implements Cluster {
 
   async start(): Promise<void> {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
-    const first = this.#deciders;
-    await this.#readFolders();
-    // A retired acceptor that knows a later configuration keeps the others from beginning again.
-    if (this.#deciders === first && hasLostAll(this.#options.data, this.#withoutSpares))
-      this.#say(
-        `The data of all members in ${this.#options.data} is gone, so the cluster begins empty, under its old id.`,
-      );
+    this.#hasRun = hasRun(this.#options.data);
     this.#say(`Starting ${counts.join(', ')} …`);
     for (const each of this.#processes) each.start();
     this.#options.onStarting?.(this);
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
     this.#isStarted = true;
-    this.#hadData = mayHoldData(this.#withoutSpares);
+    this.#hasRun = true;
     noteRun(this.#options.data);
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
     for (const each of this.#processes)
@@ -255,9 +250,17 @@ class LocalCluster implements Cluster {
   }
 
   async #waitReady(chosen: readonly RoleProcess[] | undefined, laggardsMsMax = Infinity): Promise<void> {
-    const { readyMsMax = READY_MS, signal } = this.#options;
-    await this.#readFolders();
-    return waitReady(this.#deciders, this.#processes, chosen, { readyMsMax, laggardsMsMax, say: this.#say, signal });
+    const { data, readyMsMax = READY_MS, signal } = this.#options;
+    await this.#readFolders().catch((error: unknown) => {
+      throw existsSync(data) ? error : new SynodError('FAILED_PRECONDITION', goneText(data), 'none', error);
+    });
+    return waitReady(this.#deciders, this.#processes, chosen, {
+      readyMsMax,
+      laggardsMsMax,
+      say: this.#say,
+      signal,
+      inVain: () => this.#whyGone,
+    });
   }
 
   /** Resolves with the ids of the acceptors that should run. */
@@ -337,19 +340,11 @@ class LocalCluster implements Cluster {
     else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
   }
 
-  get #withoutSpares(): Member[] {
-    return this.#processes
-      .flatMap(({ member, spare }) => (spare === undefined ? member : []))
-      .filter(({ role, id }) => role !== 'acceptor' || this.#deciders.ids.includes(id));
-  }
-
-  /** Roles that all begin on empty folders would form a new cluster under the same id, and give slots second values (R5). */
-  #mayRestart(): boolean {
-    if (!this.#hadData || mayHoldData(this.#withoutSpares)) return true;
-    this.#reportRefusal(
-      `The data of all members in ${this.#options.data} is gone, so none is started again: they would form an empty cluster under the same id. ` +
-        'If the folder was moved, start with its new name (--data).',
-    );
+  /** A restarted role would create the folder anew, so that the moved one could not be put back. */
+  #mayRestart(member: Member): boolean {
+    if (!isGone(this.#options.data, member)) return true;
+    this.#whyGone = goneText(this.#options.data);
+    this.#reportRefusal(this.#whyGone);
     return false;
   }
 
@@ -372,7 +367,9 @@ class LocalCluster implements Cluster {
       command: options.roleCommand,
       logFolder: this.#place.folder.logs,
       say: this.#say,
-      mayRestart: () => this.#mayRestart(),
+      mayRestart: () => this.#mayRestart(member),
+      // Empty acceptors would give slots second values under the same cluster id (R5).
+      envNow: () => (member.role === 'acceptor' && this.#hasRun ? { SYNOD_BOOTSTRAP: 'false' } : {}),
       onRefused: (who) => {
         this.#onRefused(who);
       },
@@ -389,6 +386,10 @@ class LocalCluster implements Cluster {
     if (found === undefined) throw new SynodError('NOT_FOUND', `there is no ${role} ${String(id)} in this cluster`);
     return found;
   }
+}
+
+function goneText(data: string): string {
+  return `The cluster's files in ${data} are gone, so its members are not started again. If the folder was moved, start with its new name (--data).`;
 }
 
 function removeData({ data }: Member): void {

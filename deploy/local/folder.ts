@@ -10,13 +10,12 @@
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes, randomInt } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
-import { STAMP_NAMES } from '../../shared/journal/stamp.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { inodeOf, isThere, readWhole, removeFile, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
@@ -128,34 +127,27 @@ export function refuseRunning(folder: string): void {
   );
 }
 
-/** Whether the cluster in this folder was ready once, and no member has its data any more. Roles cannot tell that from a first start. */
-export function hasLostAll(folder: string, members: readonly Member[]): boolean {
-  return existsSync(join(folder, HAS_RUN)) && !mayHold(members, holdsData);
+/** Whether the cluster in this folder was ready once. Its acceptors cannot tell the loss of all disks from a first start. */
+export function hasRun(folder: string): boolean {
+  return existsSync(join(folder, HAS_RUN));
 }
 
-/**
- * False only if it is known that no member has its stamp or its store. Other files do not count here: a role whose folder is emptied while
- * it runs may write some before it notices.
- */
-export function mayHoldData(members: readonly Member[]): boolean {
-  return mayHold(members, (data) => [...STAMP_NAMES, 'data.mdb'].some((name) => isThere(join(data, name))));
-}
-
-function mayHold(members: readonly Member[], holds: (data: string) => boolean): boolean {
+/** Whether a member's data has vanished together with cluster.json, as it does when the whole folder is moved or emptied. */
+export function isGone(folder: string, { data }: Member): boolean {
   try {
-    return members.some(({ data }) => data !== undefined && holds(data));
+    return data !== undefined && !isThere(join(folder, 'cluster.json')) && !holdsData(data);
   } catch {
     // A role says by itself what is wrong with its folder.
-    return true;
+    return false;
   }
 }
 
-/** Call it when the cluster is ready. Never fails: the file only serves a warning. */
+/** Call it when the cluster is ready. Never fails: a cluster must start on a full disk, too. */
 export function noteRun(folder: string): void {
   try {
-    writeFileSync(join(folder, HAS_RUN), '', { flag: 'wx' });
+    if (!hasRun(folder)) writeWhole(join(folder, HAS_RUN), '');
   } catch {
-    // It is there already, or the disk is full.
+    // The next start tries again.
   }
 }
 

@@ -24,11 +24,11 @@ export function decidersOf(ids: readonly number[], setting: string): Deciders {
 /** Why members refuse to run, or acceptors have lost their places. */
 export function refusals(processes: readonly RoleProcess[]): string[] {
   const all = processes.flatMap(({ refusal, spare }) => refusal ?? (spare?.isLost === true ? spare.why : []));
-  return processes.some(({ spare }) => spare?.isLost === true) ? [...all, NEEDS_QUORUM] : all;
+  return processes.some(({ spare }) => spare?.isLost === true) ? [...new Set(all), NEEDS_QUORUM] : all;
 }
 
 const NEEDS_QUORUM =
-  'A disk can be replaced only while a quorum of acceptors has its data. Otherwise see "Losing a majority" in docs/operations.md.';
+  'A disk can be replaced only while a quorum of acceptors has its data. Otherwise see "Losing a majority" in docs/operations.md. Deleting the whole data folder begins an empty cluster, and loses what the members still hold.';
 
 function mayServe({ refusal, spare }: RoleProcess): boolean {
   return refusal === undefined && spare?.isLost !== true;
@@ -73,6 +73,8 @@ interface Patience {
   readonly laggardsMsMax: number;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal | undefined;
+  /** Why waiting is in vain, if it is. */
+  readonly inVain?: () => string | undefined;
 }
 
 /** A role that ends this often during a start will not stay up. */
@@ -88,7 +90,7 @@ export async function waitReady(
   quorum: Deciders,
   all: readonly RoleProcess[],
   chosen: readonly RoleProcess[] | undefined,
-  { readyMsMax, laggardsMsMax, say, signal }: Patience,
+  { readyMsMax, laggardsMsMax, say, signal, inVain }: Patience,
 ): Promise<void> {
   const began = performance.now();
   let enoughAt: number | undefined;
@@ -102,6 +104,8 @@ export async function waitReady(
     const unready = answers.flatMap(({ each, why }) => (why === undefined ? [] : [each.name]));
     if (missing.length === 0 && (chosen !== undefined || suffices(quorum, all))) return;
     if (signal?.aborted === true) throw new SynodError('CANCELLED', 'The start was given up.');
+    const why = inVain?.();
+    if (why !== undefined) throw new SynodError('FAILED_PRECONDITION', why);
     // A spare that is asked for may yet be made a member.
     const refused = chosen?.flatMap(({ refusal }) => refusal ?? []) ?? refusals(all);
     if (chosen === undefined ? !suffices(quorum, all) : refused.length > 0)

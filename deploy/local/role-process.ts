@@ -37,6 +37,8 @@ export interface RoleProcessOptions {
   readonly arguments: readonly string[];
   /** Added to the environment of this process; undefined removes a variable. */
   readonly env: Readonly<Record<string, string | undefined>>;
+  /** More variables, asked for at each start. */
+  readonly envNow?: () => Readonly<Record<string, string>>;
   /** The authorities of its certificate; undefined without TLS. */
   readonly ca: string | undefined;
   readonly restart: boolean;
@@ -135,7 +137,13 @@ export class RoleProcess {
         stdio: ['pipe', log ?? 'ignore', log ?? 'ignore'],
         // Not in the terminal's process group: Ctrl-C reaches only the supervisor, which stops the roles in order.
         detached: true,
-        env: { ...process.env, UV_THREADPOOL_SIZE: '8', ...this.#options.env, SYNOD_SUPERVISED: '1' },
+        env: {
+          ...process.env,
+          UV_THREADPOOL_SIZE: '8',
+          ...this.#options.env,
+          ...this.#options.envNow?.(),
+          SYNOD_SUPERVISED: '1',
+        },
       });
     } catch (error) {
       // Such as a lack of memory, which may pass.

@@ -342,6 +342,7 @@ class AcceptorProcess implements RunningAcceptor {
         queueBytesMax: config['journal.queue.bytes'],
         holders: config['trim.holders'],
         learnersWaitMs: LEARNERS_WAIT_MS,
+        bootstrap: config.bootstrap,
       },
       this.#ownPorts(),
     );

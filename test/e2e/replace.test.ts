@@ -110,3 +110,16 @@ test(
   },
   TEST_MS,
 );
+
+test(
+  'if all members then lose their disks at once, they form no empty cluster under the same id',
+  async () => {
+    const { cluster } = harness;
+    for (const { role, id } of cluster.members) await harness.end(role, id);
+    for (const { data } of cluster.members) if (data !== undefined) rmSync(data, { recursive: true });
+    // They know it without a word from the learners.
+    for (const acceptor of [1, 2, 3]) await cluster.restart('acceptor', acceptor);
+    await expect(cluster.ready()).rejects.toThrow('all first acceptors have empty disks');
+  },
+  TEST_MS,
+);

@@ -17,7 +17,7 @@ import {
 } from 'node:fs';
 import { createServer } from 'node:net';
 import { tmpdir } from 'node:os';
-import { dirname, join } from 'node:path';
+import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import { startCluster } from '../../deploy/local/cluster.ts';
 import { readOptions } from '../../deploy/local/main.ts';
@@ -255,33 +255,41 @@ describe('a running cluster', () => {
     expect(lines.join('\n')).toMatch(/learner 2 now has pid \d+/);
   });
 
-  test('starts nobody again once the data of all members is gone', async () => {
-    await (await start()).stop();
-    const kept = join(data(), 'learner-1', 'data.mdb');
-    mkdirSync(dirname(kept), { recursive: true });
-    writeFileSync(kept, '');
+  test('starts no acceptor again once its folder is gone', async () => {
     const cluster = await start();
     const before = cluster.pid('acceptor', 1);
-    // Negative control: one member has its data.
+    // Negative control: the folder is there.
     cluster.kill('acceptor', 1);
     await until(() => ![before, undefined].includes(cluster.pid('acceptor', 1)));
     renameSync(data(), join(folder, 'moved'));
     cluster.kill('acceptor', 1);
-    expect(await cluster.refused).toContain('is gone, so none is started again');
+    expect(await cluster.refused).toContain('are gone, so its members are not started again');
     expect(cluster.pid('acceptor', 1)).toBeUndefined();
   });
 
-  test('does not take the folder of a spare for the data of a member', async () => {
-    await (await start()).stop();
-    for (const name of ['acceptor-1', 'acceptor-4']) {
-      mkdirSync(join(data(), name), { recursive: true });
-      writeFileSync(join(data(), name, 'identity.json'), '');
-    }
+  test('gives up a start whose folder goes while it waits for a member', async () => {
+    writeFileSync(join(folder, 'journal'), '');
+    let cluster: Parameters<NonNullable<ClusterOptions['onStarting']>>[0] | undefined;
+    const starting = start({
+      learners: 1,
+      env: { FAKE_NEVER_READY: 'learner-1' },
+      onStarting: (begun) => (cluster = begun),
+    });
+    const outcome = starting.then(() => 'ready', String);
+    await until(() => journal().filter((line) => line.includes(' started ')).length === 6);
+    renameSync(data(), join(folder, 'moved'));
+    cluster!.kill('acceptor', 1);
+    expect(await outcome).toContain('are gone, so its members are not started again');
+  });
+
+  test('lets acceptors form a cluster only until it has been ready once', async () => {
     const cluster = await start();
-    expect(cluster.pid('acceptor', 4)).toBeDefined();
-    rmSync(join(data(), 'acceptor-1'), { recursive: true });
-    cluster.kill('acceptor', 1);
-    expect(await cluster.refused).toContain('is gone, so none is started again');
+    await cluster.restart('acceptor', 1);
+    await cluster.ready();
+    await cluster.stop();
+    await start();
+    const starts = journal().filter((line) => line.startsWith('acceptor-1 started'));
+    expect(starts.map((line) => line.includes('SYNOD_BOOTSTRAP=false'))).toEqual([false, true, true]);
   });
 
   test('leaves it down where a test asks for that, until it is restarted', async () => {

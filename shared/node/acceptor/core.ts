@@ -45,6 +45,7 @@ export interface CoreOptions {
   /** Seals what it reports about its start (R5). */
   readonly seal?: RosterSettings['seal'];
   readonly learnersWaitMs?: RosterSettings['learnersWaitMs'];
+  readonly bootstrap?: RosterSettings['bootstrap'];
   /** `journal.queue.bytes` */
   readonly queueBytesMax: number;
   /** `trim.holders` */
@@ -261,9 +262,9 @@ export class Core {
 
   #makeMembership(): Membership {
     const { clock, random, log, ask, saveRoster, onSpeak, onRefused } = this.#ports;
-    const { id, disk, seal, acceptors, holders, learnersWaitMs } = this.#options;
+    const { id, disk, seal, acceptors, holders, learnersWaitMs, bootstrap } = this.#options;
     return new Membership(
-      { acceptor: id, disk, seal, acceptors, holders, learnersWaitMs },
+      { acceptor: id, disk, seal, acceptors, holders, learnersWaitMs, bootstrap },
       {
         clock,
         random,

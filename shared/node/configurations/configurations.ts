@@ -47,7 +47,7 @@ import type { Named, Peer } from './peer.ts';
 import { Sources } from './sources.ts';
 
 export interface ConfigurationsOptions
-  extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs'> {
+  extends ChangesOptions, Pick<CoreOptions, 'id' | 'queueBytesMax' | 'holders' | 'learnersWaitMs' | 'bootstrap'> {
   /** The first configuration as the settings give it: its id, its quorum system in canonical form, and the addresses by id. */
   readonly first: { readonly id: string; readonly quorum: string; readonly addresses: ReadonlyMap<number, string> };
 }
@@ -100,7 +100,7 @@ export class Configurations implements Own, Peer {
     this.#journals = new Journals(folder, ports);
     this.#history = folder.state.history;
     this.contacts = new Contacts(this, ports.clock);
-    this.#founding = new Founding(this.contacts, ports);
+    this.#founding = new Founding(this.contacts, ports, options.bootstrap);
     this.#overtaken = new Overtaken(ports);
     this.changes = new Changes(this, this.contacts, options, ports);
   }

@@ -36,13 +36,15 @@ const SAID_MS = 2_000;
 export class Founding {
   readonly #contacts: Pick<Contacts, 'ask'>;
   readonly #ports: FoundingPorts;
+  readonly #bootstrap: boolean;
   #asked: Promise<void> | undefined;
   #askAt = -Infinity;
   /** It holds for this start, also when the learner is gone. */
   #remembered: Remembered | undefined;
   #isSilent = false;
 
-  constructor(contacts: Pick<Contacts, 'ask'>, ports: FoundingPorts) {
+  constructor(contacts: Pick<Contacts, 'ask'>, ports: FoundingPorts, bootstrap = true) {
+    this.#bootstrap = bootstrap;
     this.#contacts = contacts;
     this.#ports = ports;
   }
@@ -54,7 +56,8 @@ export class Founding {
     await this.#asked;
     if (this.#remembered !== undefined)
       throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(this.#remembered, this.#remembered.learner));
-    if (this.#isSilent) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);
+    // An acceptor that builds no roster need not wait for objections to one.
+    if (this.#isSilent && this.#bootstrap) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);
     return answer;
   }
 

@@ -48,7 +48,7 @@ export async function plan(
   if (!isSameChange(successor, successorOf(present, present))) return successor;
   const why =
     replace.length > 0
-      ? `acceptor ${idsOfAll(replace).join(', ')} runs on the disk that the configuration has for it. To replace that disk, start the acceptor with an empty data folder first`
+      ? `acceptor ${idsOfAll(replace).join(', ')} runs on the disk that the configuration has for it. To replace that disk, start the acceptor with an empty data folder first. If you have done that, either the disk is replaced already (see synodctl status), or its old process still runs, and the members are connected to it: then stop that process`
       : `configuration ${String(present.number)} has these acceptors and this quorum system`;
   throw new SynodError('ALREADY_EXISTS', `nothing would change: ${why}`);
 }

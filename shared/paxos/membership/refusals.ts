@@ -97,9 +97,18 @@ export function withoutReplaceAdvice(text: string): string {
   return text.replaceAll(new RegExp(String.raw`\.? ${REPLACE_SPARE} \d+`, 'g'), '');
 }
 
-/** What a text with `whySpare` in it says: the acceptor stands in for a lost disk, or it has no place. Undefined for other texts. */
+const ALL_EMPTY = 'all first acceptors have empty disks';
+
+/** Why an acceptor without a roster waits if it may not form one. `others`: those that are not known to have none either; may be empty. */
+export function noBootstrap(others: string): string {
+  return others === ''
+    ? `${ALL_EMPTY}, and they form no new cluster under this id (--bootstrap is false). Put their data folders back, or restore from a learner or a backup (synodctl cluster restore). If you set it for the cluster's first start, leave it out`
+    : `new disk: it forms no new cluster (--bootstrap is false), and waits to learn of the existing one from acceptors ${others}`;
+}
+
+/** What a text with `whySpare` or `noBootstrap` in it says: the acceptor stands in for a lost disk, or it has no place. Undefined for other texts. */
 export function spareKind(text: string): 'lost' | 'unlisted' | undefined {
-  if (text.includes('make this one a member in its place')) return 'lost';
+  if (text.includes('make this one a member in its place') || text.includes(ALL_EMPTY)) return 'lost';
   return /It waits to be added|To make it a member: /.test(text) ? 'unlisted' : undefined;
 }
 

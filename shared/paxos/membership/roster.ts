@@ -43,6 +43,8 @@ export interface RosterSettings {
   readonly seal?: ((record: Remembered) => number) | undefined;
   /** After a restart, how long to wait for `followed` once the start is recorded. It only improves detection. Milliseconds, default 0. */
   readonly learnersWaitMs?: number | undefined;
+  /** Whether a disk without a roster may help to form one. With false, empty disks can never begin the cluster again. Default true. */
+  readonly bootstrap?: boolean | undefined;
 }
 
 export type RosterEvent =
@@ -338,6 +340,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     // Complete means that every disk has stored it, including this one, which must have lost it since.
     if (theirs.kind === 'complete')
       return refusals.lostRoster(this.#own, `acceptor ${String(told.acceptor)}`, undefined);
+    if (this.#own.bootstrap === false) return undefined;
     this.#want({ ...this.#state(), roster: { kind: 'pending', disks: theirs.disks } });
     if (theirs.disks.get(told.acceptor) === told.disk) this.#holders.add(told.acceptor);
     return undefined;
@@ -413,7 +416,8 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
 
   /** Only the acceptor with the lowest id builds a roster. This makes it less likely that crashes and wiped disks leave two of them. */
   #build(out: RosterEffect[]): void {
-    if (this.#others.some((id) => id < this.#own.acceptor || !this.#fresh.has(id))) return;
+    if (this.#own.bootstrap === false || this.#others.some((id) => id < this.#own.acceptor || !this.#fresh.has(id)))
+      return;
     const disks = new Map<number, string>();
     for (const id of this.#own.acceptors) disks.set(id, this.#fresh.get(id) ?? this.#own.disk);
     const owner = new Map<string, number>();
@@ -515,6 +519,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     const missing = (seen: { has(id: number): boolean }): string =>
       this.#others.filter((id) => !seen.has(id)).join(', ');
     const roster = this.#state().roster.kind;
+    if (roster === 'none' && this.#own.bootstrap === false) return refusals.noBootstrap(missing(this.#fresh));
     if (roster === 'none')
       return missing(this.#fresh) === ''
         ? 'new disk: the acceptors are agreeing on a roster'

@@ -25,7 +25,7 @@ import { votersOf } from '../../../shared/view/deciding.ts';
 import { Endpoints, findEndpoints } from '../../../shared/view/endpoints.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
-import { spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
+import { noBootstrap, spareKind, whySpare } from '../../../shared/paxos/membership/refusals.ts';
 import { laterOf, STRAY, straysOf, straysRemark, withStraysSilent } from '../../../shared/view/later.ts';
 import type { Member, Said } from '../../../shared/view/member.ts';
 import { endsLearning } from '../../../shared/view/paths.ts';
@@ -143,6 +143,7 @@ test('every reason for being a spare is known for what it is', () => {
     whySpare(further!, undefined),
   ];
   expect([...reasons, 'it is starting'].map(spareKind)).toEqual(['lost', 'lost', 'unlisted', 'unlisted', undefined]);
+  expect([noBootstrap(''), noBootstrap('3')].map(spareKind)).toEqual(['lost', undefined]);
 });
 
 test('a new member that has lost its disk is named with the command that replaces it', () => {

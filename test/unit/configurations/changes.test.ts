@@ -51,6 +51,7 @@ describe('a plan', () => {
     ['acceptor 4 does not answer', { add: [{ acceptor: 4 }] }],
     ['both have disk', { add: [{ acceptor: 4 }] }, { 4: 1 }],
     ['runs on the disk that the configuration has for it', { replace: [{ acceptor: 2 }] }, { 2: 2 }],
+    ['its old process still runs', { replace: [{ acceptor: 2 }] }, { 2: 2 }],
     ['nothing would change', { quorum: 'majority' }],
     ['quorum', { quorum: 'sizes:1,1' }],
   ])('is refused: %s', async (text, wish, disks = {}) => {

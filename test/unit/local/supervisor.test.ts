@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { acceptorsIn, addressLines, checkPortBase } from '../../../deploy/local/acceptors.ts';
-import { hasLostAll, mayHoldData, noteRun } from '../../../deploy/local/folder.ts';
+import { isGone } from '../../../deploy/local/folder.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
 import { decidersOf, suffices } from '../../../deploy/local/ready.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
@@ -163,27 +163,15 @@ describe('the acceptors of a changed cluster', () => {
   });
 });
 
-test('a cluster has lost all if it was ready once, and the folders of its members hold nothing', () => {
-  const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
-  const members = [memberOf('acceptor', 1, 7000, data)];
-  const seen = [hasLostAll(data, members)];
-  noteRun(data);
-  mkdirSync(join(data, 'acceptor-1'));
-  for (const name of ['.DS_Store', 'roster']) {
-    writeFileSync(join(data, 'acceptor-1', name), '');
-    seen.push(hasLostAll(data, members));
-  }
-  rmSync(data, { recursive: true });
-  expect(seen).toEqual([false, true, false]);
-});
-
-test('an empty segment that an acceptor has left in its emptied folder is no data', () => {
+test('the folder of a cluster is gone only if both cluster.json and the data of a member are', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   mkdirSync(join(data, 'acceptor-1'));
-  const seen = ['0000000002.tmp', 'identity.json'].map((name) => {
-    writeFileSync(join(data, 'acceptor-1', name), '');
-    return mayHoldData([memberOf('acceptor', 1, 7000, data)]);
+  const seen = ['acceptor-1/.DS_Store', 'acceptor-1/roster', 'cluster.json'].map((name) => {
+    writeFileSync(join(data, name), '');
+    const found = isGone(data, memberOf('acceptor', 1, 7000, data));
+    rmSync(join(data, name));
+    return found;
   });
   rmSync(data, { recursive: true });
-  expect(seen).toEqual([false, true]);
+  expect(seen).toEqual([true, false, false]);
 });

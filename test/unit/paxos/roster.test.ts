@@ -42,9 +42,15 @@ class Bench {
   now = 1_000;
   effects: RosterEffect[] = [];
 
-  constructor(acceptor = 1, disk = `d${String(acceptor)}`, acceptors: readonly number[] = [1, 2, 3], key?: string) {
+  constructor(
+    acceptor = 1,
+    disk = `d${String(acceptor)}`,
+    acceptors: readonly number[] = [1, 2, 3],
+    key?: string,
+    bootstrap = true,
+  ) {
     const seal = key === undefined ? undefined : (record: Remembered): number => sealOf(key, 1, record);
-    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal, learnersWaitMs: LEARNERS_WAIT_MS });
+    this.keeper = new RosterKeeper({ acceptor, disk, acceptors, seal, learnersWaitMs: LEARNERS_WAIT_MS, bootstrap });
   }
 
   feed(event: RosterEvent): this {
@@ -95,6 +101,31 @@ class Bench {
     return this.keeper.standing.kind === 'speaking';
   }
 }
+
+describe('an acceptor that may not bootstrap', () => {
+  const bench = (acceptor: number): Bench => new Bench(acceptor, undefined, undefined, undefined, false);
+
+  test('builds no roster of empty disks, and says that all are lost once it knows that', () => {
+    const a = bench(1).start(EMPTY_ROSTER_STATE).answer(2, NONE);
+    expect(a.keeper.standing).toMatchObject({ why: expect.stringMatching(/from acceptors 3$/) });
+    expect(a.answer(3, NONE).of('persist')).toEqual([]);
+    expect(a.keeper.standing).toMatchObject({ why: expect.stringContaining('all first acceptors have empty disks') });
+  });
+
+  test('does not store the new roster of one that may', () => {
+    expect(bench(2).start(EMPTY_ROSTER_STATE).answer(1, PENDING).of('persist')).toEqual([]);
+  });
+
+  test('completes a roster that it has stored', () => {
+    const a = bench(1).start(stored(PENDING)).answer(2, COMPLETE);
+    expect(a.of('persist').at(-1)?.state.roster).toEqual(COMPLETE);
+  });
+
+  test('is told apart as an empty disk in a formed cluster, so that it can become a spare', () => {
+    const a = new Bench(1, 'new', undefined, undefined, false).start(EMPTY_ROSTER_STATE).answer(2, COMPLETE);
+    expect(a.of('refuse')).toMatchObject([{ finding: 'empty' }]);
+  });
+});
 
 describe('bootstrap of a new cluster', () => {
   test('the acceptor with the lowest id builds the roster once it knows the disk of all', () => {
