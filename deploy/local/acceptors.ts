@@ -128,6 +128,6 @@ export function spareLine({ id, data: folder = '' }: Member, isLost: boolean, ad
     'if not, see "Losing a majority" in docs/operations.md. ' +
     (replaceAfter === undefined
       ? `To copy their data to it and make it a member again: ${command('replace')}`
-      : `After ${replaceAfter}, they make it a member again and copy their data to it, once proposers and learners reach it.`)
+      : `After ${replaceAfter}, they make it a member again and copy their data to it, once proposers and learners reach it, unless this disk was replaced before.`)
   );
 }

@@ -8,6 +8,7 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
+import { inodeOf } from '../../shared/platform/whole-file.ts';
 import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
 import { claimFolder, hasRun, isGone, noteRun, refuseRunning } from './folder.ts';
@@ -152,6 +153,8 @@ class LocalCluster implements Cluster {
   #reportRefusal: (why: string) => void = () => undefined;
   #isStarted = false;
   #hasRun = false;
+  /** Of the data folder at the start. */
+  #inode: string | undefined;
   #whyGone: string | undefined;
   #stopping: Promise<void> | undefined;
   /** Of each acceptor: the last line that people were told of it as a spare. */
@@ -196,6 +199,7 @@ class LocalCluster implements Cluster {
   async start(): Promise<void> {
     const counts = ROLES.map((role) => plural(this.addresses(role).length, role));
     this.#hasRun = hasRun(this.#options.data);
+    this.#inode = inodeOf(this.#options.data);
     this.#say(`Starting ${counts.join(', ')} …`);
     for (const each of this.#processes) each.start();
     this.#options.onStarting?.(this);
@@ -340,9 +344,9 @@ class LocalCluster implements Cluster {
     else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
   }
 
-  /** A restarted role would create the folder anew, so that the moved one could not be put back. */
+  /** Restarted roles would create a moved folder anew, or go on from an older copy that has taken its place (R5). */
   #mayRestart(member: Member): boolean {
-    if (!isGone(this.#options.data, member)) return true;
+    if (!isGone(this.#options.data, this.#inode, member)) return true;
     this.#whyGone = goneText(this.#options.data);
     this.#reportRefusal(this.#whyGone);
     return false;
@@ -389,7 +393,7 @@ class LocalCluster implements Cluster {
 }
 
 function goneText(data: string): string {
-  return `The cluster's files in ${data} are gone, so its members are not started again. If the folder was moved, start with its new name (--data).`;
+  return `The cluster's files in ${data} are gone or replaced, so its members are not started again. Put the original folder back and start again, or give its new path with --data. Never start on an older copy: see "Backups" in docs/operations.md.`;
 }
 
 function removeData({ data }: Member): void {

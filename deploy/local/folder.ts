@@ -10,14 +10,14 @@
  *   acceptor-1/ …    one folder for each role that keeps something
  */
 import { randomBytes, randomInt } from 'node:crypto';
-import { existsSync, readFileSync, readdirSync } from 'node:fs';
+import { existsSync, readFileSync, readdirSync, statSync } from 'node:fs';
 import { dirname, join, resolve } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
-import { inodeOf, isThere, readWhole, removeFile, writeWhole } from '../../shared/platform/whole-file.ts';
+import { inodeOf, isThere, readWhole, removeFile, requireFile, writeWhole } from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { HeldError, lockFolder } from '../../shared/platform/journal-lock.ts';
@@ -29,6 +29,7 @@ import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts
 import type { Member, Shape } from './layout.ts';
 
 const HAS_RUN = 'has-run';
+const SHORT_BYTES_MAX = 64 * 1024;
 /** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
 const CLAIMS_MAX = 6;
 const PAUSE_MS_MAX = 150;
@@ -106,7 +107,7 @@ async function takeFolder(
 /** The secret of the folder's cluster. All members start with it, so one that is lost or damaged can be replaced by another. */
 function secretOf(folder: string): string {
   const file = join(folder, 'secret');
-  const kept = existsSync(file) ? readWhole(file).toString().trim() : '';
+  const kept = existsSync(file) ? shortText(file).trim() : '';
   if (kept.split(',').every(isSecret)) return kept;
   const secret = randomBytes(32).toString('hex');
   writeWhole(file, `${secret}\n`);
@@ -132,9 +133,10 @@ export function hasRun(folder: string): boolean {
   return existsSync(join(folder, HAS_RUN));
 }
 
-/** Whether a member's data has vanished together with cluster.json, as it does when the whole folder is moved or emptied. */
-export function isGone(folder: string, { data }: Member): boolean {
+/** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with cluster.json. */
+export function isGone(folder: string, inode: string | undefined, { data }: Member): boolean {
   try {
+    if (inodeOf(folder) !== inode) return true;
     return data !== undefined && !isThere(join(folder, 'cluster.json')) && !holdsData(data);
   } catch {
     // A role says by itself what is wrong with its folder.
@@ -159,6 +161,12 @@ export function clusterIdIn(folder: string): string | undefined {
   } catch {
     return undefined;
   }
+}
+
+/** The text of a file that Synod writes with a few bytes; empty if it is far larger, and so is damaged. Errors as `readWhole`. */
+function shortText(file: string): string {
+  requireFile(file);
+  return statSync(file).size > SHORT_BYTES_MAX ? '' : readFileSync(file, 'utf8');
 }
 
 function lockOf(folder: string): string {
@@ -257,20 +265,21 @@ function noteOwner(folder: string, portBase: number): () => void {
   writeWhole(file, note);
   return () => {
     // If somebody has removed the socket, another supervisor may have taken the folder.
-    if (existsSync(file) && readWhole(file).toString() === note) removeFile(file);
+    if (existsSync(file) && shortText(file) === note) removeFile(file);
   };
 }
 
 function liveOwner(lock: string): { readonly pid: string; readonly portBase: number | undefined } | undefined {
   let text: string;
   try {
-    text = readWhole(lock).toString();
+    text = shortText(lock);
   } catch (error) {
     // What is wrong with the folder itself is said when it is claimed.
     if (['ENOENT', 'ENOTDIR'].includes((error as NodeJS.ErrnoException).code ?? '')) return undefined;
     throw error;
   }
   const [pid = '', start = '', portBase, inode] = text.trim().split(' ');
+  if (!/^[1-9]\d*$/.test(pid)) return undefined;
   // It was copied with the folder of a cluster that runs.
   if (inode !== undefined && inode !== inodeOf(dirname(lock))) return undefined;
   try {

@@ -3,7 +3,7 @@
  * hurt it is a violation: no fault of another may end a process.
  */
 import { once } from 'node:events';
-import { cpSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdtempSync, readFileSync, rmSync } from 'node:fs';
 import { get } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { get as getSecurely } from 'node:https';
@@ -22,11 +22,15 @@ export type { Member, Role, Shape } from '../../deploy/local/cluster.ts';
  */
 export const PATIENCE_MS = 120_000;
 export const ANSWER_MS_MAX = 30_000;
+/** The file with which a fault fills an acceptor's disk. */
+export const BALLAST = 'ballast';
 const POLL_MS = 20;
 /** A member that ended so often by itself is not started again. */
 const ENDS_MAX = 3;
 /** A member that starts between the two files of a renewal ends with these words, as it should, and its supervisor starts it again. */
 const BETWEEN_FILES = /^it ended with code 1: the key in .* does not fit the certificate/;
+/** An acceptor that was killed before it had marked its stamp cannot start while its disk is full. It is started until there is space. */
+const NEEDS_SPACE = 'it ended with code 1: the disk is full, and this start must write identity.json';
 
 /** Who it is, as in `acceptor 2`. */
 export const nameOf = ({ role, id }: Pick<Member, 'role' | 'id'>): string => `${role} ${id}`;
@@ -179,16 +183,19 @@ export class Crew {
 
   #watch(member: Member): void {
     const pid = this.pid(member);
+    const isFull = (): boolean => member.data !== undefined && existsSync(join(member.data, BALLAST));
+    const wasFull = isFull();
     void this.cluster.ended(member.role, member.id).then(() => {
       if (this.#stopping || (this.#hurt.get(nameOf(member)) ?? 0) > 0) return;
       const end = this.cluster.lastEnd(member.role, member.id);
+      if (end.startsWith(NEEDS_SPACE) && (wasFull || isFull())) return this.back([member]);
       if (!BETWEEN_FILES.test(end))
         this.#options.onUnexpectedEnd(
           `${nameOf(member)} (pid ${pid ?? 'unknown'}) ended although nothing was done to it: ${end}. Its log ends: ${this.lastWords(member)}`,
         );
       const ends = (this.#ends.get(nameOf(member)) ?? 0) + 1;
       this.#ends.set(nameOf(member), ends);
-      if (ends < ENDS_MAX) void this.back([member]);
+      return ends < ENDS_MAX ? this.back([member]) : undefined;
     });
   }
 }

@@ -16,7 +16,7 @@ import {
 } from 'node:fs';
 import { join } from 'node:path';
 import { messageOf } from '../../shared/base/errors.ts';
-import { ANSWER_MS_MAX, nameOf, PATIENCE_MS, within } from './crew.ts';
+import { ANSWER_MS_MAX, BALLAST, nameOf, PATIENCE_MS, within } from './crew.ts';
 import type { Crew, Member } from './crew.ts';
 import type { Fault, FaultKind, Ground, Skipped } from './fault.ts';
 
@@ -115,7 +115,7 @@ export async function fullDisks(ground: Ground): Promise<FaultKind | Skipped> {
   cpSync(`${folder}.moved`, folder, { recursive: true, filter: (path) => !path.endsWith('.sock') });
   await crew.back([member]);
   await crew.cluster.ready([member]);
-  return { name, weight: 1, draw: () => fullDisk(ground, member, join(folder, 'ballast')) };
+  return { name, weight: 1, draw: () => fullDisk(ground, member, join(folder, BALLAST)) };
 }
 
 /** R4: want of space for the next segment refuses work; with space again, work goes on in the same process. */

@@ -6,6 +6,7 @@ import { once } from 'node:events';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { spawnSync } from 'node:child_process';
 import {
+  cpSync,
   existsSync,
   mkdirSync,
   mkdtempSync,
@@ -255,15 +256,16 @@ describe('a running cluster', () => {
     expect(lines.join('\n')).toMatch(/learner 2 now has pid \d+/);
   });
 
-  test('starts no acceptor again once its folder is gone', async () => {
+  test.each(['gone', 'replaced by a copy'])('starts no member again once its folder is %s', async (how) => {
     const cluster = await start();
     const before = cluster.pid('acceptor', 1);
     // Negative control: the folder is there.
     cluster.kill('acceptor', 1);
     await until(() => ![before, undefined].includes(cluster.pid('acceptor', 1)));
     renameSync(data(), join(folder, 'moved'));
+    if (how !== 'gone') cpSync(join(folder, 'moved', 'cluster.json'), join(data(), 'cluster.json'));
     cluster.kill('acceptor', 1);
-    expect(await cluster.refused).toContain('are gone, so its members are not started again');
+    expect(await cluster.refused).toContain('are gone or replaced, so its members are not started again');
     expect(cluster.pid('acceptor', 1)).toBeUndefined();
   });
 
@@ -279,7 +281,7 @@ describe('a running cluster', () => {
     await until(() => journal().filter((line) => line.includes(' started ')).length === 6);
     renameSync(data(), join(folder, 'moved'));
     cluster!.kill('acceptor', 1);
-    expect(await outcome).toContain('are gone, so its members are not started again');
+    expect(await outcome).toContain('are gone or replaced, so its members are not started again');
   });
 
   test('lets acceptors form a cluster only until it has been ready once', async () => {

@@ -53,8 +53,18 @@ export async function history(options: HistoryOptions, given: Context): Promise<
   if (id !== undefined) return explain(id, oneOf(rows, id), log, told, context);
   // Without a quorum, a client's first proposal fails while its session is opened, and leaves no other record.
   const shown = rows.filter(({ kind, best }) => all || kind !== 'session' || best.code !== null);
-  print(shown.slice(-limit), told, context, log);
+  print(shown.slice(-limit), told, context, noneText(log, slot, rows.length > 0));
   return OK;
+}
+
+/** `hasHidden`: there are records, but only of sessions that were opened. */
+function noneText(log: string | undefined, slot: number | undefined, hasHidden: boolean): string {
+  const inSlot = slot === undefined ? '' : ` in slot ${String(slot)}`;
+  const which = log === undefined ? '' : ` for log ${showLine(JSON.stringify(log))}${inSlot}`;
+  const none = `There is no proposal to show${which}`;
+  if (hasHidden) return `${none}; --all also shows the openings of sessions.`;
+  const kept = `${none}: a proposer keeps only recent proposals, and none from before its start.`;
+  return log === undefined || slot !== undefined ? kept : `${kept} synodctl logs lists all logs.`;
 }
 
 function readId(given: string): ProposalIdPrefix {
@@ -98,7 +108,7 @@ function oneOf(rows: readonly HistoryRow[], id: ProposalIdPrefix): HistoryRow | 
   );
 }
 
-function print(rows: readonly HistoryRow[], told: readonly Told[], context: Context, log: string | undefined): void {
+function print(rows: readonly HistoryRow[], told: readonly Told[], context: Context, ifNone: string): void {
   const { io, json } = context;
   const counts = sumCounts(told);
   if (json) {
@@ -111,12 +121,7 @@ function print(rows: readonly HistoryRow[], told: readonly Told[], context: Cont
     io.out(JSON.stringify({ counts, proposers }));
     return;
   }
-  if (rows.length === 0)
-    io.out(
-      log === undefined
-        ? 'There is no proposal to show: proposers keep those that ended since they started.'
-        : `There is no proposal to show for log ${showLine(JSON.stringify(log))}; synodctl logs lists all logs.`,
-    );
+  if (rows.length === 0) io.out(ifNone);
   else
     new Sheet(io).table(
       HISTORY_HEAD,

@@ -136,13 +136,18 @@ export class Changes {
     });
   }
 
-  /** The members in whose place an acceptor with another disk has waited for `replace.after`. */
+  /**
+   * The members in whose place an acceptor with a new disk has waited for `replace.after`. A disk that was replaced does not count: its
+   * process may only be heard over an old connection, while its successor is sound.
+   */
   #lost({ number, members }: Configuration): ConfigurationMember[] {
     const { replaceAfterMs = Infinity } = this.#options;
     const now = this.#ports.clock.now();
+    const wasMember = (disk: string): boolean =>
+      this.#own.history.some((known) => known.members.some((each) => each.disk === disk));
     return members.filter((member) => {
       const { standing, since = now, at = now } = this.#contacts.heard(member) ?? {};
-      const isSpare = standing?.number === number && !standing.isMember && standing.disk !== member.disk;
+      const isSpare = standing?.number === number && !standing.isMember && !wasMember(standing.disk);
       return isSpare && now - at < FRESH_MS && at - since >= replaceAfterMs;
     });
   }

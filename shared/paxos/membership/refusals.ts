@@ -102,7 +102,7 @@ const ALL_EMPTY = 'all first acceptors have empty disks';
 /** Why an acceptor without a roster waits if it may not form one. `others`: those that are not known to have none either; may be empty. */
 export function noBootstrap(others: string): string {
   return others === ''
-    ? `${ALL_EMPTY}, and they form no new cluster under this id (--bootstrap is false). Put their data folders back, or restore from a learner or a backup (synodctl cluster restore). If you set it for the cluster's first start, leave it out`
+    ? `${ALL_EMPTY}, and they form no new cluster under this id (--bootstrap is false). If other acceptors have replaced them, start those. Otherwise put the first acceptors' data folders back, or restore from a learner or a backup (synodctl cluster restore). If this cluster has never run, leave out --bootstrap=false and restart all acceptors`
     : `new disk: it forms no new cluster (--bootstrap is false), and waits to learn of the existing one from acceptors ${others}`;
 }
 
@@ -132,11 +132,12 @@ function leftOverLearner(who: string): string {
 }
 
 export function rostersDiffer(own: Own, by: Introduction, mine: Disks, theirs: Disks): string {
-  return (
+  const found =
     `${name(own)}: it holds a pending roster (${formatDisks(mine)}), and acceptor ${String(by.acceptor)} holds another ` +
-    `(${formatDisks(theirs)}). Disks were exchanged or wiped while the cluster was new; start each acceptor with the disk ` +
-    `it had first. ${WIPE_ALL}`
-  );
+    `(${formatDisks(theirs)})`;
+  return by.roster.kind === 'complete'
+    ? `${found}, which is complete. If this disk comes from a restore, two clusters have this id: delete nothing until you know which one clients have used. Otherwise start this acceptor with the disk that it has in that roster, or replace its disk. ${REPLACE_DISK}`
+    : `${found}. Disks were exchanged or wiped while the cluster was new; start each acceptor with the disk it had first. ${WIPE_ALL}`;
 }
 
 export function outnumbered(own: Own, others: readonly number[], mine: Disks): string {

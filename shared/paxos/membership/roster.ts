@@ -522,7 +522,7 @@ export class RosterKeeper implements Machine<RosterEvent, RosterEffect> {
     if (roster === 'none' && this.#own.bootstrap === false) return refusals.noBootstrap(missing(this.#fresh));
     if (roster === 'none')
       return missing(this.#fresh) === ''
-        ? 'new disk: the acceptors are agreeing on a roster'
+        ? 'new disk: waiting for the acceptor with the lowest id to build a roster, which it does unless its --bootstrap is false'
         : `new disk: waiting to hear from acceptors ${missing(this.#fresh)} to agree on a roster`;
     if (roster === 'pending')
       return missing(this.#holders) === ''

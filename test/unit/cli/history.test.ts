@@ -201,7 +201,12 @@ describe('history', () => {
   test('of a log that nobody used says so, and with a proposer that is down says that', async () => {
     bothRecords();
     const { code, out } = await synodctl(['history', '--log', 'nobody']);
-    expect([code, out[0]]).toEqual([0, 'There is no proposal to show for log "nobody"; synodctl logs lists all logs.']);
+    expect([code, out[0]]).toEqual([
+      0,
+      expect.stringMatching(/^There is no proposal to show for log "nobody": .* lists all logs\.$/),
+    ]);
+    const { out: ofSlot } = await synodctl(['history', '--log', 'nobody', '--slot', '7']);
+    expect(ofSlot[0]).toMatch(/for log "nobody" in slot 7: .* before its start\.$/);
     two.stop();
     const { out: half } = await synodctl(['history']);
     expect(half.some((line) => /^ {2}without proposer 2: /.test(line))).toBe(true);
@@ -220,6 +225,8 @@ describe('history', () => {
     expect(await shown()).toMatch(/ failed +timeout, none .* session; .*no quorum$/m);
     expect(await shown()).not.toContain('retried');
     expect(await shown('--all')).toMatch(/ retried +chosen /);
+    one.records = one.records.slice(0, 1);
+    expect(await shown('--log', 'retried')).toContain('for log "retried"; --all also shows the openings of sessions');
   });
 
   test('names Fast Paxos, of a decree as well', async () => {

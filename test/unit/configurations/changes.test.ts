@@ -152,6 +152,17 @@ describe('a successor', () => {
     expect(await cluster.find([1, 3])).toBe('v');
   });
 
+  test('does not do that with a disk that was replaced', async () => {
+    const cluster = await Cluster.formed({ replaceAfterMs: 1_000 });
+    const old = cluster.stop(3);
+    await cluster.start(3);
+    await cluster.until(() => cluster.own(3).standing.isComplete);
+    cluster.stop(3);
+    await cluster.start(3, old);
+    await cluster.run(15_000);
+    expect([cluster.newest(1).number, cluster.own(3).standing.isMember]).toEqual([2, false]);
+  });
+
   test('does not do that while a proposer or learner does not reach it', async () => {
     const cluster = await Cluster.formed({ replaceAfterMs: 1_000 });
     cluster.unreached = ({ acceptor }) => (acceptor === 3 ? ['learner 1 does not reach acceptor 3'] : []);

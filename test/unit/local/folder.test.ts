@@ -10,6 +10,7 @@ import {
   readFileSync,
   rmSync,
   symlinkSync,
+  truncateSync,
   utimesSync,
   writeFileSync,
 } from 'node:fs';
@@ -107,6 +108,18 @@ test.each([
   const { secret } = await startAndStop();
   expect(secret).toMatch(wanted);
   expect(readFileSync(join(folder, 'secret'), 'utf8')).toBe(`${secret}\n`);
+});
+
+test.each(['secret', 'supervisor.lock'])('a %s that is too large to be read counts as damaged', async (name) => {
+  await startAndStop();
+  writeFileSync(join(folder, name), '');
+  truncateSync(join(folder, name), 3 * 2 ** 30);
+  await expect(startAndStop()).resolves.toBeDefined();
+});
+
+test('a note whose pid would name all processes names no owner', async () => {
+  writeFileSync(join(folder, 'supervisor.lock'), '-1 ?\n');
+  await expect(startAndStop()).resolves.toBeDefined();
 });
 
 test('a start whose pid cannot be seen from here keeps its folder and its lock', async () => {

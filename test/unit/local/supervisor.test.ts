@@ -10,6 +10,7 @@ import { memberOf } from '../../../deploy/local/layout.ts';
 import { decidersOf, suffices } from '../../../deploy/local/ready.ts';
 import { RoleProcess } from '../../../deploy/local/role-process.ts';
 import { outliveErrors, stopRequest } from '../../../deploy/local/signals.ts';
+import { inodeOf } from '../../../shared/platform/whole-file.ts';
 import { openStamp, readConfigurations, writeConfigurations } from '../../../shared/journal/index.ts';
 import { openFolder } from '../../../shared/platform/disk.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
@@ -163,12 +164,12 @@ describe('the acceptors of a changed cluster', () => {
   });
 });
 
-test('the folder of a cluster is gone only if both cluster.json and the data of a member are', () => {
+test('a folder that stays counts as gone only if both cluster.json and the data of a member are', () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   mkdirSync(join(data, 'acceptor-1'));
   const seen = ['acceptor-1/.DS_Store', 'acceptor-1/roster', 'cluster.json'].map((name) => {
     writeFileSync(join(data, name), '');
-    const found = isGone(data, memberOf('acceptor', 1, 7000, data));
+    const found = isGone(data, inodeOf(data), memberOf('acceptor', 1, 7000, data));
     rmSync(join(data, name));
     return found;
   });

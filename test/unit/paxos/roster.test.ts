@@ -209,6 +209,14 @@ describe('disks that are refused', () => {
     expect(a.reason).toContain('acceptors 1, 2, 3, and the configuration names 1, 2, 3, 4');
   });
 
+  test('an acceptor whose pending roster meets a complete one is not told to wipe the others', () => {
+    const disks = new Map([...DISKS, [1, 'earlier']]);
+    const reasonAt = (kind: 'pending' | 'complete'): string =>
+      new Bench(1).start(stored(PENDING)).answer(2, { kind, disks }).reason;
+    expect(reasonAt('complete')).toContain('synodctl acceptor replace');
+    expect([reasonAt('complete'), reasonAt('pending')].map((text) => text.includes('wiping'))).toEqual([false, true]);
+  });
+
   test('two pending rosters end both acceptors, and the one that was asked answers first', () => {
     const other: Roster = { kind: 'pending', disks: new Map([...DISKS, [1, 'x']]) };
     const b = new Bench(2).start(stored(PENDING)).feed({ kind: 'asked', introduction: intro(3, other), token: 9 });
