@@ -5,7 +5,7 @@
  *   secret           what its members show one another
  *   lock.….sock      held by the supervisor that runs; unlike a pid, it is seen from other containers
  *   supervisor.lock  the pid of the supervisor that runs, its start, the port base of its cluster, and the folder's inode
- *   has-run          empty; made when the cluster is first ready
+ *   never-ready      empty; there until the cluster is first ready
  *   logs/            what each role printed
  *   acceptor-1/ …    one folder for each role that keeps something
  */
@@ -28,7 +28,8 @@ import { shellText } from '../../shared/view/text.ts';
 import { DEFAULT_PORT_BASE, MAJORITY, idsUpTo, otherPortBase } from './layout.ts';
 import type { Member, Shape } from './layout.ts';
 
-const HAS_RUN = 'has-run';
+/** It marks the new cluster, not the old one, so that a lost file errs on the safe side. */
+const NEVER_READY = 'never-ready';
 const SHORT_BYTES_MAX = 64 * 1024;
 /** Two starts at the same instant can both give up the lock, so each tries again after a random pause. */
 const CLAIMS_MAX = 6;
@@ -84,6 +85,7 @@ async function takeFolder(
   try {
     const cluster = known ?? newId();
     if (known === undefined) {
+      writeWhole(join(folder, NEVER_READY), '');
       // After an interrupted start, the next one can still use the folder. Members write there only afterwards.
       writeWhole(join(folder, 'cluster.json'), `${JSON.stringify({ format: 1, cluster, ...kept }, null, 2)}\n`);
     }
@@ -128,28 +130,30 @@ export function refuseRunning(folder: string): void {
   );
 }
 
-/** Whether the cluster in this folder was ready once. Its acceptors cannot tell the loss of all disks from a first start. */
+/** Whether the cluster in this folder was ready once, or comes from a restore. Its acceptors cannot tell the loss of all disks from a first start. */
 export function hasRun(folder: string): boolean {
-  return existsSync(join(folder, HAS_RUN));
+  return !existsSync(join(folder, NEVER_READY));
 }
 
-/** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with cluster.json. */
+/** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with all files of the cluster. */
 export function isGone(folder: string, inode: string | undefined, { data }: Member): boolean {
   try {
     if (inodeOf(folder) !== inode) return true;
-    return data !== undefined && !isThere(join(folder, 'cluster.json')) && !holdsData(data);
+    return (
+      data !== undefined && !['cluster.json', 'secret'].some((name) => isThere(join(folder, name))) && !holdsData(data)
+    );
   } catch {
     // A role says by itself what is wrong with its folder.
     return false;
   }
 }
 
-/** Call it when the cluster is ready. Never fails: a cluster must start on a full disk, too. */
+/** Call it when the cluster is ready. Never fails: the cluster runs all the same, and the next start tries again. */
 export function noteRun(folder: string): void {
   try {
-    if (!hasRun(folder)) writeWhole(join(folder, HAS_RUN), '');
+    removeFile(join(folder, NEVER_READY));
   } catch {
-    // The next start tries again.
+    // The file is protected, or the folder read-only.
   }
 }
 
@@ -174,7 +178,7 @@ function lockOf(folder: string): string {
 }
 
 /** Allowed contents of a folder without a cluster: the remains of an interrupted start, and the data of `npm run monitor`. */
-const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|cluster\.json\.tmp|prometheus)$/;
+const OWN = /^(supervisor\.lock(\..+)?|lock\.[0-9a-f]+\.sock|cluster\.json\.tmp|never-ready(\.tmp)?|prometheus)$/;
 
 /** The id of the cluster in the folder, undefined if there is none yet. */
 function readCluster(folder: string, shape: Shape, quorum: string): string | undefined {

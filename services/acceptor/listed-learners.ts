@@ -113,6 +113,7 @@ export class ListedLearners {
     const told = await Promise.all(
       members.map(async (member): Promise<LearnersSay> => {
         const one = await configurationOf(member.asked(), ms, this.#tellOnce);
+        if (one === 'formed') return { number: 1, learner: member.id };
         return typeof one === 'string' ? one : { ...one, learner: member.id };
       }),
     );

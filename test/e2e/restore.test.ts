@@ -6,7 +6,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync } from 'node:fs';
+import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -211,8 +211,9 @@ describe('a cluster that was restored from a learner', () => {
   });
 });
 
-/** Whole folders of a restored cluster, but for its acceptors. */
+/** Whole folders of a restored cluster, but for its acceptors, which are allowed to bootstrap. */
 function wipeAcceptors(): void {
+  writeFileSync(join(untouched, 'never-ready'), '');
   for (const id of [1, 2, 3]) rmSync(join(untouched, `acceptor-${id}`), { recursive: true });
 }
 

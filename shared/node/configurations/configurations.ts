@@ -384,7 +384,7 @@ export class Configurations implements Own, Peer {
         ask: (to, introduction) =>
           this.peerOf(places.find(({ acceptor }) => acceptor === to) as Place)
             .introduce(named, introduction)
-            .then((answer) => this.#founding.checked(introduction, answer)),
+            .then((answer) => this.#founding.checked(introduction, answer, () => this.history.length > 0)),
         isPaused: () => this.#overtaken.because(this.#number) !== undefined,
         saveRoster: (state) => this.#folder.saveRoster(number, state),
         onRefused: this.#onRefused.bind(this),

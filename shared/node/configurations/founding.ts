@@ -5,17 +5,18 @@
 import { SynodError } from '../../base/errors.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
-import { rememberedByLearner, TOO_FEW_LEARNERS_ANSWER } from '../../paxos/membership/refusals.ts';
+import { followedByLearner, rememberedByLearner, TOO_FEW_LEARNERS_ANSWER } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Contacts } from './contacts.ts';
 
-/** The newest configuration that a learner names; `first`: none knows a later one, or none is listed; `silent`: too few answer. */
+/** The newest configuration that a learner knows; `first`: none has followed any acceptors, or none is listed; `silent`: too few answer. */
 export type LearnersSay = Remembered | 'first' | 'silent';
 
-type Remembered = Configuration & { readonly learner: number };
+/** Of the first configuration, a learner says only that it has followed it. */
+type Remembered = (Configuration | { readonly number: 1; readonly members?: undefined }) & { readonly learner: number };
 
 /**
- * What the listed learners say together. A learner with an empty disk knows no later configuration either, so `holders` (`trim.holders`)
+ * What the listed learners say together. A learner with an empty disk knows no configuration either, so `holders` (`trim.holders`)
  * must say so: a cluster outlives the loss of fewer learner disks (R5). `isFixed`: the list names all learners, which DNS need not.
  */
 export function saidTogether(told: readonly LearnersSay[], holders: number, isFixed: boolean): LearnersSay {
@@ -50,14 +51,19 @@ export class Founding {
   }
 
   /** Passes on the answer to an introduction. A roster is built from answers between two empty acceptors, so those may be rejected. */
-  async checked(own: Introduction, answer: IntroductionAnswer): Promise<IntroductionAnswer> {
+  async checked(own: Introduction, answer: IntroductionAnswer, isFormed: () => boolean): Promise<IntroductionAnswer> {
     if (own.roster.kind !== 'none' || answer.introduction.roster.kind !== 'none') return answer;
     if (this.#ports.clock.now() >= this.#askAt) this.#asked = this.#ask();
     await this.#asked;
-    if (this.#remembered !== undefined)
-      throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(this.#remembered, this.#remembered.learner));
-    // An acceptor that builds no roster need not wait for objections to one.
-    if (this.#isSilent && this.#bootstrap) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);
+    // If the cluster has formed meanwhile, that is the one which the learners name.
+    if (isFormed()) return answer;
+    const known = this.#remembered;
+    if (known?.members !== undefined)
+      throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(known, known.learner));
+    // An acceptor that builds no roster need not heed objections to one.
+    if (!this.#bootstrap) return answer;
+    if (known !== undefined) throw new SynodError('FAILED_PRECONDITION', followedByLearner(known.learner));
+    if (this.#isSilent) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);
     return answer;
   }
 
@@ -67,7 +73,7 @@ export class Founding {
     this.#isSilent = said === 'silent';
     // Learners often start a moment later, so after silence the next introduction asks again.
     this.#askAt = this.#ports.clock.now() + (this.#isSilent ? 0 : SAID_MS);
-    if (typeof said !== 'string') this.#remembered = said;
+    if (typeof said !== 'string' && said.number >= (this.#remembered?.number ?? 0)) this.#remembered = said;
     // Only acceptors are believed. One that answers makes this one a spare.
     void this.#contacts.ask(this.#remembered?.members ?? []);
   }

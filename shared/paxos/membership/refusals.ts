@@ -187,6 +187,14 @@ export function rememberedByLearner(known: Configuration, learner: number): stri
   );
 }
 
+export function followedByLearner(learner: number): string {
+  const who = `learner ${String(learner)}`;
+  return (
+    `its disk is empty like this one, but ${who} has learned from other disks, so no new cluster is formed. ` +
+    `Start the other acceptors with their disks. Only if too many are lost for good, restore the cluster from a learner (synodctl cluster restore).${leftOverLearner(who)}`
+  );
+}
+
 export const TOO_FEW_LEARNERS_ANSWER =
   'its disk is empty like this one, and a new cluster is formed only when enough learners have answered, for they may remember an earlier one: ' +
   'as many as trim.holders, or all of a shorter fixed list. Start the learners, check --learners, and let acceptors connect to learners. ' +

@@ -420,6 +420,16 @@ describe('15: a cluster without memory', () => {
     expect(cluster.own(1).silentBecause).toMatch(/learner 1 has named configuration 2 .*synodctl cluster restore/);
   });
 
+  test('they build no roster if a learner has followed a first one, also when empty learners answer later', async () => {
+    const cluster = await retired('silent');
+    cluster.learners = () => Promise.resolve(saidTogether(['first', { number: 1, learner: 2 }, 'first'], 2, true));
+    await cluster.run(3_000);
+    cluster.learners = () => Promise.resolve('first');
+    await cluster.run(5_000);
+    expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
+    expect(cluster.own(1).silentBecause).toMatch(/learner 2 has learned from other disks.*synodctl cluster restore/);
+  });
+
   test('they build no roster before enough learners have answered', async () => {
     const cluster = await retired('silent');
     expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));

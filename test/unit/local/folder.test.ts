@@ -19,7 +19,7 @@ import { join } from 'node:path';
 import { fileURLToPath, pathToFileURL } from 'node:url';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
 import { certify } from '../../../deploy/local/certificates.ts';
-import { claimFolder } from '../../../deploy/local/folder.ts';
+import { claimFolder, hasRun, noteRun } from '../../../deploy/local/folder.ts';
 import type { ClaimedFolder } from '../../../deploy/local/folder.ts';
 import { diskErrorCode } from '../../../shared/ports/disk.ts';
 import { openStamp } from '../../../shared/journal/index.ts';
@@ -75,6 +75,16 @@ test('a folder with members but without cluster.json is refused with a file that
   const cluster = 'a'.repeat(32);
   writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ format: 1, cluster, acceptors: SHAPE.acceptors }));
   expect(await startAndStop()).toMatchObject({ cluster });
+  // As after a restore, which writes that file, too.
+  expect(hasRun(folder)).toBe(true);
+});
+
+test('a new cluster has not run until it was ready, however often its start was interrupted', async () => {
+  await startAndStop();
+  await startAndStop();
+  expect(hasRun(folder)).toBe(false);
+  noteRun(folder);
+  expect(hasRun(folder)).toBe(true);
 });
 
 test('a folder whose logs cannot be written is taken all the same', async () => {

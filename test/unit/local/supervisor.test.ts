@@ -164,15 +164,15 @@ describe('the acceptors of a changed cluster', () => {
   });
 });
 
-test('a folder that stays counts as gone only if both cluster.json and the data of a member are', () => {
+test("a folder that stays counts as gone only if the cluster's files and the data of a member all are", () => {
   const data = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
   mkdirSync(join(data, 'acceptor-1'));
-  const seen = ['acceptor-1/.DS_Store', 'acceptor-1/roster', 'cluster.json'].map((name) => {
+  const seen = ['acceptor-1/.DS_Store', 'acceptor-1/roster', 'cluster.json', 'secret'].map((name) => {
     writeFileSync(join(data, name), '');
     const found = isGone(data, inodeOf(data), memberOf('acceptor', 1, 7000, data));
     rmSync(join(data, name));
     return found;
   });
   rmSync(data, { recursive: true });
-  expect(seen).toEqual([true, false, false]);
+  expect(seen).toEqual([true, false, false, false]);
 });
