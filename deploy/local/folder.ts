@@ -17,7 +17,15 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { START_WITH } from '../../shared/client/local-ports.ts';
 import { isNoMatter } from '../../shared/base/no-matter.ts';
 import { newId } from '../../shared/platform/clock.ts';
-import { inodeOf, isThere, readWhole, removeFile, requireFile, writeWhole } from '../../shared/platform/whole-file.ts';
+import {
+  inodeOf,
+  isThere,
+  readWhole,
+  removeFile,
+  requireFile,
+  syncFolder,
+  writeWhole,
+} from '../../shared/platform/whole-file.ts';
 import { diskErrorText } from '../../shared/platform/disk-error.ts';
 import { requireComplete } from '../../shared/platform/incomplete.ts';
 import { HeldError, lockFolder } from '../../shared/platform/journal-lock.ts';
@@ -151,7 +159,9 @@ export function isGone(folder: string, inode: string | undefined, { data }: Memb
 /** Call it when the cluster is ready. Never fails: the cluster runs all the same, and the next start tries again. */
 export function noteRun(folder: string): void {
   try {
+    if (hasRun(folder)) return;
     removeFile(join(folder, NEVER_READY));
+    syncFolder(folder);
   } catch {
     // The file is protected, or the folder read-only.
   }

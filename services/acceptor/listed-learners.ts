@@ -8,10 +8,10 @@ import { saidTogether } from '../../shared/node/configurations/founding.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
 import type { LearnersSay } from '../../shared/node/configurations/founding.ts';
 import type { Directory } from '../../shared/platform/discovery/directory.ts';
-import { configurationOf } from '../../shared/platform/discovery/hearsay.ts';
 import { hashOfKey } from '../../shared/platform/follow-key.ts';
 import { Member } from '../../shared/platform/member.ts';
 import type { MemberPorts } from '../../shared/platform/member.ts';
+import { readConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { hexOf, ID_BYTES } from '../../shared/wire/codec/fields.ts';
 import { readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
@@ -110,13 +110,7 @@ export class ListedLearners {
     // Connections of their own: learners may not run yet, and a failure would delay the next call.
     const members = [...directory.members].map(([id, at]) => new Member('learner', id, at, this.#host));
     const ms = Math.max(1, end - clock.now());
-    const told = await Promise.all(
-      members.map(async (member): Promise<LearnersSay> => {
-        const one = await configurationOf(member.asked(), ms, this.#tellOnce);
-        if (one === 'formed') return { number: 1, learner: member.id };
-        return typeof one === 'string' ? one : { ...one, learner: member.id };
-      }),
-    );
+    const told = await Promise.all(members.map((member) => this.#knownTo(member, ms)));
     for (const member of members) member.close();
     const said = saidTogether(told, holders, directory.isFixed);
     if (said === 'silent' && end - clock.now() < this.#laterMs / 2)
@@ -124,13 +118,30 @@ export class ListedLearners {
     return said;
   }
 
+  async #knownTo(member: Member, ms: number): Promise<LearnersSay> {
+    try {
+      const { header, process } = await member.asked().status(ms);
+      const there = readHeader(header);
+      if (there.role !== 'learner') throw member.wrongAddress(there);
+      if (process?.configuration !== undefined)
+        return { ...readConfiguration(process.configuration), learner: there.id };
+      if (there.origin !== undefined) return { number: 1, learner: there.id };
+      // An objection counts from any learner. But an empty one that has another's address, too, must not count twice.
+      if (there.id !== member.id) throw member.wrongAddress(there);
+      return 'first';
+    } catch (error) {
+      this.#tellOnce({ learner: member.id, error: messageOf(error) });
+      return 'silent';
+    }
+  }
+
   /** An empty acceptor waits for an answer, so people must see why there is none. */
-  readonly #tellOnce = (facts: object): void => {
+  #tellOnce(facts: object): void {
     const text = JSON.stringify(facts);
     if (this.#told.size >= TOLD_MAX || this.#told.has(text)) return;
     this.#told.add(text);
     this.#host.log.info(facts, 'a learner does not answer; a new cluster waits until enough have (trim.holders)');
-  };
+  }
 
   async #call(listed: Listed): Promise<void> {
     const { member } = listed;

@@ -129,7 +129,12 @@ export function writeWhole(file: string, text: string | Uint8Array, draftsMax = 
       if ((error as NodeJS.ErrnoException).code !== 'ENOENT' || tries === draftsMax) throw error;
     }
   }
-  const folder = openSync(dirname(file), 'r');
+  syncFolder(dirname(file));
+}
+
+/** Makes the names in a folder durable. */
+export function syncFolder(path: string): void {
+  const folder = openSync(path, 'r');
   try {
     fsyncSync(folder);
   } finally {

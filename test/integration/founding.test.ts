@@ -58,15 +58,20 @@ test('a learner that knows a later configuration keeps empty acceptors from form
   expect(configurations.silentBecause).toMatch(/learner 1 has named configuration 2 .*start all acceptors again/);
 });
 
-test('so does a learner that has followed the first configuration, although it does not call them', async () => {
-  const header = writeHeader(proposer({ role: 'learner', id: 1, origin: firstOf().origin }));
-  const [one] = await empty(() => ({ ...statusWith(), header }));
-  const { configurations } = one!.acceptor;
-  await until(() => configurations.silentBecause?.includes('has learned') !== false);
-  expect(configurations.silentBecause).toContain('learner 1 has learned from other disks, so no new cluster is formed');
-});
+test.each([1, 2])(
+  'so does learner %i, at the address of learner 1, if it has followed the first configuration',
+  async (id) => {
+    const header = writeHeader(proposer({ role: 'learner', id, origin: firstOf().origin }));
+    const [one] = await empty(() => ({ ...statusWith(), header }));
+    const { configurations } = one!.acceptor;
+    await until(() => configurations.silentBecause?.includes('has learned') !== false);
+    expect(configurations.silentBecause).toContain(
+      `learner ${id} has learned from other disks, so no new cluster is formed`,
+    );
+  },
+);
 
-test('a learner that answers at the address of another does not count for that one', async () => {
+test('an empty learner that answers at the address of another does not count for that one', async () => {
   const [one] = await empty(() => ({ ...statusWith(), header: writeHeader(proposer({ role: 'learner', id: 2 })) }));
   const { configurations } = one!.acceptor;
   await until(() => configurations.silentBecause?.includes('when enough learners have answered') !== false);

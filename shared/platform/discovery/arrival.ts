@@ -122,7 +122,10 @@ export class Arrival {
   async #ask(other: Asked): Promise<string[] | undefined> {
     try {
       const said = await other.status(ANSWER_MS);
-      return isOfAnother(said, other) ? undefined : this.#compare(other, said);
+      // Somebody else may have the address that the member had.
+      const { header } = said;
+      if (header !== undefined && (ROLES[header.role] !== other.role || header.id !== other.id)) return undefined;
+      return this.#compare(other, said);
     } catch (error) {
       const { code } = error as Partial<SynodError>;
       this.#options.log.debug(
@@ -151,9 +154,4 @@ export class Arrival {
       return [`${who} reaches ${ROLES[link.role] ?? 'member'} ${String(link.id)}, and this start does not yet`];
     });
   }
-}
-
-/** Whether another member than the one that was asked has answered: it may have the address that this one had. */
-export function isOfAnother({ header }: Said, { role, id }: Asked): boolean {
-  return header !== undefined && (ROLES[header.role] !== role || header.id !== id);
 }

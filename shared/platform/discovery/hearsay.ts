@@ -8,7 +8,6 @@ import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { readConfiguration } from '../../wire/codec/configuration.ts';
 import { Member } from '../member.ts';
 import type { MemberPorts } from '../member.ts';
-import { isOfAnother } from './arrival.ts';
 import type { Asked } from './arrival.ts';
 
 /** Milliseconds for an answer. */
@@ -53,23 +52,17 @@ export class Hearsay {
   };
 }
 
-/**
- * The later configuration in a member's status. If it names none: `formed` if it knows the disks of the first one, otherwise `first`.
- * `silent` if it does not answer in time, or another member does.
- */
-export async function configurationOf(
-  asked: Asked,
+/** The configuration in a member's status; `first` if it names no later one, `silent` if it does not answer in time. */
+async function configurationOf(
+  { role, id, status }: Asked,
   ms: number,
   onSilent: (facts: object) => void,
-): Promise<Configuration | 'formed' | 'first' | 'silent'> {
+): Promise<Configuration | 'first' | 'silent'> {
   try {
-    const said = await asked.status(ms);
-    if (isOfAnother(said, asked)) throw new Error('another member answers at its address');
-    const { header, process } = said;
-    if (process?.configuration !== undefined) return readConfiguration(process.configuration);
-    return header?.origin === undefined ? 'first' : 'formed';
+    const told = (await status(ms)).process?.configuration;
+    return told === undefined ? 'first' : readConfiguration(told);
   } catch (error) {
-    onSilent({ [asked.role]: asked.id, error: messageOf(error) });
+    onSilent({ [role]: id, error: messageOf(error) });
     return 'silent';
   }
 }

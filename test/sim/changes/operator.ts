@@ -196,7 +196,7 @@ export class Operator {
   #lose(acceptor: SimAcceptor, ms: number, isReckless = false): void {
     const { setup, schedule, acceptors, learners } = this.#world;
     const first = acceptors.slice(0, setup.acceptors);
-    // Acceptors that all have empty disks, and hear of no later configuration, cannot but take themselves for a new cluster.
+    // Here learners tell empty acceptors only of later configurations. Without one, these would take themselves for a new cluster.
     const isLast = first.every((other) => other === acceptor || this.#emptied.has(other.id));
     const isRemembered = !isLast || learners.some(({ named }) => named !== undefined);
     if (!isRemembered || !first.every(({ hasSpoken }) => hasSpoken) || acceptor.isOut) return;
