@@ -143,7 +143,7 @@ export function hasRun(folder: string): boolean {
   return !existsSync(join(folder, NEVER_READY));
 }
 
-/** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with all files of the cluster. */
+/** Whether the folder is no longer the one with this inode, or the member's data has vanished from it together with cluster.json and the secret. */
 export function isGone(folder: string, inode: string | undefined, { data }: Member): boolean {
   try {
     if (inodeOf(folder) !== inode) return true;

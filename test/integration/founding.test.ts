@@ -59,7 +59,7 @@ test('a learner that knows a later configuration keeps empty acceptors from form
 });
 
 test.each([1, 2])(
-  'so does learner %i, at the address of learner 1, if it has followed the first configuration',
+  'learner %i, at the address of learner 1, keeps them from forming one if it knows the first roster',
   async (id) => {
     const header = writeHeader(proposer({ role: 'learner', id, origin: firstOf().origin }));
     const [one] = await empty(() => ({ ...statusWith(), header }));

@@ -256,7 +256,7 @@ describe('a running cluster', () => {
     expect(lines.join('\n')).toMatch(/learner 2 now has pid \d+/);
   });
 
-  test.each(['gone', 'replaced by a copy'])('starts no member again once its folder is %s', async (how) => {
+  test.each(['gone', 'replaced'])('does not restart an acceptor once its folder is %s', async (how) => {
     const cluster = await start();
     const before = cluster.pid('acceptor', 1);
     // Negative control: the folder is there.

@@ -50,7 +50,10 @@ export class Founding {
     this.#ports = ports;
   }
 
-  /** Passes on the answer to an introduction. A roster is built from answers between two empty acceptors, so those may be rejected. */
+  /**
+   * Passes on the answer to an introduction. A roster is built from answers between two empty acceptors, so those may be rejected.
+   * `isFormed`: whether this acceptor knows a configuration by now.
+   */
   async checked(own: Introduction, answer: IntroductionAnswer, isFormed: () => boolean): Promise<IntroductionAnswer> {
     if (own.roster.kind !== 'none' || answer.introduction.roster.kind !== 'none') return answer;
     if (this.#ports.clock.now() >= this.#askAt) this.#asked = this.#ask();

@@ -75,7 +75,7 @@ test('a folder with members but without cluster.json is refused with a file that
   const cluster = 'a'.repeat(32);
   writeFileSync(join(folder, 'cluster.json'), JSON.stringify({ format: 1, cluster, acceptors: SHAPE.acceptors }));
   expect(await startAndStop()).toMatchObject({ cluster });
-  // As after a restore, which writes that file, too.
+  // A restore also writes cluster.json without marking the cluster as new.
   expect(hasRun(folder)).toBe(true);
 });
 
