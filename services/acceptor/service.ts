@@ -195,7 +195,7 @@ async function onIntroduce(
         );
   // A certificate with a number proves who speaks.
   const confirmed = call.caller?.id === undefined ? await confirm() : introduction;
-  return writeIntroduceResponse(await core.membership.introduce(confirmed ?? introduction, confirmed === undefined));
+  return writeIntroduceResponse(await own.introduce(named, confirmed ?? introduction, confirmed === undefined));
 }
 
 function namedBy({ configuration: id, configurationNumber: number = 1 }: Header): Named {

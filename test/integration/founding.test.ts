@@ -10,6 +10,7 @@ import type { Configuration } from '../../shared/paxos/membership/configuration.
 import { writeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { Process } from '../../shared/wire/gen/synod/v1/common.ts';
+import type { Header } from '../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService, LearnerServiceStatusResponse } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { freePorts } from '../support/ports.ts';
 import { until } from '../support/until.ts';
@@ -20,10 +21,10 @@ import type { Started } from './acceptor-support.ts';
 afterEach(cleanUp);
 
 /** Three empty acceptors, and one learner that answers with this status. A call for which there is none is never answered. */
-async function empty(statusNow: () => LearnerServiceStatusResponse | undefined): Promise<Started[]> {
+async function empty(statusNow: (asker?: number) => LearnerServiceStatusResponse | undefined): Promise<Started[]> {
   const server = new Server();
-  const answer = (_call: unknown, done: sendUnaryData<LearnerServiceStatusResponse>): void => {
-    const status = statusNow();
+  const answer = (call: { request: { header?: Header } }, done: sendUnaryData<LearnerServiceStatusResponse>): void => {
+    const status = statusNow(call.request.header?.id);
     if (status !== undefined) done(null, status);
   };
   server.addService({ status: LearnerServiceService.status }, { status: answer });
@@ -71,6 +72,14 @@ test.each([1, 2])(
   },
 );
 
+test('an objection that only the last acceptor hears keeps them from forming one', async () => {
+  const header = writeHeader(proposer({ role: 'learner', id: 1, origin: firstOf().origin }));
+  const [one] = await empty((asker) => (asker === 3 ? { ...statusWith(), header } : statusWith()));
+  const { configurations } = one!.acceptor;
+  await until(() => configurations.silentBecause?.includes('has learned') !== false);
+  expect(configurations.silentBecause).toMatch(/acceptor 3: .*learner 1 has learned from other disks/);
+});
+
 test('an empty learner that answers at the address of another does not count for that one', async () => {
   const [one] = await empty(() => ({ ...statusWith(), header: writeHeader(proposer({ role: 'learner', id: 2 })) }));
   const { configurations } = one!.acceptor;
@@ -90,7 +99,7 @@ test('a learner that does not answer keeps them waiting, and they form a cluster
 });
 
 test('a listed learner that names a later configuration makes an acceptor pause, and another one does not', async () => {
-  const { acceptor } = (await empty(statusWith))[0]!;
+  const { acceptor } = (await empty(() => statusWith()))[0]!;
   const { configurations } = acceptor;
   await until(() => configurations.silentBecause === undefined);
   const ahead = { role: 'learner', configurationNumber: 2, origin: configurations.history[0]!.origin } as const;

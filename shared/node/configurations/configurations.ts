@@ -376,15 +376,17 @@ export class Configurations implements Own, Peer {
     const named = { id: own?.id ?? this.#options.first.id, number };
     const places = own?.members ?? this.listed;
     const roster = own === undefined || number === 1 ? opened.roster : withRoster(opened.roster, own);
-    const core = new Core(
+    const core: Core = new Core(
       { ...this.#options, ...opened, roster, disk: this.disk, acceptors: places.map(({ acceptor }) => acceptor) },
       {
         ...this.#ports,
         ...streamsWhile(() => part.isHeard, this.#ports),
-        ask: (to, introduction) =>
-          this.peerOf(places.find(({ acceptor }) => acceptor === to) as Place)
-            .introduce(named, introduction)
-            .then((answer) => this.#founding.checked(introduction, answer, () => this.history.length > 0)),
+        ask: async (to, introduction) => {
+          const peer = this.peerOf(places.find(({ acceptor }) => acceptor === to) as Place);
+          const answer = await peer.introduce(named, introduction);
+          await this.#checkFounding(core, answer.introduction);
+          return answer;
+        },
         isPaused: () => this.#overtaken.because(this.#number) !== undefined,
         saveRoster: (state) => this.#folder.saveRoster(number, state),
         onRefused: this.#onRefused.bind(this),
@@ -396,6 +398,10 @@ export class Configurations implements Own, Peer {
     if (!this.#isComplete(number)) part.heir = this.#heirOf(core, previous, own as Configuration);
     this.#parts.set(number, part);
     return part;
+  }
+
+  #checkFounding(core: Core, told: Introduction): Promise<void> {
+    return this.#founding.check(core.membership.present, told, () => this.history.length > 0);
   }
 
   #heirOf(core: Core, previous: Configuration | undefined, own: Configuration): Heir {
@@ -445,9 +451,12 @@ export class Configurations implements Own, Peer {
     );
   }
 
-  /** R5 holds in each configuration, also in a closed one. */
-  async introduce(named: Named, introduction: Introduction): Promise<IntroductionAnswer> {
-    return (await this.awaitPart(named)).core.membership.introduce(introduction);
+  /** R5 holds in each configuration, also in a closed one. `isDoubted`: the caller may not be who it says, so nothing is taken from it. */
+  async introduce(named: Named, introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
+    const { core } = await this.awaitPart(named);
+    // No roster is built from a question, but one can be taken over.
+    if (!isDoubted && introduction.roster.kind === 'pending') await this.#checkFounding(core, introduction);
+    return core.membership.introduce(introduction, isDoubted);
   }
 
   async exchange({ from, number, history, reserve }: Exchange): Promise<Exchanged> {

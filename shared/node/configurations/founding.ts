@@ -4,7 +4,7 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
-import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
+import type { Introduction } from '../../paxos/membership/introduction.ts';
 import { followedByLearner, rememberedByLearner, TOO_FEW_LEARNERS_ANSWER } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Contacts } from './contacts.ts';
@@ -34,6 +34,12 @@ export interface FoundingPorts {
 /** What the learners said holds for this long. Milliseconds. */
 const SAID_MS = 2_000;
 
+/** An empty acceptor builds a roster with others that have none, and takes over a pending one that names its disk. */
+function leadsToRoster(own: Introduction, { roster }: Introduction): boolean {
+  if (own.roster.kind !== 'none') return false;
+  return roster.kind === 'none' || (roster.kind === 'pending' && roster.disks.get(own.acceptor) === own.disk);
+}
+
 export class Founding {
   readonly #contacts: Pick<Contacts, 'ask'>;
   readonly #ports: FoundingPorts;
@@ -51,23 +57,22 @@ export class Founding {
   }
 
   /**
-   * Passes on the answer to an introduction. A roster is built from answers between two empty acceptors, so those may be rejected.
-   * `isFormed`: whether this acceptor knows a configuration by now.
+   * Rejects what another acceptor has told, if it could lead this one to a roster that the learners do not allow. A roster needs every
+   * acceptor, so one that hears an objection is enough. `isFormed`: whether this acceptor knows a configuration by now.
    */
-  async checked(own: Introduction, answer: IntroductionAnswer, isFormed: () => boolean): Promise<IntroductionAnswer> {
-    if (own.roster.kind !== 'none' || answer.introduction.roster.kind !== 'none') return answer;
+  async check(own: Introduction, told: Introduction, isFormed: () => boolean): Promise<void> {
+    if (!leadsToRoster(own, told)) return;
     if (this.#ports.clock.now() >= this.#askAt) this.#asked = this.#ask();
     await this.#asked;
     // If the cluster has formed meanwhile, that is the one which the learners name.
-    if (isFormed()) return answer;
+    if (isFormed()) return;
     const known = this.#remembered;
     if (known?.members !== undefined)
       throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(known, known.learner));
     // An acceptor that builds no roster need not heed objections to one.
-    if (!this.#bootstrap) return answer;
+    if (!this.#bootstrap) return;
     if (known !== undefined) throw new SynodError('FAILED_PRECONDITION', followedByLearner(known.learner));
     if (this.#isSilent) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);
-    return answer;
   }
 
   async #ask(): Promise<void> {

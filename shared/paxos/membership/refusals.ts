@@ -181,7 +181,7 @@ export function withoutQuorum({ number, change }: Configuration, silent: readonl
 
 export function rememberedByLearner(known: Configuration, learner: number): string {
   return (
-    `its disk is empty like this one, but learner ${String(learner)} has named configuration ${String(known.number)} of this cluster, ` +
+    `its disk is new like this one, but learner ${String(learner)} has named configuration ${String(known.number)} of this cluster, ` +
     `so no new cluster is formed. Its acceptors are ${placesOf(known)}. ${WAY_OUT} ` +
     "If that learner's disk is only left over from an earlier cluster with the same id, give it an empty data folder, and then start all acceptors again."
   );
@@ -190,13 +190,13 @@ export function rememberedByLearner(known: Configuration, learner: number): stri
 export function followedByLearner(learner: number): string {
   const who = `learner ${String(learner)}`;
   return (
-    `its disk is empty like this one, but ${who} has learned from other disks, so no new cluster is formed. ` +
+    `its disk is new like this one, but ${who} has learned from other disks, so no new cluster is formed. ` +
     `Start the other acceptors with their disks. Only if too many are lost for good, restore the cluster from a learner (synodctl cluster restore).${leftOverLearner(who)}`
   );
 }
 
 export const TOO_FEW_LEARNERS_ANSWER =
-  'its disk is empty like this one, and a new cluster is formed only when enough learners have answered, for they may remember an earlier one: ' +
+  'its disk is new like this one, and a new cluster is formed only when enough learners have answered, for they may remember an earlier one: ' +
   'as many as trim.holders, or all of a shorter fixed list. Start the learners, check --learners, and let acceptors connect to learners. ' +
   'The log says why they do not answer. For a single learner, set trim.holders to 1';
 

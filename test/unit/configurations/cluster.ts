@@ -67,7 +67,7 @@ export class Cluster {
   /** Every call from one acceptor to another goes through here. */
   network: (call: Call, send: () => Promise<unknown>) => Promise<unknown> = (_, send) => send();
   /** What the learners say when they are asked for their configuration. */
-  learners: () => Promise<LearnersSay> = () => Promise.resolve('first');
+  learners: (asker: number) => Promise<LearnersSay> = () => Promise.resolve('first');
   /** For people: the proposers and learners that say that they do not reach a new acceptor. */
   unreached: (newcomer: ConfigurationMember) => string[] = () => [];
   /** The fields of all acceptors' warnings. */
@@ -270,7 +270,7 @@ export class Cluster {
       wallNow: () => this.clock.now(),
       soon,
       peer: (to) => this.#peer(id, to, disk),
-      askLearners: () => this.learners(),
+      askLearners: () => this.learners(id),
       unreached: ({ present, planned }) =>
         Promise.resolve(newcomersOf(present, planned).flatMap((each) => this.unreached(each))),
       proposers: { reply: NOTHING, has: () => false },

@@ -430,6 +430,14 @@ describe('15: a cluster without memory', () => {
     expect(cluster.own(1).silentBecause).toMatch(/learner 2 has learned from other disks.*synodctl cluster restore/);
   });
 
+  test.each([2, 3])('they form no cluster if only acceptor %i reaches the learner that objects', async (near) => {
+    const cluster = await retired('silent');
+    cluster.learners = (asker) => Promise.resolve(asker === near ? { number: 1, learner: 2 } : 'first');
+    await cluster.run(5_000);
+    expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
+    for (const id of [1, near]) expect(cluster.own(id).silentBecause).toMatch(/learner 2 has learned from other disks/);
+  });
+
   test('they build no roster before enough learners have answered', async () => {
     const cluster = await retired('silent');
     expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
