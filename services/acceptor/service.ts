@@ -166,7 +166,7 @@ async function onTip(core: Core, request: Pick<TipRequest, 'log'>, call: CallCon
   return { tip: writeOrNone(highest), watermark, floor };
 }
 
-/** R5: always answered. Otherwise acceptors that start at the same time would wait for one another. */
+/** R5: answered whatever its standing, or acceptors that start together would wait for one another. Only an empty one may refuse (R17). */
 async function onIntroduce(
   { own, self, listed, peers }: ServiceParts,
   request: IntroduceRequest,

@@ -454,8 +454,8 @@ export class Configurations implements Own, Peer {
   /** R5 holds in each configuration, also in a closed one. `isDoubted`: the caller may not be who it says, so nothing is taken from it. */
   async introduce(named: Named, introduction: Introduction, isDoubted = false): Promise<IntroductionAnswer> {
     const { core } = await this.awaitPart(named);
-    // No roster is built from a question, but one can be taken over.
-    if (!isDoubted && introduction.roster.kind === 'pending') await this.#checkFounding(core, introduction);
+    // Also before it answers an empty acceptor, which would store a roster with this disk that can never be complete.
+    if (!isDoubted) await this.#checkFounding(core, introduction);
     return core.membership.introduce(introduction, isDoubted);
   }
 

@@ -69,7 +69,7 @@ export class Founding {
     const known = this.#remembered;
     if (known?.members !== undefined)
       throw new SynodError('FAILED_PRECONDITION', rememberedByLearner(known, known.learner));
-    // An acceptor that builds no roster need not heed objections to one.
+    // An acceptor that neither builds a roster nor takes one over need not heed objections to one.
     if (!this.#bootstrap) return;
     if (known !== undefined) throw new SynodError('FAILED_PRECONDITION', followedByLearner(known.learner));
     if (this.#isSilent) throw new SynodError('UNAVAILABLE', TOO_FEW_LEARNERS_ANSWER);

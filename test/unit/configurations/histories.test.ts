@@ -430,12 +430,26 @@ describe('15: a cluster without memory', () => {
     expect(cluster.own(1).silentBecause).toMatch(/learner 2 has learned from other disks.*synodctl cluster restore/);
   });
 
-  test.each([2, 3])('they form no cluster if only acceptor %i reaches the learner that objects', async (near) => {
+  test.each([1, 2, 3])('they store no roster if only acceptor %i reaches the learner that objects', async (near) => {
     const cluster = await retired('silent');
     cluster.learners = (asker) => Promise.resolve(asker === near ? { number: 1, learner: 2 } : 'first');
     await cluster.run(5_000);
     expect(standings(cluster)).toEqual(new Array(3).fill([0, false]));
-    for (const id of [1, near]) expect(cluster.own(id).silentBecause).toMatch(/learner 2 has learned from other disks/);
+    for (const id of [1, 2, 3])
+      expect(cluster.own(id).silentBecause).toMatch(/^new disk: .*learner 2 has learned from other disks/);
+  });
+
+  test('an acceptor that hears an objection after it has answered the others takes over no roster', async () => {
+    const cluster = await retired('silent');
+    const hasRoster = (): boolean => cluster.own(1).core!.membership.present.roster.kind !== 'none';
+    cluster.network = ({ from, to }, send) => (from > 3 || (hasRoster() && [from, to].includes(3)) ? refuse() : send());
+    cluster.learners = () => Promise.resolve('first');
+    await cluster.until(hasRoster);
+    await cluster.run(3_000);
+    cluster.learners = () => Promise.resolve({ number: 1, learner: 2 });
+    cluster.network = ({ from }, send) => (from > 3 ? refuse() : send());
+    await cluster.run(5_000);
+    expect(cluster.own(1).silentBecause).toMatch(/^roster pending: .*learner 2 has learned from other disks/);
   });
 
   test('they build no roster before enough learners have answered', async () => {
