@@ -322,12 +322,14 @@ export class SimAcceptor extends SimNode {
         });
       },
       peer: (id) => this.#peer(caller, id),
-      // Only a learner that answers in time keeps empty acceptors from forming a cluster. Here one always does.
+      // Only a learner that answers in time keeps empty acceptors from forming a cluster. Here one always does,
+      // but in the first configuration it answers only the last acceptor, which builds no roster itself.
       askLearners: () => {
         const [told] = world.learners.flatMap(({ id, named }) =>
           named === undefined ? [] : { ...named, learner: id },
         );
-        return Promise.resolve(told ?? 'first');
+        const near = this.id === world.setup.acceptors ? world.learners.find((each) => each.hasFollowed()) : undefined;
+        return Promise.resolve(told ?? (near === undefined ? 'first' : { number: 1, learner: near.id }));
       },
       onChanged: ({ number }) => {
         if (this.lives(start)) this.#endStreams(number);

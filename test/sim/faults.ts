@@ -87,6 +87,7 @@ export class Faults {
         return this.#store?.do(part);
       case 'change':
       case 'lose-disk':
+      case 'lose-all':
       case 'retire':
       case 'ambush':
         return this.operator.do(part);

@@ -8,6 +8,7 @@ export const FIRST_SEEDS: Readonly<Record<string, number>> = {
   'what was chosen while a copy broke off is not learned again': 295,
   'change 3: a phase-1 quorum of closed acceptors is enough to inherit': 2098,
   'change 15: empty acceptors form a cluster that learners remember': 1432,
+  'change: an empty acceptor that has heard an objection takes over a first roster': 280,
   'want of a file for the next segment of the journal ends the acceptor': 17,
   'a phase-2 quorum of a grid that is a row, and nobody looks whether they meet': 12,
   'weighted acceptors are counted as one each, and nobody looks whether they meet': 22,

@@ -50,6 +50,7 @@ export class SimLearner extends SimNode {
   readonly id: number;
   /** The last configuration that it went on in, in any start: what it tells empty acceptors that ask. */
   named: Configuration | undefined;
+  #hasFollowed = false;
   #rows = new MemoryDisk();
   /** The number of its disk: it is replaced when the learner is made anew. */
   #disk = 1;
@@ -516,6 +517,11 @@ export class SimLearner extends SimNode {
     if (this.#starts.get(acceptor) !== start) return;
     this.world.stir();
     this.#node?.acceptors.heard(acceptor, frame);
+  }
+
+  /** Whether it knows a roster. Once it has said so, it always does, whatever happens to its disk. */
+  hasFollowed(): boolean {
+    return (this.#hasFollowed ||= this.#node?.store.known.roster() !== undefined);
   }
 
   /** An acceptor names the newest configuration. */

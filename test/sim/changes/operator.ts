@@ -46,6 +46,10 @@ export class Operator {
         return this.#try(part);
       case 'lose-disk':
         return this.#lose(this.#acceptor(part.acceptor), part.ms);
+      case 'lose-all':
+        for (const acceptor of this.#world.acceptors.slice(0, this.#world.setup.acceptors))
+          this.#lose(acceptor, part.ms, true);
+        return;
       case 'retire':
         return this.#retire(part.isEmptied);
       case 'ambush':
@@ -196,9 +200,9 @@ export class Operator {
   #lose(acceptor: SimAcceptor, ms: number, isReckless = false): void {
     const { setup, schedule, acceptors, learners } = this.#world;
     const first = acceptors.slice(0, setup.acceptors);
-    // Here learners tell empty acceptors only of later configurations. Without one, these would take themselves for a new cluster.
+    // If no learner remembered the cluster, empty acceptors would take themselves for a new one.
     const isLast = first.every((other) => other === acceptor || this.#emptied.has(other.id));
-    const isRemembered = !isLast || learners.some(({ named }) => named !== undefined);
+    const isRemembered = !isLast || learners.some((learner) => learner.hasFollowed());
     if (!isRemembered || !first.every(({ hasSpoken }) => hasSpoken) || acceptor.isOut) return;
     if (!isReckless && !this.#canSpare(acceptor)) return;
     if (acceptor.isUp) acceptor.crash('kill');

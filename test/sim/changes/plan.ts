@@ -31,6 +31,8 @@ export type ChangeDoing =
     }
   /** The acceptor comes back with an empty disk, if the cluster can do without the old one. */
   | { readonly kind: 'lose-disk'; readonly acceptor: number; readonly ms: number }
+  /** All first acceptors come back with empty disks, whoever needs the old ones. */
+  | { readonly kind: 'lose-all'; readonly ms: number }
   /** Acceptors that are not needed any more are switched off, or come back with empty disks. */
   | { readonly kind: 'retire'; readonly isEmptied: boolean }
   /** Strikes the next acceptor that comes to this moment. */
@@ -84,6 +86,7 @@ export function withChanges(
     });
   for (let i = prng.below(4); i > 0; i--)
     parts.push({ at: prng.next() * faultsMs, kind: 'retire', isEmptied: prng.chance(0.5) });
+  if (prng.chance(0.05)) parts.push({ at: 0.4 * prng.next() * faultsMs, kind: 'lose-all', ms: prng.next() * 300 });
   return { setup, parts };
 }
 
