@@ -1,4 +1,5 @@
 /** What the errors of a store mean, in words for people, and whether another attempt may help. */
+import { LOCAL_READ_ADVICE } from '../../base/errors.ts';
 import type { Connection } from '../../platform/grpc/connection.ts';
 import { OUTCOME_TRAILER } from '../../wire/status.ts';
 import type { ReceivedStatus } from '../../wire/status.ts';
@@ -126,7 +127,8 @@ export function withHint(error: ClientError, read: ClientError | undefined): Cli
   if (!error.silent || read === undefined || read.silent) return error;
   const { code, message, outcome, address, unreachable } = error;
   const place = { address, unreachable, silent: true, cause: error };
-  return new ClientError(code, `${message}; just before, a read failed: ${read.message}`, outcome, place);
+  const reason = read.message.replace(LOCAL_READ_ADVICE, '');
+  return new ClientError(code, `${message}; just before, a read failed: ${reason}`, outcome, place);
 }
 
 /** What the failed attempts of one call to a store have shown. `Misses` does this for calls that use `Routes`. */

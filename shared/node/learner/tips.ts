@@ -5,7 +5,7 @@
  * A read may only use a question that is sent after the read arrived. There is one question per log in flight; reads that arrive in the
  * meantime wait for the next one. A question is repeated until a quorum has replied, and replies to a repetition count as well.
  */
-import { SynodError } from '../../base/errors.ts';
+import { LOCAL_READ_ADVICE, SynodError } from '../../base/errors.ts';
 import { areWitnesses, bitCount } from '../../paxos/quorum/quorum.ts';
 import type { QuorumSystem } from '../../paxos/quorum/quorum.ts';
 import { ENDED_TIP } from '../../paxos/messages.ts';
@@ -160,7 +160,7 @@ export class Tips {
     return new SynodError(
       'UNAVAILABLE',
       `the end of log "${log}" could not be read within ${String(Math.round(ms))} ms: ${String(answered)} of ${String(quorum.size)} acceptors answered ` +
-        `and ${String(connected())} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). See synodctl status. A read that is not linearizable (--local of synodctl log and kv get) needs no quorum, but a learner serves a store or a state machine only once it has caught up with a quorum since its start`,
+        `and ${String(connected())} ${connected() === 1 ? 'is' : 'are'} connected; a phase-1 quorum is needed (${quorum.name}). See synodctl status${LOCAL_READ_ADVICE}`,
     );
   }
 }

@@ -2,9 +2,11 @@
 import { Server, ServerCredentials, status } from '@grpc/grpc-js';
 import type { ServerUnaryCall, sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, jest, test } from '@jest/globals';
+import { LOCAL_READ_ADVICE } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/errors.ts';
 import { StoreClient } from '../../../shared/client/store/client.ts';
 import { HeldLease } from '../../../shared/client/store/held.ts';
+import { withHint } from '../../../shared/client/store/refusals.ts';
 import { Connection } from '../../../shared/platform/grpc/connection.ts';
 import {
   ClusterService,
@@ -186,6 +188,12 @@ test.each([
     await expect(client.call(KVService.put, PUT)).rejects.toThrow(message);
   },
 );
+
+test('a write that is not answered gives no advice for reads', () => {
+  const late = new ClientError('DEADLINE_EXCEEDED', 'no answer', 'unknown', { silent: true });
+  const read = new ClientError('UNAVAILABLE', `no quorum${LOCAL_READ_ADVICE}`, 'none');
+  expect(withHint(late, read).message).toBe('no answer; just before, a read failed: no quorum');
+});
 
 test.each(['before', 'after'])('the answer of a learner is the cause, %s a dead one', async (where) => {
   const addresses = [await learner(false), deadAddress()];
