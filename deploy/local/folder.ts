@@ -156,14 +156,16 @@ export function isGone(folder: string, inode: string | undefined, { data }: Memb
   }
 }
 
-/** Call it when the cluster is ready. Never fails: the cluster runs all the same, and the next start tries again. */
-export function noteRun(folder: string): void {
+/** Call it when the cluster is ready. Never fails: the cluster runs all the same, `say` gets a warning, and the next start tries again. */
+export function noteRun(folder: string, say: (line: string) => void): void {
   try {
     if (hasRun(folder)) return;
     removeFile(join(folder, NEVER_READY));
     syncFolder(folder);
-  } catch {
-    // The file is protected, or the folder read-only.
+  } catch (error) {
+    say(
+      `Warning: ${join(folder, NEVER_READY)} marks this cluster as new, and cannot be removed (${messageOf(error)}). Remove it: otherwise the next start takes empty data folders for a new cluster with the same id.`,
+    );
   }
 }
 

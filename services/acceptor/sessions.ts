@@ -34,6 +34,8 @@ export interface StreamPorts {
   readonly core: () => Core;
   /** That configuration; undefined while it is the first. */
   readonly later?: () => Configuration | undefined;
+  /** Whether another member has shown that this acceptor's cluster exists. Default: yes. */
+  readonly isAttested?: () => boolean;
   /** `Configuration.origin`; undefined before the roster is complete. */
   readonly origin?: () => string | undefined;
   /** The hello of a confirmed learner names a later one. */
@@ -246,7 +248,7 @@ export class Sessions {
  */
 export function newerThan(
   hello: Header | undefined,
-  { expected, later, origin }: Pick<StreamPorts, 'expected' | 'later' | 'origin'>,
+  { expected, later, origin, isAttested }: Pick<StreamPorts, 'expected' | 'later' | 'origin' | 'isAttested'>,
   role: Header['role'],
   call: Pick<CallContext, 'caller'>,
   onAhead?: () => void,
@@ -266,6 +268,12 @@ export function newerThan(
       `the cluster is in configuration ${String(newest.number)}, and ${role} ${String(hello.id)} runs an earlier version of Synod, which knows only the first: upgrade it`,
     );
   const own = newest?.number ?? 1;
+  // A caller without an origin takes that of the first configuration that it is told, and keeps it.
+  if (number < own && hello.origin === undefined && isAttested?.() === false)
+    throw new SynodError(
+      'UNAVAILABLE',
+      `this acceptor knows configuration ${String(own)}, but no other member of it has answered since its start. They are down, or its disk is left over from an earlier cluster`,
+    );
   if (number <= own) return number < own ? newest : undefined;
   onAhead?.();
   throw new SynodError('UNAVAILABLE', `this acceptor has not heard of configuration ${String(number)} yet`);

@@ -274,9 +274,14 @@ class LearnerProcess implements RunningLearner {
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();
     });
-    const hearsay = new Hearsay(host, this.#config.acceptors, (newest) => {
-      this.#reconfigure(newest);
-    });
+    const hearsay = new Hearsay(
+      host,
+      this.#config.acceptors,
+      () => this.#origin(),
+      (newest) => {
+        this.#reconfigure(newest);
+      },
+    );
     host.every(HEARSAY_MS, () => {
       // All acceptors that this learner knows may be gone. Other learners may know their successors.
       if (this.#node.acceptors.answering === 0)

@@ -84,9 +84,14 @@ class ProposerProcess implements RunningProposer {
     this.#config = config;
     this.#metrics = metrics;
     this.#trace = new ProposerTrace(host.tracer, acceptorIds);
-    this.#hearsay = new Hearsay(host, acceptors, (newest) => {
-      this.#reconfigure(newest);
-    });
+    this.#hearsay = new Hearsay(
+      host,
+      acceptors,
+      () => host.header.origin,
+      (newest) => {
+        this.#reconfigure(newest);
+      },
+    );
     this.links = this.#makeLinks(ports);
     this.node = this.#makeNode({ proposer: id, incarnation }, quorum, ports);
     const knowsLog = (log: string, ms: number): Promise<boolean | undefined> =>
@@ -247,7 +252,7 @@ class ProposerProcess implements RunningProposer {
           host.header.origin ??= originOf(roster);
         },
         onHearsay: (told) => {
-          if (isNewer(told, host.later, this.links.acceptors.roster)) this.#hearsay.check(told);
+          if (isNewer(told, host.later, this.links.acceptors.roster)) void this.#hearsay.check(told);
         },
       },
     );

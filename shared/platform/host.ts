@@ -193,9 +193,9 @@ export class Host {
     return this.#later;
   }
 
-  /** The role goes on in a later configuration (R17). */
+  /** The role goes on in a later configuration (R17), or a spare in the first one of another cluster. */
   adopt(configuration: Configuration): void {
-    this.#later = configuration;
+    this.#later = configuration.number === 1 ? undefined : configuration;
     this.#quorum = quorumOf(configuration);
     this.header.hasChanged = true;
   }

@@ -23,6 +23,7 @@ import {
   writeAccept,
   writePrepare,
 } from '../../shared/wire/codec/acceptor.ts';
+import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import type { Welcome } from '../../shared/wire/codec/introduction.ts';
@@ -184,6 +185,8 @@ export function openSession(connection: Connection, header = proposer()): TestSe
 export interface TestFollower {
   readonly welcomes: Welcome[];
   readonly received: ToLearnerOrTip[];
+  /** The later configurations that it was told. */
+  readonly configurations: Configuration[];
   /** The position of every frame with messages. */
   readonly positions: number[];
   /** What a learner would keep of the last frame with a position. */
@@ -202,6 +205,7 @@ export function follow(connection: Connection, change: Partial<FollowHello> = {}
   const follower: TestFollower = {
     welcomes: [],
     received: [],
+    configurations: [],
     positions: [],
     remembered: undefined,
     errors: [],
@@ -213,7 +217,8 @@ export function follow(connection: Connection, change: Partial<FollowHello> = {}
     },
   };
   stream.on('data', (bytes: Buffer) => {
-    const { welcome, position, seal, messages } = decodeFollowResponse(bytes);
+    const { welcome, position, seal, messages, configuration } = decodeFollowResponse(bytes);
+    if (configuration !== undefined) follower.configurations.push(configuration);
     if (position >= 0) follower.remembered = { ...follower.welcomes[0]!, position, seal };
     if (welcome !== undefined) follower.welcomes.push(welcome);
     if (messages.length > 0) follower.positions.push(position);

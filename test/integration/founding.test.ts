@@ -7,6 +7,7 @@ import { Server, ServerCredentials } from '@grpc/grpc-js';
 import type { sendUnaryData } from '@grpc/grpc-js';
 import { afterEach, expect, test } from '@jest/globals';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { Hearsay } from '../../shared/platform/discovery/hearsay.ts';
 import { writeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { writeHeader } from '../../shared/wire/codec/header.ts';
 import { Process } from '../../shared/wire/gen/synod/v1/common.ts';
@@ -113,3 +114,43 @@ test('a listed learner that names a later configuration makes an acceptor pause,
   }
   expect(configurations.silentBecause).toContain('learner 1 is in configuration 2');
 });
+
+test('one acceptor alone gives no origin to a new proposer or learner: its disk may be left over', async () => {
+  const addresses = (await freePorts(3)).map((each) => `127.0.0.1:${each}`);
+  const acceptors = addresses.map((each, at) => `${at + 1}=${each}`).join();
+  const startAt = (at: number, disk?: Started['disk']): Promise<Started> =>
+    start(configOf({ acceptors, id: String(at + 1), listen: addresses[at]!, http: '127.0.0.1:0' }), disk);
+  const before = await Promise.all([0, 1, 2].map((at) => startAt(at)));
+  const all = before.map(({ acceptor }) => acceptor.configurations);
+  await until(() => all.every(({ standing }) => standing.speaks));
+  const { successor } = await all[0]!.changes.plan({ quorum: 'sizes:3,2' });
+  const later = await all[0]!.changes.change(successor, 'a test');
+  await until(() => all.every(({ standing }) => standing.number === 2 && standing.isComplete));
+  for (const { acceptor } of before) await acceptor.stop(0);
+
+  const { acceptor } = await startAt(0, before[0]!.disk);
+  const refusal = async (origin?: string): Promise<string | undefined> => {
+    const stream = follow(to(acceptor), { header: proposer({ role: 'learner', configurationNumber: 1, origin }) });
+    await until(() => stream.errors.length + stream.configurations.length > 0);
+    return stream.errors[0]?.message;
+  };
+  const isConfirmed = async (origin?: string): Promise<boolean> => {
+    const named: Configuration[] = [];
+    await new Hearsay(
+      acceptor.host,
+      new Map(),
+      () => origin,
+      (each) => named.push(each),
+    ).check(later);
+    return named.length > 0;
+  };
+  expect(await refusal()).toContain('no other member of it has answered');
+  expect(await refusal(later.origin)).toBeUndefined();
+  expect(await isConfirmed()).toBe(false);
+  while (!(await isConfirmed(later.origin)));
+
+  await startAt(1, before[1]!.disk);
+  await until(() => acceptor.configurations.contacts.isAttested);
+  expect(await refusal()).toBeUndefined();
+  while (!(await isConfirmed()));
+}, 120_000);

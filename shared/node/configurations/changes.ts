@@ -18,6 +18,7 @@ import { highestVote } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
+import { isNamed } from './contacts.ts';
 import type { Contacts, Own } from './contacts.ts';
 import { earlierAmong, refuseEarlier } from './earlier.ts';
 import type { EarlierPorts } from './earlier.ts';
@@ -143,11 +144,9 @@ export class Changes {
   #lost({ number, members }: Configuration): ConfigurationMember[] {
     const { replaceAfterMs = Infinity } = this.#options;
     const now = this.#ports.clock.now();
-    const wasMember = (disk: string): boolean =>
-      this.#own.history.some((known) => known.members.some((each) => each.disk === disk));
     return members.filter((member) => {
       const { standing, since = now, at = now } = this.#contacts.heard(member) ?? {};
-      const isSpare = standing?.number === number && !standing.isMember && !wasMember(standing.disk);
+      const isSpare = standing?.number === number && !standing.isMember && !isNamed(standing.disk, this.#own.history);
       return isSpare && now - at < FRESH_MS && at - since >= replaceAfterMs;
     });
   }

@@ -11,9 +11,9 @@ import { firstConfiguration, idsOf, originOf, positionIn } from '../../paxos/mem
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
-import { whySpare } from '../../paxos/membership/refusals.ts';
+import { SPARE_CHANGES_CLUSTER, whySpare } from '../../paxos/membership/refusals.ts';
 import type { Finding } from '../../paxos/membership/roster.ts';
-import { grant, withNewer } from '../../paxos/membership/successor.ts';
+import { grant, NO_CHANGE, withNewer } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
 import { ACCEPTORS_MIN } from '../../paxos/quorum/quorum.ts';
 import type { Header } from '../../wire/codec/header.ts';
@@ -30,7 +30,7 @@ import { Core } from '../acceptor/core.ts';
 import type { CoreOptions, CorePorts } from '../acceptor/core.ts';
 import { Changes } from './changes.ts';
 import type { ChangesOptions, ReachPorts } from './changes.ts';
-import { Contacts } from './contacts.ts';
+import { Contacts, isNamed } from './contacts.ts';
 import type { Own, Place } from './contacts.ts';
 import { refuseEarlier } from './earlier.ts';
 import type { EarlierPorts } from './earlier.ts';
@@ -40,7 +40,7 @@ import { HandOver } from './hand-over.ts';
 import { Heir } from './heir.ts';
 import { Journals } from './journals.ts';
 import { Overtaken } from './overtaken.ts';
-import { streamsWhile, withRoster } from './parts.ts';
+import { closePart, startPart, streamsWhile, withRoster } from './parts.ts';
 import type { Folder, Opened, Part } from './parts.ts';
 import { CALL_MS, pause } from './peer.ts';
 import type { Named, Peer } from './peer.ts';
@@ -255,6 +255,21 @@ export class Configurations implements Own, Peer {
     if (roster === undefined) this.#dropFirst();
     this.#say(newest);
     this.#follow();
+  }
+
+  changeCluster(told: readonly Configuration[]): void {
+    this.#inTurn(async () => {
+      const [known, newest] = [this.history.at(-1), told.at(-1)];
+      // R5 decides on a disk that the first configuration names.
+      const isBound = isNamed(this.disk, [...this.history, ...told.filter(({ number }) => number === 1)]);
+      if (isBound || this.#parts.size > 0 || newest === undefined || newest.origin === known?.origin) return;
+      this.#history = told;
+      this.#ports.log.warn({ left: known?.id, configuration: newest.id }, SPARE_CHANGES_CLUSTER);
+      await this.#journals.release(Infinity);
+      await this.#journals.save({ ...NO_CHANGE, history: told });
+      this.#ports.onChanged(newest);
+      this.#follow();
+    });
   }
 
   /** As with a learner of another roster (R5), the cluster that learners have followed goes on. */
@@ -533,14 +548,4 @@ export class Configurations implements Own, Peer {
   get #name(): string {
     return `acceptor ${String(this.acceptor)}`;
   }
-}
-
-function startPart({ core, heir }: Part): void {
-  core.start();
-  heir?.start();
-}
-
-function closePart({ core, heir }: Part): Promise<void> {
-  heir?.stop();
-  return core.close();
 }

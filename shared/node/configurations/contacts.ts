@@ -26,6 +26,8 @@ export interface Own {
   peerOf(place: Place): Peer;
   /** Takes note of configurations that are chosen. */
   learn(history: readonly Configuration[]): void;
+  /** Goes over to the cluster with these configurations, if it is another one and this disk holds nothing of its present one. */
+  changeCluster(history: readonly Configuration[]): void;
 }
 
 export interface Heard {
@@ -52,6 +54,8 @@ export class Contacts {
   #askedAt = -Infinity;
   #formerAt = -Infinity;
   #isChecking = false;
+  /** The origin for which another member has answered on its disk, in this start. */
+  #attested: string | undefined;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
   #asking: { readonly number: number; readonly since: number; trouble?: string | undefined } | undefined;
 
@@ -68,6 +72,11 @@ export class Contacts {
   /** For people: that too few members of the newest configuration have answered for a while, if it is a later one than the first. */
   get withoutQuorum(): string | undefined {
     return this.#asking?.trouble;
+  }
+
+  /** Whether another member has shown that the cluster of this disk exists. A disk that is left over from an earlier one has nobody for that. */
+  get isAttested(): boolean {
+    return this.#attested !== undefined && this.#attested === this.#own.history.at(-1)?.origin;
   }
 
   tick(): void {
@@ -129,12 +138,17 @@ export class Contacts {
   /** Rejects if nobody answers there. `reserve`: the acceptor is to make the journal for the next configuration. */
   async exchange(place: Place, reserve = false): Promise<Standing> {
     const own = this.#own;
-    const number = own.history.at(-1)?.number ?? 0;
+    const isRival = !reserve && this.#isRival(place);
+    // A rival tells its history only to one that knows less.
+    const number = isRival ? 0 : (own.history.at(-1)?.number ?? 0);
     const knows = !reserve && (this.heard(place)?.standing.number ?? 0) >= number;
     const { standing, history } = await own
       .peerOf(place)
       .exchange({ from: own.acceptor, number, history: knows ? [] : own.history, reserve });
+    if (isRival && this.#isRival(place) && standing.speaks) own.changeCluster(history);
     this.hear(place.acceptor, history);
+    if (standing.disk !== own.disk && isNamed(standing.disk, own.history.slice(-1)))
+      this.#attested = own.history.at(-1)?.origin;
     const [before, at] = [this.heard(place), this.#clock.now()];
     this.#heard.set(this.#key(place), {
       standing,
@@ -158,9 +172,29 @@ export class Contacts {
     void this.ask(others).finally(() => (this.#isChecking = false));
   }
 
+  /**
+   * Whether the acceptor there takes part in a cluster that this spare does not know, while no member that it knows takes part. It may then
+   * have its configurations from a disk that is left over from an earlier cluster with the same id.
+   */
+  #isRival(place: Place): boolean {
+    const { disk, history } = this.#own;
+    const there = this.heard(place)?.standing;
+    if (there?.speaks !== true || history.length === 0 || isNamed(disk, history) || isNamed(there.disk, history))
+      return false;
+    const since = this.#clock.now() - FORMER_MS;
+    const works = ({ standing, at }: Heard): boolean =>
+      at >= since && standing.speaks && isNamed(standing.disk, history);
+    return ![...this.#heard.values()].some(works);
+  }
+
   #key(place: Place): string {
     return `${String(place.acceptor)}@${this.#own.addressOf(place)}`;
   }
+}
+
+/** Whether one of the configurations has a member with this disk. */
+export function isNamed(disk: string, history: readonly Configuration[]): boolean {
+  return history.some(({ members }) => members.some((member) => member.disk === disk));
 }
 
 function wasRemoved(id: number, history: readonly Configuration[]): boolean {

@@ -82,3 +82,13 @@ export function streamsWhile(
     },
   };
 }
+
+export function startPart({ core, heir }: Part): void {
+  core.start();
+  heir?.start();
+}
+
+export function closePart({ core, heir }: Part): Promise<void> {
+  heir?.stop();
+  return core.close();
+}

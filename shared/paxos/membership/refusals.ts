@@ -97,6 +97,9 @@ export function withoutReplaceAdvice(text: string): string {
   return text.replaceAll(new RegExp(String.raw`\.? ${REPLACE_SPARE} \d+`, 'g'), '');
 }
 
+export const SPARE_CHANGES_CLUSTER =
+  'this spare knew a cluster in which no member takes part, and follows another one with the same id from now on. An acceptor may run on a disk that is left over: see synodctl status';
+
 const ALL_EMPTY = 'all first acceptors have empty disks';
 
 /** Why an acceptor without a roster waits if it may not form one. `others`: those that are not known to have none either; may be empty. */

@@ -17,10 +17,17 @@ export class Hearsay {
   readonly #host: MemberPorts;
   readonly #listed: ReadonlyMap<number, string>;
   readonly #onConfirmed: (newest: Configuration) => void;
+  readonly #origin: () => string | undefined;
   #isChecking = false;
 
-  /** `listed`: the acceptors in the settings. `onConfirmed`: an acceptor names this configuration. */
-  constructor(host: MemberPorts, listed: ReadonlyMap<number, string>, onConfirmed: (newest: Configuration) => void) {
+  /** `listed`: the acceptors in the settings. `origin`: that of this process, if it has one. `onConfirmed`: acceptors name this configuration. */
+  constructor(
+    host: MemberPorts,
+    listed: ReadonlyMap<number, string>,
+    origin: () => string | undefined,
+    onConfirmed: (newest: Configuration) => void,
+  ) {
+    this.#origin = origin;
     this.#host = host;
     this.#listed = listed;
     this.#onConfirmed = onConfirmed;
@@ -31,20 +38,26 @@ export class Hearsay {
     for (const told of await Promise.all(
       learners.map((learner) => configurationOf(learner, ANSWER_MS, this.#onSilent)),
     ))
-      if (typeof told !== 'string' && isNewer(told)) this.check(told);
+      if (typeof told !== 'string' && isNewer(told)) void this.check(told);
   }
 
-  /** Asks the members of a configuration for theirs, unless that is under way. */
-  check(told: Configuration): void {
+  /**
+   * Asks the members of a configuration for theirs, unless that is under way. A process without an origin needs two that agree on one: a
+   * single disk may be left over from an earlier cluster.
+   */
+  async check(told: Configuration): Promise<void> {
     if (this.#isChecking) return;
     this.#isChecking = true;
+    const origins = new Set<string>();
     const asked = [...addressesOf(told, this.#listed)].map(async ([id, address]) => {
       const member = new Member('acceptor', id, address, this.#host);
       const newest = await configurationOf(member.asked(), ANSWER_MS, this.#onSilent);
       member.close();
-      if (typeof newest !== 'string') this.#onConfirmed(newest);
+      if (typeof newest === 'string') return;
+      if (this.#origin() !== undefined || origins.has(newest.origin)) this.#onConfirmed(newest);
+      origins.add(newest.origin);
     });
-    void Promise.all(asked).finally(() => (this.#isChecking = false));
+    await Promise.all(asked).finally(() => (this.#isChecking = false));
   }
 
   readonly #onSilent = (facts: object): void => {

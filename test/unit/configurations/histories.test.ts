@@ -391,6 +391,56 @@ describe('14: a restart with old settings', () => {
   });
 });
 
+describe('a disk that is left over from an earlier cluster with the same id', () => {
+  /** Acceptor 4 runs on such a disk, and is the first to reach acceptor 3, which has lost its own. */
+  async function misled(changes: number): Promise<Cluster> {
+    const cluster = await Cluster.formed();
+    await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+    const leftOver = cluster.stop(4);
+    for (const id of [1, 2, 3]) cluster.stop(id);
+    for (const id of [1, 2, 3]) await cluster.start(id);
+    await cluster.until(() => [1, 2, 3].every((id) => cluster.own(id).standing.speaks));
+    for (const id of [1, 2])
+      for (const learner of ['a', 'b']) cluster.own(id).core!.membership.admitLearner(learner, undefined, undefined);
+    for (let i = 0; i < changes; i++) await cluster.complete(await cluster.replace(2));
+    cluster.network = ({ from, to }, send) => ([from, to].includes(3) && Math.min(from, to) < 3 ? refuse() : send());
+    await cluster.wipe(3);
+    await cluster.start(4, leftOver);
+    await cluster.until(() => cluster.own(3).history.at(-1)?.id === cluster.newest(4).id);
+    await cluster.run(1_000);
+    cluster.network = (_, send) => send();
+    return cluster;
+  }
+
+  test.each([0, 1, 2])(
+    'a spare that it has misled goes over to the cluster that works, after %i changes there',
+    async (changes) => {
+      const cluster = await misled(changes);
+      await cluster.until(() => cluster.newest(3).id === cluster.newest(1).id);
+      await cluster.run(100);
+      await cluster.restart(3);
+      expect(cluster.own(3).history).toEqual(cluster.own(1).history);
+      await cluster.complete(await cluster.change({ replace: [{ acceptor: 3 }] }));
+      expect(cluster.ends).toEqual([]);
+    },
+  );
+
+  test('the disk itself stays with its cluster, for which no other member answers', async () => {
+    const cluster = await misled(0);
+    await cluster.run(12_000);
+    expect(cluster.newest(4).origin).not.toBe(cluster.newest(1).origin);
+    expect([1, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, false]);
+  });
+
+  test('control: the spare stays while no member of the other cluster takes part', async () => {
+    const cluster = await misled(0);
+    cluster.stop(2);
+    await cluster.restart(1);
+    await cluster.run(12_000);
+    expect(cluster.newest(3).id).toBe(cluster.newest(4).id);
+  });
+});
+
 describe('15: a cluster without memory', () => {
   /** The retired acceptors come back with empty disks and the first settings. */
   async function retired(learners: 'know' | 'first' | 'silent', gone: number[] = []): Promise<Cluster> {

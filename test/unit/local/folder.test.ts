@@ -83,7 +83,7 @@ test('a new cluster has not run until it was ready, however often its start was 
   await startAndStop();
   await startAndStop();
   expect(hasRun(folder)).toBe(false);
-  noteRun(folder);
+  noteRun(folder, () => undefined);
   expect(hasRun(folder)).toBe(true);
 });
 
