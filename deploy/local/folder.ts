@@ -163,6 +163,8 @@ export function noteRun(folder: string, say: (line: string) => void): void {
     removeFile(join(folder, NEVER_READY));
     syncFolder(folder);
   } catch (error) {
+    // If only the sync has failed, there is nothing that a person could do.
+    if (hasRun(folder)) return;
     say(
       `Warning: ${join(folder, NEVER_READY)} marks this cluster as new, and cannot be removed (${messageOf(error)}). Remove it: otherwise the next start takes empty data folders for a new cluster with the same id.`,
     );

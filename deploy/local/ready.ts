@@ -138,6 +138,8 @@ export async function waitReady(
     if (waitedMs > LONG_MS && !isTold) {
       const who = unready.length > 2 ? `${String(unready.length)} members` : unready.join(' and ');
       say(`Still waiting for ${who || 'a quorum'}; see the logs in ${dirname(processes[0]?.logFile ?? '')}`);
+      // A cluster that is new or restored needs all of its acceptors, and more than one learner.
+      for (const line of refused) say(line);
       isTold = true;
     }
     await new Promise((resolve) => setTimeout(resolve, 50));

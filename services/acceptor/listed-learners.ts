@@ -120,12 +120,13 @@ export class ListedLearners {
 
   async #knownTo(member: Member, ms: number): Promise<LearnersSay> {
     try {
-      const { header, process } = await member.asked().status(ms);
+      const { header, process, logs = 0 } = await member.asked().status(ms);
       const there = readHeader(header);
       if (there.role !== 'learner') throw member.wrongAddress(there);
       if (process?.configuration !== undefined)
         return { ...readConfiguration(process.configuration), learner: there.id };
-      if (there.origin !== undefined) return { number: 1, learner: there.id };
+      // One that has logs without an origin has lost its roster, or is of an earlier version.
+      if (there.origin !== undefined || logs > 0) return { number: 1, learner: there.id };
       // An objection counts from any learner. But an empty one that has another's address, too, must not count twice.
       if (there.id !== member.id) throw member.wrongAddress(there);
       return 'first';

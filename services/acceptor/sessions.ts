@@ -272,7 +272,7 @@ export function newerThan(
   if (number < own && hello.origin === undefined && isAttested?.() === false)
     throw new SynodError(
       'UNAVAILABLE',
-      `this acceptor knows configuration ${String(own)}, but no other member of it has answered since its start. They are down, or its disk is left over from an earlier cluster`,
+      `this acceptor knows configuration ${String(own)}, but no other member has confirmed it since this start. They are down or cut off, or its disk is left over from an earlier cluster`,
     );
   if (number <= own) return number < own ? newest : undefined;
   onAhead?.();

@@ -13,6 +13,7 @@ import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { LearnerTrace } from '../../shared/node/trace/learner-trace.ts';
 import { addressesOf, idsOf, isNewer, originOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
+import { NO_ROSTER } from '../../shared/paxos/membership/refusals.ts';
 import { bitCount, type QuorumSystem } from '../../shared/paxos/quorum/quorum.ts';
 import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { newIncarnation, realClock, realRandom } from '../../shared/platform/clock.ts';
@@ -291,6 +292,7 @@ class LearnerProcess implements RunningLearner {
       this.#commands.closeUnused();
     });
     host.checkOwnAddress('learner', () => this.#peers.ownAddress);
+    if (this.store.logCount > 0 && this.#origin() === undefined) host.log.warn({}, NO_ROSTER);
     host.started({ disk: this.store.identity.disk });
   }
 

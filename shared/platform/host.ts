@@ -197,7 +197,7 @@ export class Host {
   adopt(configuration: Configuration): void {
     this.#later = configuration.number === 1 ? undefined : configuration;
     this.#quorum = quorumOf(configuration);
-    this.header.hasChanged = true;
+    this.header.hasChanged = this.#later !== undefined;
   }
 
   /** Why the role cannot do its job now; empty when it can. */

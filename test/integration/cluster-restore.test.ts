@@ -505,6 +505,9 @@ describe('a restore', () => {
     const file = join(source, 'data.mdb');
     writeFileSync(file, readFileSync(file, 'latin1').replaceAll('marked', 'marker'), 'latin1');
     expect(await restore(whole())).toMatchObject({ code: 1 });
+    const { out } = await restore([...whole(), '--relist-stores', '--without', storeLog(1), '--without', storeLog(2)]);
+    expect(out).toMatch(/store\.1", that store begins empty.*\n.*store\.2", that store is gone/);
+    rmSync(into, { recursive: true });
     for (const args of [[source, '--dry-run'], whole()]) {
       const { code, out } = await restore([...args, '--relist-stores']);
       expect([code, out]).toEqual([0, expect.stringMatching(/store-2 +\+10\nstore-10 +\+20/)]);

@@ -113,9 +113,18 @@ describe('a lookup of members', () => {
     expect(found.get('learner-2.synod-learner.test')).toEqual([]);
   });
 
+  test('reads resolv.conf again after a failure', async () => {
+    members(['learner-1', '127.0.0.1:7301']);
+    let conf = 'search other.test';
+    const short = new DnsLookup({ server: server.at, resolvConf: () => conf });
+    conf = 'search test';
+    await expect(short.find(name({ host: 'synod-learner' }))).rejects.toThrow('no SRV record');
+    expect(await short.find(name({ host: 'synod-learner' }))).toHaveLength(1);
+  });
+
   const EARLIER = '_grpc._tcp.synod-learner.other.test';
   function searching(): () => Promise<string | undefined> {
-    const short = new DnsLookup({ server: server.at, resolvConf: 'search other.test test\noptions ndots:5' });
+    const short = new DnsLookup({ server: server.at, resolvConf: () => 'search other.test test\noptions ndots:5' });
     return async () => (await short.find(name({ host: 'synod-learner' })))[0]?.addresses[0];
   }
 
@@ -140,20 +149,20 @@ describe('a lookup of members', () => {
   test('asks for a name with a dot as it was given, although a search domain fails', async () => {
     server.set('_grpc._tcp.synod.example', new Map([['learner-1', '127.0.0.1:7301']]));
     server.moods.set('_grpc._tcp.synod.example.test', 'failing');
-    const dotted = new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:5' });
+    const dotted = new DnsLookup({ server: server.at, resolvConf: () => 'search test\noptions ndots:5' });
     expect(await dotted.find(name({ host: 'synod.example' }))).toHaveLength(1);
   });
 
   test('goes on to the search domains if DNS fails for the bare name', async () => {
     server.set('_grpc._tcp.synod.ns.test', new Map([['learner-1', '127.0.0.1:7301']]));
     server.moods.set('_grpc._tcp.synod.ns', 'failing');
-    const dotted = new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:2' });
+    const dotted = new DnsLookup({ server: server.at, resolvConf: () => 'search test\noptions ndots:2' });
     expect(await dotted.find(name({ host: 'synod.ns' }))).toHaveLength(1);
   });
 
   test('finds nobody for a host without a dot if all search domains say so, although its bare name fails', async () => {
     const find = (host: string) =>
-      new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:5' }).find(name({ host }));
+      new DnsLookup({ server: server.at, resolvConf: () => 'search test\noptions ndots:5' }).find(name({ host }));
     for (const host of ['x', 'x.example']) server.moods.set(`_grpc._tcp.${host}`, 'failing');
     await expect(find('x')).rejects.not.toBeInstanceOf(NoAnswer);
     // Negative controls: the name that fails may be the one that is meant.
@@ -163,7 +172,7 @@ describe('a lookup of members', () => {
   });
 
   test('says for which names there is nothing', async () => {
-    const short = new DnsLookup({ server: server.at, resolvConf: 'search test' });
+    const short = new DnsLookup({ server: server.at, resolvConf: () => 'search test' });
     await expect(short.find(name({ host: 'x' }))).rejects.toThrow(
       'DNS has no SRV record of _grpc._tcp.x, nor of _grpc._tcp.x.test',
     );

@@ -73,6 +73,13 @@ test.each([1, 2])(
   },
 );
 
+test('a learner that has logs but has lost its roster keeps them from forming one', async () => {
+  const [one] = await empty(() => ({ ...statusWith(), logs: 1 }));
+  const { configurations } = one!.acceptor;
+  await until(() => configurations.silentBecause?.includes('has learned') !== false);
+  expect(configurations.silentBecause).toContain('learner 1 has learned from other disks');
+});
+
 test('an objection that only the last acceptor hears keeps them from forming one', async () => {
   const header = writeHeader(proposer({ role: 'learner', id: 1, origin: firstOf().origin }));
   const [one] = await empty((asker) => (asker === 3 ? { ...statusWith(), header } : statusWith()));
@@ -144,13 +151,17 @@ test('one acceptor alone gives no origin to a new proposer or learner: its disk 
     ).check(later);
     return named.length > 0;
   };
-  expect(await refusal()).toContain('no other member of it has answered');
+  // On a busy machine, a question can be late.
+  const untilConfirmed = async (origin?: string): Promise<void> => {
+    for (let tries = 0; !(await isConfirmed(origin)); tries++) expect(tries).toBeLessThan(30);
+  };
+  expect(await refusal()).toContain('no other member has confirmed it');
   expect(await refusal(later.origin)).toBeUndefined();
+  await untilConfirmed(later.origin);
   expect(await isConfirmed()).toBe(false);
-  while (!(await isConfirmed(later.origin)));
 
   await startAt(1, before[1]!.disk);
-  await until(() => acceptor.configurations.contacts.isAttested);
+  await until(() => acceptor.configurations.standing.speaks);
   expect(await refusal()).toBeUndefined();
-  while (!(await isConfirmed()));
+  await untilConfirmed();
 }, 120_000);

@@ -170,7 +170,9 @@ function newList(relisted: Relisted): string[] {
 }
 
 /** What is lost, without softening. */
-function missing({ cluster }: Plan, { without = [] }: RestoreOptions): string[] {
+function missing({ cluster }: Plan, { without = [], relistStores = false }: RestoreOptions): string[] {
+  const isListed = (log: string): boolean =>
+    storeNumber(log) === DEFAULT_STORE.number || !(relistStores || without.includes(STORES_LOG));
   const limits = `- Without "${RETENTION_LOG}", no limit of log keep holds any more, and the names of ended logs can be used again.`;
   return [
     `Cluster ${cluster} will begin with these slots. What may be missing in it:`,
@@ -186,7 +188,10 @@ function missing({ cluster }: Plan, { without = [] }: RestoreOptions): string[] 
     ...(without.includes(RETENTION_LOG) ? [limits] : []),
     ...without
       .filter(isStoreLog)
-      .map((log) => `- Without "${log}", that store begins empty at revision 1, so its fencing tokens come again.`),
+      .map(
+        (log) =>
+          `- Without "${log}", that store ${isListed(log) ? 'begins empty at revision 1, so its fencing tokens come again' : 'is gone'}.`,
+      ),
     'Another learner may hold more: compare with synodctl cluster restore DIR --dry-run, and restore from the one that is furthest.',
     'The old cluster must never run again: its members and this one would go on to different values.',
   ];

@@ -12,7 +12,7 @@ import type {
   RosterState,
 } from '../../paxos/membership/introduction.ts';
 import { disksOf, formatDisks, sameDisks } from '../../paxos/membership/introduction.ts';
-import { foreignLearner } from '../../paxos/membership/refusals.ts';
+import { foreignLearner, FOREIGN_RECORD } from '../../paxos/membership/refusals.ts';
 import { RosterKeeper } from '../../paxos/membership/roster.ts';
 import type {
   Finding,
@@ -163,7 +163,15 @@ export class Membership {
     // After its record: this may open the gate.
     if (hasRosters) this.#follows(learner);
     this.admit();
+    // Without its roster, only the seal of its record shows where a learner's disk comes from.
+    if (roster === undefined && remembered !== undefined && this.#isSealedElsewhere(remembered))
+      throw new SynodError('FAILED_PRECONDITION', FOREIGN_RECORD);
     this.#follows(learner);
+  }
+
+  #isSealedElsewhere(record: Remembered): boolean {
+    const own = this.#settings.seal?.(record);
+    return own !== undefined && record.seal !== undefined && record.seal !== own;
   }
 
   #refuseLearner(learner: string, theirs: Disks, mine: Disks): never {

@@ -262,10 +262,10 @@ export class Configurations implements Own, Peer {
       const [known, newest] = [this.history.at(-1), told.at(-1)];
       // R5 decides on a disk that the first configuration names.
       const isBound = isNamed(this.disk, [...this.history, ...told.filter(({ number }) => number === 1)]);
-      if (isBound || this.#parts.size > 0 || newest === undefined || newest.origin === known?.origin) return;
+      const isUsed = this.#parts.size > 0 || this.#journals.hasReserved;
+      if (isBound || isUsed || newest === undefined || newest.origin === known?.origin) return;
       this.#history = told;
       this.#ports.log.warn({ left: known?.id, configuration: newest.id }, SPARE_CHANGES_CLUSTER);
-      await this.#journals.release(Infinity);
       await this.#journals.save({ ...NO_CHANGE, history: told });
       this.#ports.onChanged(newest);
       this.#follow();
@@ -491,11 +491,13 @@ export class Configurations implements Own, Peer {
       );
     // The journal of the present configuration comes first.
     if (reserve)
-      await this.#journals.inTime(CALL_MS.reserve, () => Promise.resolve()).then(() => this.#reserve(number));
+      await this.#journals.inTime(CALL_MS.reserve, () => Promise.resolve()).then(() => this.#reserve(number, newest));
     return { standing: this.standing, history: (newest?.number ?? 0) > number ? this.history : [] };
   }
 
-  #reserve(after: number): Promise<void> | undefined {
+  #reserve(after: number, present: Configuration | undefined): Promise<void> | undefined {
+    if (present?.origin !== this.history.at(-1)?.origin)
+      throw new SynodError('ABORTED', `${this.#name} has gone over to another cluster`);
     // The acceptor that was asked for the change may be one that they have not reached.
     refuseEarlier(this.#ports.earlier?.());
     this.#journals.requireChangeable();

@@ -26,7 +26,7 @@ export interface Own {
   peerOf(place: Place): Peer;
   /** Takes note of configurations that are chosen. */
   learn(history: readonly Configuration[]): void;
-  /** Goes over to the cluster with these configurations, if it is another one and this disk holds nothing of its present one. */
+  /** Goes over to the cluster with these configurations, if it is another one and its present one cannot count on this disk. */
   changeCluster(history: readonly Configuration[]): void;
 }
 
@@ -54,7 +54,7 @@ export class Contacts {
   #askedAt = -Infinity;
   #formerAt = -Infinity;
   #isChecking = false;
-  /** The origin for which another member has answered on its disk, in this start. */
+  /** The origin that is attested in this start. */
   #attested: string | undefined;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
   #asking: { readonly number: number; readonly since: number; trouble?: string | undefined } | undefined;
@@ -74,7 +74,7 @@ export class Contacts {
     return this.#asking?.trouble;
   }
 
-  /** Whether another member has shown that the cluster of this disk exists. A disk that is left over from an earlier one has nobody for that. */
+  /** Whether two disks of its cluster were seen to run: this one and another member's, or one that takes part and its witness (R5). */
   get isAttested(): boolean {
     return this.#attested !== undefined && this.#attested === this.#own.history.at(-1)?.origin;
   }
@@ -147,7 +147,8 @@ export class Contacts {
       .exchange({ from: own.acceptor, number, history: knows ? [] : own.history, reserve });
     if (isRival && this.#isRival(place) && standing.speaks) own.changeCluster(history);
     this.hear(place.acceptor, history);
-    if (standing.disk !== own.disk && isNamed(standing.disk, own.history.slice(-1)))
+    const isOtherMember = standing.disk !== own.disk && isNamed(standing.disk, own.history.slice(-1));
+    if (isOtherMember && (standing.speaks || isNamed(own.disk, own.history)))
       this.#attested = own.history.at(-1)?.origin;
     const [before, at] = [this.heard(place), this.#clock.now()];
     this.#heard.set(this.#key(place), {
@@ -173,7 +174,7 @@ export class Contacts {
   }
 
   /**
-   * Whether the acceptor there takes part in a cluster that this spare does not know, while no member that it knows takes part. It may then
+   * Whether the acceptor there takes part in a cluster that this spare does not know, and none that it knows did lately. It may then
    * have its configurations from a disk that is left over from an earlier cluster with the same id.
    */
   #isRival(place: Place): boolean {
@@ -184,7 +185,7 @@ export class Contacts {
     const since = this.#clock.now() - FORMER_MS;
     const works = ({ standing, at }: Heard): boolean =>
       at >= since && standing.speaks && isNamed(standing.disk, history);
-    return ![...this.#heard.values()].some(works);
+    return !wasRemoved(place.acceptor, history) && ![...this.#heard.values()].some(works);
   }
 
   #key(place: Place): string {

@@ -84,6 +84,11 @@ export class Journals {
     await this.#untilDone(() => this.#folder.sweep(this.state));
   }
 
+  /** Whether a journal was made in this start for a configuration that may be chosen. */
+  get hasReserved(): boolean {
+    return this.#reserved !== undefined;
+  }
+
   /** See `Folder.requireChangeable`. */
   requireChangeable(): void {
     this.#folder.requireChangeable();

@@ -241,7 +241,8 @@ export class Acceptors {
     const kept = remember(before, welcome);
     if (!sameStart(kept, welcome)) {
       // R5: an earlier start, or a disk that holds less than it once sent here. What it says counts for nothing.
-      const reason = `it is start ${String(welcome.start)} at journal position ${String(welcome.position)}, and start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
+      const other = kept.start === welcome.start ? 'another ' : '';
+      const reason = `it is start ${String(welcome.start)} at journal position ${String(welcome.position)}, and ${other}start ${String(kept.start)} with position ${String(kept.position)} is remembered here: its disk is older than it once was`;
       return this.#ignore(from, reason);
     }
     from.state = 'heard';

@@ -73,6 +73,8 @@ export function onlyForeignLearners(own: Own, learner: string, theirs: Disks): s
   );
 }
 
+const RESTORE_AGAIN =
+  "If the cluster comes from a restore and has never been ready, keep the learner's folder and restore it again";
 const REPLACE_SPARE = 'If that disk is lost, make this one a member in its place: synodctl acceptor replace';
 
 /**
@@ -82,7 +84,8 @@ const REPLACE_SPARE = 'If that disk is lost, make this one a member in its place
 export function whySpare(own: Own, newest: Configuration | undefined, refusal?: string): string {
   const id = String(own.acceptor);
   const replace = `${REPLACE_SPARE} ${id}`;
-  if (newest === undefined && refusal !== undefined) return `${refusal.replace(` ${REPLACE_DISK}`, '')} ${replace}`;
+  if (newest === undefined && refusal !== undefined)
+    return `${refusal.replace(` ${REPLACE_DISK}`, '')} ${replace}. ${RESTORE_AGAIN}`;
   if (newest === undefined)
     return `${name(own)}: it is not among --acceptors, and none of those has named a configuration yet. It waits to be added`;
   const known = newest.members.find(({ acceptor }) => acceptor === own.acceptor)?.disk;
@@ -97,8 +100,11 @@ export function withoutReplaceAdvice(text: string): string {
   return text.replaceAll(new RegExp(String.raw`\.? ${REPLACE_SPARE} \d+`, 'g'), '');
 }
 
+export const NO_ROSTER =
+  'this disk has logs but no roster: that row is damaged, or an earlier version wrote the disk. The learner takes the roster of the first acceptor that accepts it';
+
 export const SPARE_CHANGES_CLUSTER =
-  'this spare knew a cluster in which no member takes part, and follows another one with the same id from now on. An acceptor may run on a disk that is left over: see synodctl status';
+  'this spare hears no member that takes part in the cluster that it knew, and follows another one with the same id from now on. An acceptor may run on a disk that is left over: see synodctl status';
 
 const ALL_EMPTY = 'all first acceptors have empty disks';
 
@@ -124,6 +130,8 @@ export function foreignLearner(theirs: Disks, mine: Disks): string {
 export const FOREIGN_LEARNER =
   'If it is left over from an earlier cluster with the same id, stop the learner and give it an empty data folder. ' +
   'If all acceptors have lost their disks instead, it may hold the only copy of the logs: restore from it (synodctl cluster restore).';
+
+export const FOREIGN_RECORD = `the learner's disk has lost its roster, and has learned from another disk than this acceptor has. ${FOREIGN_LEARNER}`;
 
 /** An acceptor cannot tell this cause from the loss of its own disk. After such a loss the learner may hold the only copy of the logs. */
 function leftOverLearner(who: string): string {

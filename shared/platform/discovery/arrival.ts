@@ -20,6 +20,10 @@ import type { Header, Link, Process, Role } from '../../wire/gen/synod/v1/common
 export interface Said {
   readonly header?: Header | undefined;
   readonly process: (Pick<Process, 'configuration'> & { readonly notReady: readonly string[] }) | undefined;
+  /** How many logs it knows. */
+  readonly logs?: number;
+  /** Of an acceptor: whether it takes part. */
+  readonly speaks?: boolean;
   readonly links: readonly Pick<Link, 'role' | 'id' | 'connected' | 'heardMsAgo'>[];
 }
 

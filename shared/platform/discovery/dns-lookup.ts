@@ -14,8 +14,8 @@ import type { MemberLookup, Named } from './directory.ts';
 export interface DnsLookupOptions {
   /** Default: the servers of this machine. */
   readonly server?: HostPort | undefined;
-  /** What `/etc/resolv.conf` says of search domains. Default: the file, or nothing where a server is given. */
-  readonly resolvConf?: string;
+  /** Reads what `/etc/resolv.conf` says of search domains. Default: the file, or nothing where a server is given. */
+  readonly resolvConf?: () => string;
   /** For callers that look only once: for so long from now, a query without an answer is made again. Milliseconds. Default 0. */
   readonly patienceMs?: number;
 }
@@ -27,8 +27,10 @@ const TRIES = 2;
 const IN_ORDER_EVERY = 5;
 
 export class DnsLookup implements MemberLookup {
-  readonly #resolver = new Resolver({ timeout: TIMEOUT_MS, tries: TRIES });
-  readonly #search: Search;
+  readonly #server: HostPort | undefined;
+  readonly #readConf: () => string;
+  #conf: string;
+  #resolver: Resolver;
   /** Under which full name the service was last found. */
   readonly #found = new Map<string, string>();
   readonly #lookups = new Map<string, number>();
@@ -36,14 +38,19 @@ export class DnsLookup implements MemberLookup {
 
   constructor({ server, resolvConf, patienceMs = 0 }: DnsLookupOptions = {}) {
     this.#patientUntil = performance.now() + patienceMs;
-    if (server !== undefined) this.#resolver.setServers([hostPortText(server)]);
-    this.#search = readSearch(resolvConf ?? (server === undefined ? systemConf() : ''));
+    this.#server = server;
+    this.#readConf = resolvConf ?? (server === undefined ? systemConf : () => '');
+    this.#conf = this.#readConf();
+    this.#resolver = resolverFor(server);
   }
 
   /** Rejects with UNAVAILABLE when nobody is named, names too many, or DNS does not answer. */
   async find(name: DnsName): Promise<readonly Named[]> {
     const service = name.host.startsWith('_') ? name.host : `_${name.service}._tcp.${name.host}`;
-    const records = await this.#records(service);
+    const records = await this.#records(service).catch((error: unknown) => {
+      this.#reread();
+      throw error;
+    });
     if (records.length > MEMBERS_MAX)
       throw new SynodError(
         'UNAVAILABLE',
@@ -55,6 +62,16 @@ export class DnsLookup implements MemberLookup {
         addresses: await this.#addresses(record.name, name.port ?? record.port),
       })),
     );
+  }
+
+  /** A resolver reads the file only once. But a role can start before the network is set up, and outlive a DNS server. */
+  #reread(): void {
+    const conf = this.#readConf();
+    // A file that cannot be read just now says nothing.
+    if (conf === this.#conf || conf === '') return;
+    this.#conf = conf;
+    this.#resolver = resolverFor(this.#server);
+    this.#found.clear();
   }
 
   async #records(service: string): Promise<readonly SrvRecord[]> {
@@ -90,7 +107,7 @@ export class DnsLookup implements MemberLookup {
 
   /** The last name that had records comes first, but not always: an earlier one may have had none just because its pods had no addresses yet. */
   #namesToAsk(service: string): string[] {
-    const names = fullNames(service, this.#search);
+    const names = fullNames(service, readSearch(this.#conf));
     const found = this.#found.get(service);
     const lookups = (this.#lookups.get(service) ?? 0) + 1;
     this.#lookups.set(service, lookups);
@@ -124,6 +141,12 @@ export class DnsLookup implements MemberLookup {
       }
     return [];
   }
+}
+
+function resolverFor(server: HostPort | undefined): Resolver {
+  const resolver = new Resolver({ timeout: TIMEOUT_MS, tries: TRIES });
+  if (server !== undefined) resolver.setServers([hostPortText(server)]);
+  return resolver;
 }
 
 function noAnswer(name: string, error: unknown): NoAnswer {

@@ -35,27 +35,24 @@ export class Hearsay {
 
   /** Asks learners for their configuration, and checks those that are newer. Never rejects. */
   async ask(learners: readonly Asked[], isNewer: (told: Configuration) => boolean): Promise<void> {
-    for (const told of await Promise.all(
+    for (const named of await Promise.all(
       learners.map((learner) => configurationOf(learner, ANSWER_MS, this.#onSilent)),
     ))
-      if (typeof told !== 'string' && isNewer(told)) void this.check(told);
+      if (named !== undefined && isNewer(named.newest)) void this.check(named.newest);
   }
 
   /**
-   * Asks the members of a configuration for theirs, unless that is under way. A process without an origin needs two that agree on one: a
-   * single disk may be left over from an earlier cluster.
+   * Asks the members of a configuration for theirs, unless that is under way. A process without an origin believes only one that takes part: any
+   * other may be left over from an earlier cluster.
    */
   async check(told: Configuration): Promise<void> {
     if (this.#isChecking) return;
     this.#isChecking = true;
-    const origins = new Set<string>();
     const asked = [...addressesOf(told, this.#listed)].map(async ([id, address]) => {
       const member = new Member('acceptor', id, address, this.#host);
-      const newest = await configurationOf(member.asked(), ANSWER_MS, this.#onSilent);
+      const named = await configurationOf(member.asked(), ANSWER_MS, this.#onSilent);
       member.close();
-      if (typeof newest === 'string') return;
-      if (this.#origin() !== undefined || origins.has(newest.origin)) this.#onConfirmed(newest);
-      origins.add(newest.origin);
+      if (named !== undefined && (named.speaks || this.#origin() !== undefined)) this.#onConfirmed(named.newest);
     });
     await Promise.all(asked).finally(() => (this.#isChecking = false));
   }
@@ -65,17 +62,17 @@ export class Hearsay {
   };
 }
 
-/** The configuration in a member's status; `first` if it names no later one, `silent` if it does not answer in time. */
+/** The configuration in a member's status; undefined if it names no later one, or does not answer in time. */
 async function configurationOf(
   { role, id, status }: Asked,
   ms: number,
   onSilent: (facts: object) => void,
-): Promise<Configuration | 'first' | 'silent'> {
+): Promise<{ newest: Configuration; speaks: boolean } | undefined> {
   try {
-    const told = (await status(ms)).process?.configuration;
-    return told === undefined ? 'first' : readConfiguration(told);
+    const { process, speaks = false } = await status(ms);
+    return process?.configuration && { newest: readConfiguration(process.configuration), speaks };
   } catch (error) {
     onSilent({ [role]: id, error: messageOf(error) });
-    return 'silent';
+    return undefined;
   }
 }

@@ -23,7 +23,7 @@ import type { Header } from '../../../shared/wire/codec/header.ts';
 import type { HandedOver, Listing } from '../../../shared/wire/codec/succession.ts';
 import type { MemoryDisk } from '../../../services/embedded/memory-disk.ts';
 import { accept, AcceptorRig, classic, LOG, prepare, promised, vote, words } from '../paxos/support.ts';
-import { Cluster, isInheriting, refuse } from './cluster.ts';
+import { addressOf, Cluster, isInheriting, refuse } from './cluster.ts';
 import { closedPage, firstOf, heirOf, leftBy, nextOf } from './support.ts';
 
 const MOMENT = { now: 0, random: 0.5 };
@@ -429,7 +429,7 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     const cluster = await misled(0);
     await cluster.run(12_000);
     expect(cluster.newest(4).origin).not.toBe(cluster.newest(1).origin);
-    expect([1, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, false]);
+    expect([1, 3, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, true, false]);
   });
 
   test('control: the spare stays while no member of the other cluster takes part', async () => {
@@ -438,6 +438,40 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     await cluster.restart(1);
     await cluster.run(12_000);
     expect(cluster.newest(3).id).toBe(cluster.newest(4).id);
+    expect(cluster.own(3).contacts.isAttested).toBe(false);
+  });
+
+  /** A spare of acceptors 1 to 3 has 4 to 6 in its settings, which then form a second cluster. Returns whether it stays. */
+  async function stays(then: (cluster: Cluster) => unknown): Promise<boolean> {
+    const cluster = await Cluster.formed();
+    await cluster.start(7, undefined, [4, 5, 6]);
+    await cluster.wait(cluster.own(1).contacts.exchange({ acceptor: 7, address: addressOf(7), isPinned: false }));
+    const { origin } = cluster.newest(7);
+    await then(cluster);
+    cluster.network = ({ from }, send) => (from === 7 ? refuse() : send());
+    for (const id of [4, 5, 6]) await cluster.start(id, undefined, [4, 5, 6]);
+    await cluster.until(() => [4, 5, 6].every((id) => cluster.own(id).standing.speaks));
+    cluster.network = (_, send) => send();
+    await cluster.run(20_000);
+    return cluster.newest(7).origin === origin;
+  }
+  const stopFirst = (cluster: Cluster): unknown => [1, 2, 3].map((id) => cluster.stop(id));
+
+  test('a spare stays with a cluster that works', async () => {
+    expect(await stays(() => undefined)).toBe(true);
+  });
+
+  test('a spare stays once it has made a journal for a change', async () => {
+    const reserve = async (cluster: Cluster): Promise<void> => {
+      const place = { acceptor: 7, address: addressOf(7), isPinned: false };
+      await cluster.wait(cluster.own(1).contacts.exchange(place, true));
+      stopFirst(cluster);
+    };
+    expect(await stays(reserve)).toBe(true);
+  });
+
+  test('control: otherwise it leaves a cluster whose members are gone', async () => {
+    expect(await stays(stopFirst)).toBe(false);
   });
 });
 

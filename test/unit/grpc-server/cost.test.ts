@@ -217,6 +217,14 @@ test.each([':path', 'grpc-encoding'])('a refusal repeats little of a long %s', (
   expect(status?.length).toBeLessThan(1_000);
 });
 
+test.each([' seat', 'seat ', `${'x'.repeat(8_187)}seat and more`])(
+  'a status is sent without spaces at its ends (%#)',
+  (message) => {
+    const block = Buffer.from(new ResponseHeaders().end({ code: 3, message }, false)).toString('latin1');
+    expect(block).toMatch(/[^ ]seat$/);
+  },
+);
+
 test.each(['a', '%', 'ä', '€', '😀'])('a long status of %s is cut between two characters', (character) => {
   for (const lead of ['', 'x', 'xx', 'xxxx', 'xxxxxxx']) {
     const message = lead + character.repeat(10_000);

@@ -31,6 +31,22 @@ test.each([
   expect(said).toEqual([`Still waiting for ${who}; see the logs in data/logs`]);
 });
 
+test('a start that waits long says why a member refuses to run', async () => {
+  jest.useFakeTimers();
+  const roles = ['acceptor', 'acceptor', 'acceptor', 'proposer', 'learner'];
+  const all = roles.map((role, at) => ({
+    member: { role, id: at + 1 },
+    refusal: at === 2 ? 'acceptor 3: another disk' : undefined,
+    whyNotReady: async () => 'roster pending',
+  })) as unknown as RoleProcess[];
+  const said: string[] = [];
+  const patience = { readyMsMax: 12_000, laggardsMsMax: Infinity, signal: undefined, say: said.push.bind(said) };
+  const waiting = waitReady(decidersOf([1, 2, 3], 'majority'), all, undefined, patience).catch(String);
+  await jest.advanceTimersByTimeAsync(13_000);
+  await waiting;
+  expect(said).toEqual([expect.stringContaining('Still waiting'), 'acceptor 3: another disk']);
+});
+
 test.each([
   ['no spare', [1, 2, 4], 0, 'The other 2 of 3 acceptors go on'],
   ['no member whose disk is lost', [1, 2, 3, 4, 5], 5, 'The other 3 of 5 acceptors go on'],
