@@ -158,14 +158,16 @@ export class Membership {
     const hasRosters = roster !== undefined && mine !== undefined;
     // The record of a foreign learner is about another disk, and says nothing against this one.
     if (hasRosters && !sameDisks(roster, mine)) return this.#refuseLearner(learner, roster, mine);
+    // Without its roster, only the seal of its record shows where a learner's disk comes from. Until this roster is followed, that record may
+    // show that this disk is the wrong one.
+    const isForeign = roster === undefined && remembered !== undefined && this.#isSealedElsewhere(remembered);
+    if (isForeign && this.isFollowed) this.#turnAway(learner, FOREIGN_RECORD);
     const isOfOtherDisk = roster !== undefined && roster.get(this.#settings.acceptor) !== this.#settings.disk;
     if (remembered !== undefined) this.#step({ kind: 'learner-remembers', learner, remembered, isOfOtherDisk });
     // After its record: this may open the gate.
     if (hasRosters) this.#follows(learner);
     this.admit();
-    // Without its roster, only the seal of its record shows where a learner's disk comes from.
-    if (roster === undefined && remembered !== undefined && this.#isSealedElsewhere(remembered))
-      throw new SynodError('FAILED_PRECONDITION', FOREIGN_RECORD);
+    if (isForeign) this.#turnAway(learner, FOREIGN_RECORD);
     this.#follows(learner);
   }
 
@@ -177,7 +179,10 @@ export class Membership {
   #refuseLearner(learner: string, theirs: Disks, mine: Disks): never {
     this.#step({ kind: 'foreign-learner', learner, disks: theirs });
     const { standing } = this;
-    const why = standing.kind === 'refused' ? standing.reason : foreignLearner(theirs, mine);
+    this.#turnAway(learner, standing.kind === 'refused' ? standing.reason : foreignLearner(theirs, mine));
+  }
+
+  #turnAway(learner: string, why: string): never {
     if (!this.#foreign.has(learner)) this.#ports.log.error({ learner, reason: why }, 'a learner is refused');
     this.#foreign.add(learner);
     throw new SynodError('FAILED_PRECONDITION', why);

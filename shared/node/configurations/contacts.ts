@@ -26,7 +26,7 @@ export interface Own {
   peerOf(place: Place): Peer;
   /** Takes note of configurations that are chosen. */
   learn(history: readonly Configuration[]): void;
-  /** Goes over to the cluster with these configurations, if it is another one and its present one cannot count on this disk. */
+  /** Goes over to the cluster with these configurations, if it is another one and this disk was never a member, nor made ready for a change in this start. */
   changeCluster(history: readonly Configuration[]): void;
 }
 

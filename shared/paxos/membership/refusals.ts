@@ -74,7 +74,7 @@ export function onlyForeignLearners(own: Own, learner: string, theirs: Disks): s
 }
 
 const RESTORE_AGAIN =
-  "If the cluster comes from a restore and has never been ready, keep the learner's folder and restore it again";
+  "If the cluster comes from a restore and has never been ready, keep the learner's folder and restore it again with another id";
 const REPLACE_SPARE = 'If that disk is lost, make this one a member in its place: synodctl acceptor replace';
 
 /**

@@ -470,6 +470,16 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     expect(await stays(reserve)).toBe(true);
   });
 
+  test('a spare does not follow acceptors that its cluster has removed', async () => {
+    const remove = async (cluster: Cluster): Promise<void> => {
+      await cluster.complete(await cluster.change({ add: await cluster.newcomers(4, 5, 6) }));
+      await cluster.complete(await cluster.change({ remove: [4, 5, 6] }));
+      await cluster.until(() => cluster.newest(7).number === 3);
+      for (const id of [1, 2, 3, 4, 5, 6]) cluster.stop(id);
+    };
+    expect(await stays(remove)).toBe(true);
+  });
+
   test('control: otherwise it leaves a cluster whose members are gone', async () => {
     expect(await stays(stopFirst)).toBe(false);
   });
