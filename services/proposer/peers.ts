@@ -157,7 +157,7 @@ export class PeerLinks {
     if (id === this.#ports.header.id)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `this is proposer ${String(id)} itself: two processes have the same --id, or --proposers names an address twice`,
+        `this is proposer ${String(id)} itself: two processes have the same --id, or ${this.#isFixed ? '--proposers names an address twice' : 'DNS still gives its address for another proposer'}`,
       );
     if (!this.#peers.has(id))
       throw this.#isFixed

@@ -113,18 +113,22 @@ describe('a lookup of members', () => {
     expect(found.get('learner-2.synod-learner.test')).toEqual([]);
   });
 
-  test('reads resolv.conf again after a failure', async () => {
+  test('reads the search domains again after a failure, and does not wait for a read that hangs', async () => {
     members(['learner-1', '127.0.0.1:7301']);
-    let conf = 'search other.test';
-    const short = new DnsLookup({ server: server.at, resolvConf: () => conf });
-    conf = 'search test';
-    await expect(short.find(name({ host: 'synod-learner' }))).rejects.toThrow('no SRV record');
+    const reads: ((conf: string) => void)[] = [];
+    const readAgain = (): Promise<string> => new Promise((resolve) => reads.push(resolve));
+    const short = new DnsLookup({ server: server.at, resolvConf: 'search other.test', readAgain });
+    for (let i = 0; i < 2; i++)
+      await expect(short.find(name({ host: 'synod-learner' }))).rejects.toThrow('no SRV record');
+    expect(reads).toHaveLength(1);
+    reads[0]!('search test');
+    await new Promise(setImmediate);
     expect(await short.find(name({ host: 'synod-learner' }))).toHaveLength(1);
   });
 
   const EARLIER = '_grpc._tcp.synod-learner.other.test';
   function searching(): () => Promise<string | undefined> {
-    const short = new DnsLookup({ server: server.at, resolvConf: () => 'search other.test test\noptions ndots:5' });
+    const short = new DnsLookup({ server: server.at, resolvConf: 'search other.test test\noptions ndots:5' });
     return async () => (await short.find(name({ host: 'synod-learner' })))[0]?.addresses[0];
   }
 
@@ -149,20 +153,20 @@ describe('a lookup of members', () => {
   test('asks for a name with a dot as it was given, although a search domain fails', async () => {
     server.set('_grpc._tcp.synod.example', new Map([['learner-1', '127.0.0.1:7301']]));
     server.moods.set('_grpc._tcp.synod.example.test', 'failing');
-    const dotted = new DnsLookup({ server: server.at, resolvConf: () => 'search test\noptions ndots:5' });
+    const dotted = new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:5' });
     expect(await dotted.find(name({ host: 'synod.example' }))).toHaveLength(1);
   });
 
   test('goes on to the search domains if DNS fails for the bare name', async () => {
     server.set('_grpc._tcp.synod.ns.test', new Map([['learner-1', '127.0.0.1:7301']]));
     server.moods.set('_grpc._tcp.synod.ns', 'failing');
-    const dotted = new DnsLookup({ server: server.at, resolvConf: () => 'search test\noptions ndots:2' });
+    const dotted = new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:2' });
     expect(await dotted.find(name({ host: 'synod.ns' }))).toHaveLength(1);
   });
 
   test('finds nobody for a host without a dot if all search domains say so, although its bare name fails', async () => {
     const find = (host: string) =>
-      new DnsLookup({ server: server.at, resolvConf: () => 'search test\noptions ndots:5' }).find(name({ host }));
+      new DnsLookup({ server: server.at, resolvConf: 'search test\noptions ndots:5' }).find(name({ host }));
     for (const host of ['x', 'x.example']) server.moods.set(`_grpc._tcp.${host}`, 'failing');
     await expect(find('x')).rejects.not.toBeInstanceOf(NoAnswer);
     // Negative controls: the name that fails may be the one that is meant.
@@ -172,7 +176,7 @@ describe('a lookup of members', () => {
   });
 
   test('says for which names there is nothing', async () => {
-    const short = new DnsLookup({ server: server.at, resolvConf: () => 'search test' });
+    const short = new DnsLookup({ server: server.at, resolvConf: 'search test' });
     await expect(short.find(name({ host: 'x' }))).rejects.toThrow(
       'DNS has no SRV record of _grpc._tcp.x, nor of _grpc._tcp.x.test',
     );

@@ -190,7 +190,7 @@ function missing({ cluster }: Plan, { without = [], relistStores = false }: Rest
       .filter(isStoreLog)
       .map(
         (log) =>
-          `- Without "${log}", that store ${isListed(log) ? 'begins empty at revision 1, so its fencing tokens come again' : 'is gone'}.`,
+          `- Without "${log}", that store ${isListed(log) ? 'begins empty at its first revision, so its fencing tokens come again' : 'is gone'}.`,
       ),
     'Another learner may hold more: compare with synodctl cluster restore DIR --dry-run, and restore from the one that is furthest.',
     'The old cluster must never run again: its members and this one would go on to different values.',

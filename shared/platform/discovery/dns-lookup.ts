@@ -8,18 +8,22 @@ import { readFileSync } from 'node:fs';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { hostPortText } from '../config/values.ts';
 import type { DnsName, HostPort } from '../config/values.ts';
+import { readAside } from '../read-aside.ts';
 import { MEMBERS_MAX, NoAnswer } from './directory.ts';
 import type { MemberLookup, Named } from './directory.ts';
 
 export interface DnsLookupOptions {
   /** Default: the servers of this machine. */
   readonly server?: HostPort | undefined;
-  /** Reads what `/etc/resolv.conf` says of search domains. Default: the file, or nothing where a server is given. */
-  readonly resolvConf?: () => string;
+  /** What `/etc/resolv.conf` says of search domains. Default: the file, or nothing where a server is given. */
+  readonly resolvConf?: string;
+  /** Reads that file again. Default: it is read only if neither `server` nor `resolvConf` is given. */
+  readonly readAgain?: () => Promise<string>;
   /** For callers that look only once: for so long from now, a query without an answer is made again. Milliseconds. Default 0. */
   readonly patienceMs?: number;
 }
 
+const RESOLV_CONF = '/etc/resolv.conf';
 /** How long one server may take, and how often it is asked. */
 const TIMEOUT_MS = 1_000;
 const TRIES = 2;
@@ -28,7 +32,8 @@ const IN_ORDER_EVERY = 5;
 
 export class DnsLookup implements MemberLookup {
   readonly #server: HostPort | undefined;
-  readonly #readConf: () => string;
+  readonly #readAgain: (() => Promise<string>) | undefined;
+  #isReading = false;
   #conf: string;
   #resolver: Resolver;
   /** Under which full name the service was last found. */
@@ -36,11 +41,12 @@ export class DnsLookup implements MemberLookup {
   readonly #lookups = new Map<string, number>();
   readonly #patientUntil: number;
 
-  constructor({ server, resolvConf, patienceMs = 0 }: DnsLookupOptions = {}) {
+  constructor({ server, resolvConf, readAgain, patienceMs = 0 }: DnsLookupOptions = {}) {
     this.#patientUntil = performance.now() + patienceMs;
     this.#server = server;
-    this.#readConf = resolvConf ?? (server === undefined ? systemConf : () => '');
-    this.#conf = this.#readConf();
+    this.#conf = resolvConf ?? (server === undefined ? systemConf() : '');
+    this.#readAgain =
+      readAgain ?? ((server ?? resolvConf) === undefined ? () => readAside(RESOLV_CONF).then(String) : undefined);
     this.#resolver = resolverFor(server);
   }
 
@@ -48,7 +54,7 @@ export class DnsLookup implements MemberLookup {
   async find(name: DnsName): Promise<readonly Named[]> {
     const service = name.host.startsWith('_') ? name.host : `_${name.service}._tcp.${name.host}`;
     const records = await this.#records(service).catch((error: unknown) => {
-      this.#reread();
+      void this.#reread();
       throw error;
     });
     if (records.length > MEMBERS_MAX)
@@ -65,8 +71,11 @@ export class DnsLookup implements MemberLookup {
   }
 
   /** A resolver reads the file only once. But a role can start before the network is set up, and outlive a DNS server. */
-  #reread(): void {
-    const conf = this.#readConf();
+  async #reread(): Promise<void> {
+    if (this.#readAgain === undefined || this.#isReading) return;
+    this.#isReading = true;
+    const conf = await this.#readAgain().catch(() => '');
+    this.#isReading = false;
     // A file that cannot be read just now says nothing.
     if (conf === this.#conf || conf === '') return;
     this.#conf = conf;
@@ -205,7 +214,7 @@ export function fullNames(name: string, { domains, dots }: Search): string[] {
 
 function systemConf(): string {
   try {
-    return readFileSync('/etc/resolv.conf', 'utf8');
+    return readFileSync(RESOLV_CONF, 'utf8');
   } catch {
     // Not every system has one: names are then taken as they are.
     return '';
