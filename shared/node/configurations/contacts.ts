@@ -57,7 +57,7 @@ export class Contacts {
   /** The origin that is attested in this start. */
   #attested: string | undefined;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
-  #asking: { readonly number: number; readonly since: number; trouble?: string | undefined } | undefined;
+  #asking: { readonly id: string; readonly since: number; trouble?: string | undefined } | undefined;
 
   constructor(own: Own, clock: Clock) {
     this.#own = own;
@@ -71,7 +71,7 @@ export class Contacts {
 
   /** For people: that too few members of the newest configuration have answered for a while, if it is a later one than the first. */
   get withoutQuorum(): string | undefined {
-    return this.#asking?.trouble;
+    return this.#asking?.id === this.#own.history.at(-1)?.id ? this.#asking?.trouble : undefined;
   }
 
   /** Whether two disks of its cluster were seen to run: this one and another member's, or one that takes part and its witness (R5). */
@@ -94,8 +94,8 @@ export class Contacts {
   }
 
   #count(newest: Configuration, now: number): void {
-    const { number, members } = newest;
-    if (this.#asking?.number !== number) this.#asking = { number, since: now };
+    const { id, members } = newest;
+    if (this.#asking?.id !== id) this.#asking = { id, since: now };
     if (now - this.#asking.since < FORMER_MS) return;
     const isThere = (member: ConfigurationMember): boolean => {
       const heard = this.heard(member);

@@ -61,7 +61,9 @@ export function olderThanItWas(own: Own, who: string, why: string, isProven = fa
     `${name(own)}: ${who} ${why}. The disk was restored or copied, or a second process runs on a copy of it. ` +
     `Stop the other process, or bring back the latest state of the disk. ${REPLACE_DISK} ` +
     `If several acceptors say this of ${who}, its own data may be the copy, which went on in another cluster: put that right instead.` +
-    (isProven ? '' : leftOverLearner(who))
+    (isProven
+      ? ' Only if its data was certainly the copy, and no acceptor was rolled back, also remove the file refused from their data folders.'
+      : leftOverLearner(who))
   );
 }
 

@@ -393,7 +393,7 @@ describe('14: a restart with old settings', () => {
 
 describe('a disk that is left over from an earlier cluster with the same id', () => {
   /** Acceptor 4 runs on such a disk, and is the first to reach acceptor 3, which has lost its own. */
-  async function misled(changes: number): Promise<Cluster> {
+  async function misled(changes: number, forMs = 1_000): Promise<Cluster> {
     const cluster = await Cluster.formed();
     await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
     const leftOver = cluster.stop(4);
@@ -407,7 +407,7 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     await cluster.wipe(3);
     await cluster.start(4, leftOver);
     await cluster.until(() => cluster.own(3).history.at(-1)?.id === cluster.newest(4).id);
-    await cluster.run(1_000);
+    await cluster.run(forMs);
     cluster.network = (_, send) => send();
     return cluster;
   }
@@ -424,6 +424,13 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
       expect(cluster.ends).toEqual([]);
     },
   );
+
+  test('a spare that has gone over no longer says that the cluster which it has left has no quorum', async () => {
+    const cluster = await misled(0, 7_000);
+    expect(cluster.own(3).silentBecause).toContain('has no quorum');
+    await cluster.until(() => cluster.newest(3).number === 1);
+    expect(cluster.own(3).silentBecause).not.toContain('has no quorum');
+  });
 
   test('the disk itself stays with its cluster, for which no other member answers', async () => {
     const cluster = await misled(0);
