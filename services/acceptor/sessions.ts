@@ -34,7 +34,7 @@ export interface StreamPorts {
   readonly core: () => Core;
   /** That configuration; undefined while it is the first. */
   readonly later?: () => Configuration | undefined;
-  /** Whether another member has shown that this acceptor's cluster exists. Default: yes. */
+  /** Whether this acceptor may give its origin to a caller that has none. Default: yes. */
   readonly isAttested?: () => boolean;
   /** `Configuration.origin`; undefined before the roster is complete. */
   readonly origin?: () => string | undefined;
@@ -272,7 +272,7 @@ export function newerThan(
   if (number < own && hello.origin === undefined && isAttested?.() === false)
     throw new SynodError(
       'UNAVAILABLE',
-      `this acceptor knows configuration ${String(own)}, but no other member has confirmed it since this start. They are down or cut off, or its disk is left over from an earlier cluster`,
+      `this acceptor knows configuration ${String(own)}, but cannot vouch for it: its disk was never a member, or no other member has answered since this start. The disk may be left over from an earlier cluster`,
     );
   if (number <= own) return number < own ? newest : undefined;
   onAhead?.();

@@ -42,14 +42,18 @@ export function straysRemark(members: readonly Member[]): string {
  * that must show every process that answers. Spares are left as they are.
  */
 export function withStraysSilent(members: readonly Member[], { keepsOthers = false } = {}): Member[] {
-  const strays = straysOf(members).filter(({ spare }) => spare === undefined);
+  const foreign = straysOf(members);
+  const strays = foreign.filter(({ spare }) => spare === undefined);
   const sound = members.flatMap((member) =>
     strays.includes(member) || typeof member.said === 'string' ? [] : { ...member, said: member.said },
   );
+  // A spare that strays have misled has links to their acceptors.
+  const links = members.flatMap((each) =>
+    foreign.includes(each) || typeof each.said === 'string' ? [] : each.said.status.links,
+  );
   const isExpected = ({ id, place: { role } }: Member): boolean =>
     !sound.some((each) => each.id === id && each.place.role === role) &&
-    (role !== 'acceptor' ||
-      sound.some(({ said }) => said.status.links.some((link) => link.role === Role.ROLE_ACCEPTOR && link.id === id)));
+    (role !== 'acceptor' || links.some((link) => link.role === Role.ROLE_ACCEPTOR && link.id === id));
   return members.flatMap((member) => {
     if (!strays.includes(member)) return member;
     if (isExpected(member)) return { ...member, said: STRAY };

@@ -155,7 +155,7 @@ test('one acceptor alone gives no origin to a new proposer or learner: its disk 
   const untilConfirmed = async (origin?: string): Promise<void> => {
     for (let tries = 0; !(await isConfirmed(origin)); tries++) expect(tries).toBeLessThan(30);
   };
-  expect(await refusal()).toContain('no other member has confirmed it');
+  expect(await refusal()).toContain('cannot vouch for it');
   expect(await refusal(later.origin)).toBeUndefined();
   await untilConfirmed(later.origin);
   expect(await isConfirmed()).toBe(false);

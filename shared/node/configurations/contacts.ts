@@ -74,7 +74,7 @@ export class Contacts {
     return this.#asking?.id === this.#own.history.at(-1)?.id ? this.#asking?.trouble : undefined;
   }
 
-  /** Whether two disks of its cluster were seen to run: this one and another member's, or one that takes part and its witness (R5). */
+  /** Whether this disk is or was a member's, and another member has answered. Any other disk knows only what its first caller told it. */
   get isAttested(): boolean {
     return this.#attested !== undefined && this.#attested === this.#own.history.at(-1)?.origin;
   }
@@ -148,8 +148,7 @@ export class Contacts {
     if (isRival && this.#isRival(place) && standing.speaks) own.changeCluster(history);
     this.hear(place.acceptor, history);
     const isOtherMember = standing.disk !== own.disk && isNamed(standing.disk, own.history.slice(-1));
-    if (isOtherMember && (standing.speaks || isNamed(own.disk, own.history)))
-      this.#attested = own.history.at(-1)?.origin;
+    if (isOtherMember && isNamed(own.disk, own.history)) this.#attested = own.history.at(-1)?.origin;
     const [before, at] = [this.heard(place), this.#clock.now()];
     this.#heard.set(this.#key(place), {
       standing,
@@ -174,18 +173,20 @@ export class Contacts {
   }
 
   /**
-   * Whether the acceptor there takes part in a cluster that this spare does not know, and none that it knows did lately. It may then
+   * Whether the acceptor there takes part in a cluster that this spare does not know, and no quorum that it knows did lately. It may then
    * have its configurations from a disk that is left over from an earlier cluster with the same id.
    */
   #isRival(place: Place): boolean {
     const { disk, history } = this.#own;
-    const there = this.heard(place)?.standing;
-    if (there?.speaks !== true || history.length === 0 || isNamed(disk, history) || isNamed(there.disk, history))
+    const [there, newest] = [this.heard(place)?.standing, history.at(-1)];
+    if (there?.speaks !== true || newest === undefined || isNamed(disk, history) || isNamed(there.disk, history))
       return false;
     const since = this.#clock.now() - FORMER_MS;
-    const works = ({ standing, at }: Heard): boolean =>
-      at >= since && standing.speaks && isNamed(standing.disk, history);
-    return !wasRemoved(place.acceptor, history) && ![...this.#heard.values()].some(works);
+    const speaking = newest.members.flatMap((member, position) => {
+      const { standing, at = -Infinity } = this.heard(member) ?? {};
+      return at >= since && standing?.speaks === true && standing.disk === member.disk ? position : [];
+    });
+    return !wasRemoved(place.acceptor, history) && !hasBothQuorums(quorumOf(newest), setOf(speaking));
   }
 
   #key(place: Place): string {

@@ -106,7 +106,7 @@ export const NO_ROSTER =
   'this disk has logs but no roster: that row is damaged, or an earlier version wrote the disk. The learner takes the roster of the first acceptor that accepts it';
 
 export const SPARE_CHANGES_CLUSTER =
-  'this spare hears no member that takes part in the cluster that it knew, and follows another one with the same id from now on. An acceptor may run on a disk that is left over: see synodctl status';
+  'this spare hears no quorum of the cluster that it knew, and follows another one with the same id from now on. An acceptor may run on a disk that is left over: see synodctl status';
 
 const ALL_EMPTY = 'all first acceptors have empty disks';
 

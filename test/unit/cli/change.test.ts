@@ -422,6 +422,13 @@ test('status takes no configuration from a member of an earlier cluster with the
     [3, 'string'],
     [4, 'string'],
   ]);
+  // A spare that it has misled does not make it a member.
+  const status = {
+    process: { configuration: writeConfiguration(second) },
+    links: [{ role: Role.ROLE_ACCEPTOR, id: 4 }],
+  };
+  const misled: Member = { ...at(3, 'acceptor', status), spare: 'lost' };
+  expect(withStraysSilent([...sound, leftover, misled]).slice(sound.length)).toEqual([misled]);
   // Acceptors of its own cluster are only behind, and those that pause say nothing.
   expect(view(1)).toEqual([2, []]);
   expect(view(7, false)).toEqual([2, []]);

@@ -436,7 +436,7 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     const cluster = await misled(0);
     await cluster.run(12_000);
     expect(cluster.newest(4).origin).not.toBe(cluster.newest(1).origin);
-    expect([1, 3, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, true, false]);
+    expect([1, 3, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, false, false]);
   });
 
   test('control: the spare stays while no member of the other cluster takes part', async () => {
@@ -466,6 +466,18 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
 
   test('a spare stays with a cluster that works', async () => {
     expect(await stays(() => undefined)).toBe(true);
+  });
+
+  test('a spare does not vouch for its cluster, even if that works: it may have been misled', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.newcomers(4);
+    await cluster.run(3_000);
+    expect(cluster.newest(4).id).toBe(cluster.newest(1).id);
+    expect([1, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, false]);
+  });
+
+  test('a spare leaves a cluster in which fewer than a quorum take part', async () => {
+    expect(await stays((cluster) => [2, 3].map((id) => cluster.stop(id)))).toBe(false);
   });
 
   test('a spare stays once it has made a journal for a change', async () => {
