@@ -272,7 +272,7 @@ export function newerThan(
   if (number < own && hello.origin === undefined && isAttested?.() === false)
     throw new SynodError(
       'UNAVAILABLE',
-      `this acceptor knows configuration ${String(own)}, but cannot vouch for it: its disk was never a member, or no other member has answered since this start. The disk may be left over from an earlier cluster`,
+      `this acceptor knows configuration ${String(own)}, but cannot vouch for it: its disk was never a member, or no other member has answered since this start. If no learner names the present acceptors either, list them in --acceptors of the caller`,
     );
   if (number <= own) return number < own ? newest : undefined;
   onAhead?.();

@@ -145,7 +145,6 @@ export class Contacts {
     const { standing, history } = await own
       .peerOf(place)
       .exchange({ from: own.acceptor, number, history: knows ? [] : own.history, reserve });
-    if (isRival && this.#isRival(place) && standing.speaks) own.changeCluster(history);
     this.hear(place.acceptor, history);
     const isOtherMember = standing.disk !== own.disk && isNamed(standing.disk, own.history.slice(-1));
     if (isOtherMember && isNamed(own.disk, own.history)) this.#attested = own.history.at(-1)?.origin;
@@ -155,6 +154,7 @@ export class Contacts {
       since: before?.standing.disk === standing.disk ? before.since : at,
       at,
     });
+    if (isRival && this.#isRival(place) && this.#works(history.at(-1))) own.changeCluster(history);
     return standing;
   }
 
@@ -181,12 +181,18 @@ export class Contacts {
     const [there, newest] = [this.heard(place)?.standing, history.at(-1)];
     if (there?.speaks !== true || newest === undefined || isNamed(disk, history) || isNamed(there.disk, history))
       return false;
+    return !wasRemoved(place.acceptor, history) && !this.#works(newest);
+  }
+
+  /** Whether members that hold both quorums of a configuration were heard to take part lately. */
+  #works(configuration: Configuration | undefined): boolean {
+    if (configuration === undefined) return false;
     const since = this.#clock.now() - FORMER_MS;
-    const speaking = newest.members.flatMap((member, position) => {
+    const speaking = configuration.members.flatMap((member, position) => {
       const { standing, at = -Infinity } = this.heard(member) ?? {};
       return at >= since && standing?.speaks === true && standing.disk === member.disk ? position : [];
     });
-    return !wasRemoved(place.acceptor, history) && !hasBothQuorums(quorumOf(newest), setOf(speaking));
+    return hasBothQuorums(quorumOf(configuration), setOf(speaking));
   }
 
   #key(place: Place): string {

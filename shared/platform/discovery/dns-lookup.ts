@@ -80,6 +80,9 @@ export class DnsLookup implements MemberLookup {
     if (conf === this.#conf || conf === '') return;
     this.#conf = conf;
     this.#resolver = resolverFor(this.#server);
+    const search = readSearch(conf);
+    for (const [service, name] of this.#found)
+      if (!fullNames(service, search).includes(name)) this.#found.delete(service);
   }
 
   async #records(service: string): Promise<readonly SrvRecord[]> {

@@ -1,5 +1,5 @@
 /**
- * Finds the newest configuration when all acceptors that a process knows are gone (R17). Learners store it, and name it in their status.
+ * Finds the newest configuration when all acceptors that a process knows are gone, or cannot vouch for it (R17). Learners store it, and name it in their status.
  * But only acceptors are believed, so that only says whom to ask.
  */
 import { messageOf } from '../../base/errors.ts';
@@ -18,7 +18,8 @@ export class Hearsay {
   readonly #listed: ReadonlyMap<number, string>;
   readonly #onConfirmed: (newest: Configuration) => void;
   readonly #origin: () => string | undefined;
-  #isChecking = false;
+  /** The ids of the configurations whose members are being asked. */
+  readonly #checking = new Set<string>();
 
   /** `listed`: the acceptors in the settings. `origin`: that of this process, if it has one. `onConfirmed`: acceptors name this configuration. */
   constructor(
@@ -46,15 +47,15 @@ export class Hearsay {
    * other may be left over from an earlier cluster.
    */
   async check(told: Configuration): Promise<void> {
-    if (this.#isChecking) return;
-    this.#isChecking = true;
+    if (this.#checking.has(told.id)) return;
+    this.#checking.add(told.id);
     const asked = [...addressesOf(told, this.#listed)].map(async ([id, address]) => {
       const member = new Member('acceptor', id, address, this.#host);
       const named = await configurationOf(member.asked(), ANSWER_MS, this.#onSilent);
       member.close();
       if (named !== undefined && (named.speaks || this.#origin() !== undefined)) this.#onConfirmed(named.newest);
     });
-    await Promise.all(asked).finally(() => (this.#isChecking = false));
+    await Promise.all(asked).finally(() => this.#checking.delete(told.id));
   }
 
   readonly #onSilent = (facts: object): void => {

@@ -439,11 +439,11 @@ describe('a disk that is left over from an earlier cluster with the same id', ()
     expect([1, 3, 4].map((id) => cluster.own(id).contacts.isAttested)).toEqual([true, false, false]);
   });
 
-  test('control: the spare stays while no member of the other cluster takes part', async () => {
+  test('control: the spare stays while fewer than a quorum of the other cluster take part', async () => {
     const cluster = await misled(0);
     cluster.stop(2);
-    await cluster.restart(1);
     await cluster.run(12_000);
+    expect(cluster.own(1).standing.speaks).toBe(true);
     expect(cluster.newest(3).id).toBe(cluster.newest(4).id);
     expect(cluster.own(3).contacts.isAttested).toBe(false);
   });
