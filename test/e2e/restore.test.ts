@@ -10,11 +10,9 @@ import { cpSync, existsSync, mkdirSync, readdirSync, readFileSync, renameSync, r
 import { join } from 'node:path';
 import type { Metadata } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
-import { open as openLmdb } from 'lmdb';
 import { clientHeader } from '../../shared/client/client.ts';
 import { connect } from '../../shared/client/index.ts';
 import type { Entry, SynodClient } from '../../shared/client/index.ts';
-import { keys } from '../../shared/replica/rows.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
@@ -225,22 +223,14 @@ test('the restored learner lets no acceptors speak that were all wiped, so that 
   );
 });
 
-test('the control: acceptors that do not know the ends, and a learner that does not know them, decide a slot anew', async () => {
+test('the control: with an empty learner, wiped acceptors decide a slot anew', async () => {
   const { acceptors, cluster } = JSON.parse(readFileSync(join(untouched, 'cluster.json'), 'utf8')) as {
     readonly acceptors: number;
     readonly cluster: string;
   };
   expect([acceptors, cluster]).toEqual([3, expect.stringMatching(/^[0-9a-f]{32}$/)]);
   wipeAcceptors();
-  const db = openLmdb<Uint8Array, Uint8Array>({
-    path: join(untouched, 'learner-1'),
-    noSubdir: false,
-    encoding: 'binary',
-    keyEncoding: 'binary',
-  });
-  for (const id of [1, 2, 3]) await db.remove(keys.acceptor(id));
-  await db.remove(keys.roster());
-  await db.close();
+  rmSync(join(untouched, 'learner-1'), { recursive: true });
   const unsafe = await Harness.start({ data: untouched, learners: 1, proposers: 1 });
   const writer = clientOf(unsafe);
   try {
