@@ -12,6 +12,8 @@ import type { Asked } from './arrival.ts';
 
 /** Milliseconds for an answer. */
 const ANSWER_MS = 2_000;
+/** Checks under way at once. Each opens connections, and a faulty learner can name any number of configurations. */
+const CHECKS_MAX = 4;
 
 export class Hearsay {
   readonly #host: MemberPorts;
@@ -43,11 +45,11 @@ export class Hearsay {
   }
 
   /**
-   * Asks the members of a configuration for theirs, unless that is under way. A process without an origin believes only one that takes part: any
+   * Asks the members of a configuration for theirs, unless that or too many other checks are under way. A process without an origin believes only one that takes part: any
    * other may be left over from an earlier cluster.
    */
   async check(told: Configuration): Promise<void> {
-    if (this.#checking.has(told.id)) return;
+    if (this.#checking.has(told.id) || this.#checking.size >= CHECKS_MAX) return;
     this.#checking.add(told.id);
     const asked = [...addressesOf(told, this.#listed)].map(async ([id, address]) => {
       const member = new Member('acceptor', id, address, this.#host);
