@@ -206,9 +206,7 @@ class LocalCluster implements Cluster {
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
     this.#isStarted = true;
     this.#hasRun = true;
-    noteRun(this.#options.data, (line) => {
-      this.#say(line);
-    });
+    noteRun(this.#options.data, this.#say);
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
     for (const each of this.#processes)
       if (each.refusal !== undefined) this.#say(goesOn(each, this.#deciders, this.#processes));

@@ -138,7 +138,7 @@ export async function waitReady(
     if (waitedMs > LONG_MS && !isTold) {
       const who = unready.length > 2 ? `${String(unready.length)} members` : unready.join(' and ');
       say(`Still waiting for ${who || 'a quorum'}; see the logs in ${dirname(processes[0]?.logFile ?? '')}`);
-      // A cluster that is new or restored needs all of its acceptors, and more than one learner.
+      // A quorum is not enough for a cluster that is new or restored, so one refusal can be the cause.
       for (const line of refused) say(line);
       isTold = true;
     }

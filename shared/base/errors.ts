@@ -1,7 +1,7 @@
 /** What a caller can conclude about its request (R15). `none`: it had no effect and never will. `unknown`: it may have had one. */
 export type Outcome = 'none' | 'unknown';
 
-/** Ends the error of a read that found no quorum. */
+/** The last sentence in the error of a read that found no quorum. */
 export const LOCAL_READ_ADVICE =
   '. A read that is not linearizable (--local of synodctl log and kv get) needs no quorum, but a learner serves a store or a state machine only once it has caught up with a quorum since its start';
 

@@ -101,9 +101,8 @@ export class Contacts {
       const heard = this.heard(member);
       return heard?.standing.disk === member.disk && now - heard.at <= FORMER_MS;
     };
-    const there = setOf(members.flatMap((member, position) => (isThere(member) ? position : [])));
     const silent = members.flatMap((member) => (isThere(member) ? [] : member.acceptor));
-    this.#asking.trouble = hasBothQuorums(quorumOf(newest), there) ? undefined : withoutQuorum(newest, silent);
+    this.#asking.trouble = holdBothQuorums(newest, isThere) ? undefined : withoutQuorum(newest, silent);
   }
 
   /** Tells and asks the members, and those before them while the change is not done. Resolves with the answers that came. */
@@ -125,8 +124,7 @@ export class Contacts {
   /** Whether members of the newest configuration that hold both of its quorums answer now. */
   async reachesQuorum(newest: Configuration): Promise<boolean> {
     const disks = (await this.ask(newest.members)).map(({ disk }) => disk);
-    const there = newest.members.flatMap(({ disk }, position) => (disks.includes(disk) ? position : []));
-    return hasBothQuorums(quorumOf(newest), setOf(there));
+    return holdBothQuorums(newest, ({ disk }) => disks.includes(disk));
   }
 
   /** The same for these places. */
@@ -188,11 +186,10 @@ export class Contacts {
   #works(configuration: Configuration | undefined): boolean {
     if (configuration === undefined) return false;
     const since = this.#clock.now() - FORMER_MS;
-    const speaking = configuration.members.flatMap((member, position) => {
+    return holdBothQuorums(configuration, (member) => {
       const { standing, at = -Infinity } = this.heard(member) ?? {};
-      return at >= since && standing?.speaks === true && standing.disk === member.disk ? position : [];
+      return at >= since && standing?.speaks === true && standing.disk === member.disk;
     });
-    return hasBothQuorums(quorumOf(configuration), setOf(speaking));
   }
 
   #key(place: Place): string {
@@ -203,6 +200,11 @@ export class Contacts {
 /** Whether one of the configurations has a member with this disk. */
 export function isNamed(disk: string, history: readonly Configuration[]): boolean {
   return history.some(({ members }) => members.some((member) => member.disk === disk));
+}
+
+function holdBothQuorums(configuration: Configuration, counts: (member: ConfigurationMember) => boolean): boolean {
+  const positions = configuration.members.flatMap((member, position) => (counts(member) ? position : []));
+  return hasBothQuorums(quorumOf(configuration), setOf(positions));
 }
 
 function wasRemoved(id: number, history: readonly Configuration[]): boolean {

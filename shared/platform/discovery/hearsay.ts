@@ -45,8 +45,8 @@ export class Hearsay {
   }
 
   /**
-   * Asks the members of a configuration for theirs, unless that or too many other checks are under way. A process without an origin believes only one that takes part: any
-   * other may be left over from an earlier cluster.
+   * Asks the members of a configuration for theirs, unless this check or too many others are under way. A process without an origin believes
+   * only an acceptor that takes part, because a silent one may be left over from an earlier cluster.
    */
   async check(told: Configuration): Promise<void> {
     if (this.#checking.has(told.id) || this.#checking.size >= CHECKS_MAX) return;
