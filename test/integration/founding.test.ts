@@ -165,3 +165,26 @@ test('one acceptor alone gives no origin to a new proposer or learner: its disk 
   expect(await refusal()).toBeUndefined();
   await untilConfirmed();
 }, 120_000);
+
+test('a learner that names many configurations has only four of them checked at once', async () => {
+  const [one] = await empty(() => statusWith());
+  const looked = new Set<number>();
+  const hearsay = new Hearsay(
+    one!.acceptor.host,
+    new Map(),
+    () => undefined,
+    () => undefined,
+  );
+  const watched = (number: number): Configuration => ({
+    ...firstOf(),
+    id: String(number),
+    get members(): Configuration['members'] {
+      looked.add(number);
+      return [];
+    },
+  });
+  await Promise.all([1, 2, 3, 4, 5, 6].map((number) => hearsay.check(watched(number))));
+  expect([...looked]).toEqual([1, 2, 3, 4]);
+  await hearsay.check(watched(5));
+  expect([...looked]).toEqual([1, 2, 3, 4, 5]);
+});
