@@ -83,6 +83,17 @@ function sources() {
 
 const running = new Set();
 
+/** A detached child has a session of its own. With autogroups, Linux shares the processor equally among sessions, whatever their processes' priority. */
+function lowerPriority(pid) {
+  const low = constants.priority.PRIORITY_LOW;
+  setPriority(pid, low);
+  try {
+    writeFileSync(`/proc/${pid}/autogroup`, String(low));
+  } catch {
+    // This system has no autogroups.
+  }
+}
+
 /** Runs a part to its end. What it prints goes to a file; the last line that is not a detail stands for it. */
 async function play({ name, args }, work) {
   const output = join(work, `${name.replace(/\W+/g, '-')}.txt`);
@@ -97,7 +108,7 @@ async function play({ name, args }, work) {
   });
   closeSync(file);
   running.add(child);
-  if (args[0] !== CHAOS && child.pid !== undefined) setPriority(child.pid, constants.priority.PRIORITY_LOW);
+  if (args[0] !== CHAOS && child.pid !== undefined) lowerPriority(child.pid);
   const limit = setTimeout(() => end(child), PART_MS_MAX);
   const code = await new Promise((resolve) => {
     child.on('error', () => resolve(127));
