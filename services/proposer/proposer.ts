@@ -5,7 +5,7 @@ import { proposalRooms, RefusedError } from '../../shared/node/proposer/intake.t
 import { ProposerNode } from '../../shared/node/proposer/node.ts';
 import type { ProposerNodeOptions } from '../../shared/node/proposer/node.ts';
 import { ProposerTrace } from '../../shared/node/trace/proposer-trace.ts';
-import { idsOf, isNewer, originOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';
+import { hasBothQuorums, idsOf, isNewer, originOf, quorumOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import { FAILED_PROBES_MAX } from '../../shared/paxos/proposer/probe.ts';
 import { bitCount } from '../../shared/paxos/quorum/quorum.ts';
@@ -333,10 +333,11 @@ class ProposerProcess implements RunningProposer {
     const { quorum } = machine;
     // A leader goes on without a phase-1 quorum, which a probe needs, and takes what the others forward. Clients need not go elsewhere.
     if (!quorum.isPhase1(connected) && quorum.isPhase2(connected) && isLed()) return true;
-    if (machine.failedProbes >= FAILED_PROBES_MAX)
-      return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name})`;
-    if (quorum.isPhase2(connected) && quorum.isPhase1(connected)) return true;
-    return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
+    // Without connections the probes fail as well, but only the connections say why.
+    if (!hasBothQuorums(quorum, connected))
+      return `connected to ${String(bitCount(connected))} of ${String(quorum.size)} (${quorum.name}); ${links.acceptors.troubles().join('; ')}`;
+    if (machine.failedProbes < FAILED_PROBES_MAX) return true;
+    return `the last ${String(machine.failedProbes)} probes were not answered by a quorum (${quorum.name})`;
   }
 
   /** An idle leader that is cut off does not hear of its successor. If it named itself, clients would come back and wait here. */

@@ -1,7 +1,7 @@
 /** Whether the cluster can choose values now, by the quorum system in force: what an operator asks first. */
 import { STORES_LOG } from '../machine/machines.ts';
 import { SynodError } from '../base/errors.ts';
-import { idsOf } from '../paxos/membership/configuration.ts';
+import { hasBothQuorums, idsOf } from '../paxos/membership/configuration.ts';
 import { quorumSystem } from '../paxos/quorum/setting.ts';
 import type { QuorumSystem } from '../paxos/quorum/quorum.ts';
 import { NoAnswer } from '../platform/discovery/directory.ts';
@@ -276,6 +276,17 @@ function inForce(all: readonly Member[]) {
   const [setting = ''] = settings;
   const quorum = settings.size > 1 ? undefined : systemOf(setting, [...acceptors.keys()]);
   return { members, said, settings, acceptors, quorum };
+}
+
+/** Whether the acceptors that take part are enough to change the configuration. That needs no proposer. */
+export function canChange(members: readonly Member[]): boolean {
+  const { acceptors, quorum } = inForce(members);
+  const ids = [...acceptors.keys()];
+  const up = maskOf(
+    ids,
+    ids.filter((id) => acceptors.get(id) === true),
+  );
+  return quorum !== undefined && hasBothQuorums(quorum, up);
 }
 
 export interface Voters {

@@ -10,6 +10,7 @@ import { warningsOf } from '../../shared/view/configuration/words.ts';
 import { learnerSettings } from '../../services/learner/config.ts';
 import { proposerSettings } from '../../services/proposer/config.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
+import { FAILED_PROBES_MAX } from '../../shared/paxos/proposer/probe.ts';
 import { configurationId } from '../../shared/platform/configuration.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { TestCluster } from '../support/proposer.ts';
@@ -56,14 +57,15 @@ describe('four acceptors of which two are lost', () => {
   }, 120_000);
 
   test('are too few with majorities (control)', async () => {
-    cluster = await TestCluster.startAll({ acceptors: 4 });
+    cluster = await TestCluster.startAll({ acceptors: 4 }, { 'probe.interval': '500ms' });
     await cluster.propose(1);
     const leader = await cluster.leaderOf('a');
     await Promise.all([cluster.stopAcceptor(1), cluster.stopAcceptor(2)]);
     expect(await failure(cluster.propose(leader, {}, 1_000))).toMatchObject({ code: 'DEADLINE_EXCEEDED' });
-    // After a while, its probes are the reason that it gives.
+    // Its probes fail too, but they do not say why.
     const left = cluster.proposers.get(leader)!;
-    await until(() => /(2 of 4|by a quorum) \(majority: any 3 of 4\)/.test(left.notReady().join()));
+    await until(() => left.node.machine.failedProbes >= FAILED_PROBES_MAX);
+    expect(left.notReady().join()).toMatch(/2 of 4 \(majority: any 3 of 4\); acceptor 1: /);
   }, 120_000);
 });
 
@@ -107,7 +109,7 @@ describe('a quorum system that a rolling restart changes', () => {
     const changed = await cluster.startProposer(2, { quorum: 'sizes:1,3' });
     const alone = await failure(cluster.propose(2, {}, 1_000));
     expect(alone.code).toMatch(/DEADLINE_EXCEEDED|UNAVAILABLE/);
-    expect(changed.notReady().join()).toMatch(/connected to 0 of 3|probes were not answered/);
+    expect(changed.notReady().join()).toContain('connected to 0 of 3');
     expect((await cluster.propose(1)).leader).toBe(1);
   }, 120_000);
 });

@@ -14,7 +14,7 @@ import { EXIT } from '../exit.ts';
 import { Sheet } from '../sheet.ts';
 import type { Row } from '../sheet.ts';
 import { ageText, bytesText, shellText, showLine, showName } from '../../../shared/view/text.ts';
-import { decidingOf } from '../../../shared/view/deciding.ts';
+import { canChange, decidingOf } from '../../../shared/view/deciding.ts';
 import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
@@ -58,8 +58,10 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const members = await gather(context, wantedOf(options, logsMax));
   const later = laterOf(members);
   const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
-  // A change needs a cluster that works. In any other, all that a spare says may matter.
-  const spares = context.json || canDecide !== true ? [] : waitingSpares(members);
+  // Where no change is possible, or members are in doubt, all that a spare says may matter.
+  const lacksQuorum = (code === 'NO QUORUM' || code === 'NO ELECTIONS') && !canChange(members);
+  const isAdvised = !context.json && !lacksQuorum && (canDecide === true || code === 'NO QUORUM');
+  const spares = isAdvised ? waitingSpares(members) : [];
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
   const strays = straysOf(members);
   const rows = members.map((member) => {
@@ -82,7 +84,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
     for (const line of [...quorumLines(rows), ...configurationLines(configuration), ...faultLines(rows)])
       sheet.say(line);
-    if (code === 'NO QUORUM' && waitingSpares(members).length > 0) sheet.say(SPARE_WITHOUT_QUORUM);
+    if (lacksQuorum && waitingSpares(members).length > 0) sheet.say(SPARE_WITHOUT_QUORUM);
     for (const { advice, command } of spares.map((spare) => spareAdvice(spare, options, context))) {
       sheet.say('');
       sheet.say(advice);

@@ -246,14 +246,12 @@ export function doneLines(chosen: Configuration, view: View, { members }: Progre
   const isFound = view.present.members.some((member) =>
     first?.members.some(({ acceptor, address }) => acceptor === member.acceptor && address === member.address),
   );
+  const stop = `stop ${names(left)} and delete ${left.length === 1 ? 'its' : 'their'} data`;
+  if (isFound) return [done, `You can ${stop}.`];
   return [
     done,
-    `You can stop ${names(left)} and delete ${left.length === 1 ? 'its' : 'their'} data.`,
-    ...(isFound
-      ? []
-      : [
-          'But keep one of the acceptors in --acceptors running, if only as a spare: a role that starts asks them where the members are.',
-        ]),
+    'Keep one of the acceptors in --acceptors running with its data, if only as a spare: a role that starts asks them where the members are, and an empty one cannot tell it.',
+    `Apart from that one, you can ${stop}.`,
   ];
 }
 

@@ -172,7 +172,7 @@ test('nobody is told to delete the data of an acceptor that is a member again', 
   const five = after(first, '1 2 3 4 5');
   const three = after(five, '1 2 3');
   const later = view([five, three, after(three, '1 2 3 4')], {});
-  expect(doneLines(three, later, progressOf(later, three)).join()).toContain('You can stop acceptor 5 and');
+  expect(doneLines(three, later, progressOf(later, three)).join()).toContain('stop acceptor 5 and');
 });
 
 test('the end of a change names the folders to delete, and --acceptors only if none of the first is left', () => {
@@ -186,7 +186,7 @@ test('the end of a change names the folders to delete, and --acceptors only if n
   );
   expect(said('2 3 4 5', { data: 'd' })).not.toContain('delete');
   expect(said('3 4 5')).not.toContain('--acceptors');
-  expect(said('4 5 6')).toContain('--acceptors');
+  expect(said('4 5 6')).toMatch(/--acceptors running with its data.*\nApart from that one, you can stop/);
   expect([said('1 2 3 4 5 6'), said('1 2 3 4 5b')].map((text) => text.includes('No disk'))).toEqual([false, true]);
 });
 

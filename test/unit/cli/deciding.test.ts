@@ -5,7 +5,7 @@
 import { describe, expect, test } from '@jest/globals';
 import { namedInStatus } from '../../../services/learner/status.ts';
 import { withConfigured } from '../../../shared/view/configured.ts';
-import { decidingOf } from '../../../shared/view/deciding.ts';
+import { canChange, decidingOf } from '../../../shared/view/deciding.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { marked } from '../../../shared/view/later.ts';
@@ -618,4 +618,12 @@ test.each([
   const { links } = (members[0]!.said as Said).status;
   links.push({ ...links[0]!, role: ROLE_NUMBERS.proposer, id: 2, connected });
   expect(decidingOf(members).code).toBe(code);
+});
+
+test.each<[string, World, string, boolean]>([
+  ['proposers are cut off', { cut: true }, 'NO QUORUM', true],
+  ['two of three are down', { down: ['a1', 'a2'] }, 'NO QUORUM', false],
+  ['a leader goes on', { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], led: 1 }, 'NO ELECTIONS', false],
+])('whether the acceptors can be changed depends on them alone: %s', (_, world, code, isPossible) => {
+  expect([decidingOf(cluster(world)).code, canChange(cluster(world))]).toEqual([code, isPossible]);
 });
