@@ -166,7 +166,7 @@ test('one acceptor alone gives no origin to a new proposer or learner: its disk 
   await untilConfirmed();
 }, 120_000);
 
-test('a learner that names many configurations has only four of them checked at once', async () => {
+test('at most four configurations are checked at once on the word of learners', async () => {
   const [one] = await empty(() => statusWith());
   const looked = new Set<number>();
   const hearsay = new Hearsay(

@@ -1,6 +1,8 @@
 /** What `synodctl status` tells a person to do about a spare (R17). */
 import { usualDataOf } from '../../../shared/view/configuration/secret.ts';
 import type { Context } from '../context.ts';
+import { canChange } from '../../../shared/view/deciding.ts';
+import type { Deciding } from '../../../shared/view/deciding.ts';
 import type { EndpointOptions } from '../../../shared/view/endpoints.ts';
 import { DEFAULT_PORT_BASE, START } from '../../../shared/client/local-ports.ts';
 import type { Member } from '../../../shared/view/member.ts';
@@ -14,6 +16,15 @@ export function spareNote({ spare }: Member): string {
 /** A spare's own words advise a change of the acceptors, but it does not know whether one is possible. */
 export const SPARE_WITHOUT_QUORUM =
   'No acceptor can be replaced or added until there is a quorum again. Only if too many have lost their data for good, see "Losing a majority" in docs/operations.md.';
+
+/** Whether spares can be made members. Undefined: something else is wrong, and all that a spare says may matter. */
+export function prospectOfSpares(
+  members: readonly Member[],
+  { canDecide, code }: Pick<Deciding, 'canDecide' | 'code'>,
+): 'can join' | 'no quorum' | undefined {
+  if (canDecide !== true && code !== 'NO QUORUM') return undefined;
+  return canChange(members) ? 'can join' : 'no quorum';
+}
 
 /** What to do, and the command, with the flags that lead to this cluster. */
 export function spareAdvice(

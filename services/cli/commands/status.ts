@@ -14,7 +14,7 @@ import { EXIT } from '../exit.ts';
 import { Sheet } from '../sheet.ts';
 import type { Row } from '../sheet.ts';
 import { ageText, bytesText, shellText, showLine, showName } from '../../../shared/view/text.ts';
-import { canChange, decidingOf } from '../../../shared/view/deciding.ts';
+import { decidingOf } from '../../../shared/view/deciding.ts';
 import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
@@ -22,7 +22,7 @@ import { isHeard } from '../../../shared/view/hearing.ts';
 import { laterOf, numberOf, STRAY, straysOf, waitingSpares, withStraysSilent } from '../../../shared/view/later.ts';
 import { logRows } from '../../../shared/view/log-rows.ts';
 import { logsSummary, noLogsText, printLogs, stoppedUnseen } from './log-rows.ts';
-import { SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
+import { prospectOfSpares, SPARE_WITHOUT_QUORUM, spareAdvice, spareNote } from './spares.ts';
 
 export interface StatusOptions extends CommonOptions {
   readonly log?: string;
@@ -58,10 +58,8 @@ export async function status(options: StatusOptions, context: Context): Promise<
   const members = await gather(context, wantedOf(options, logsMax));
   const later = laterOf(members);
   const { canDecide, code, summary } = decidingOf(members, context.endpoints.notFound);
-  // Where no change is possible, or members are in doubt, all that a spare says may matter.
-  const lacksQuorum = (code === 'NO QUORUM' || code === 'NO ELECTIONS') && !canChange(members);
-  const isAdvised = !context.json && !lacksQuorum && (canDecide === true || code === 'NO QUORUM');
-  const spares = isAdvised ? waitingSpares(members) : [];
+  const prospect = prospectOfSpares(members, { canDecide, code });
+  const spares = prospect === 'can join' && !context.json ? waitingSpares(members) : [];
   const configuration = later === undefined ? null : await configurationRow(later, members, context);
   const strays = straysOf(members);
   const rows = members.map((member) => {
@@ -84,7 +82,7 @@ export async function status(options: StatusOptions, context: Context): Promise<
     sheet.table(head, rows.map(shownMember), { long: 'address', state: 'state' });
     for (const line of [...quorumLines(rows), ...configurationLines(configuration), ...faultLines(rows)])
       sheet.say(line);
-    if (lacksQuorum && waitingSpares(members).length > 0) sheet.say(SPARE_WITHOUT_QUORUM);
+    if (prospect === 'no quorum' && waitingSpares(members).length > 0) sheet.say(SPARE_WITHOUT_QUORUM);
     for (const { advice, command } of spares.map((spare) => spareAdvice(spare, options, context))) {
       sheet.say('');
       sheet.say(advice);

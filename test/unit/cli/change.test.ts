@@ -187,7 +187,16 @@ test('the end of a change names the folders to delete, and --acceptors only if n
   expect(said('2 3 4 5', { data: 'd' })).not.toContain('delete');
   expect(said('3 4 5')).not.toContain('--acceptors');
   expect(said('4 5 6')).toMatch(/--acceptors running with its data.*\nApart from that one, you can stop/);
+  expect(said('4 5 6')).not.toContain('No disk');
   expect([said('1 2 3 4 5 6'), said('1 2 3 4 5b')].map((text) => text.includes('No disk'))).toEqual([false, true]);
+});
+
+test('whoever removes the last of the first acceptors is not told to delete its data', () => {
+  const before = after(first, '3 4 5');
+  const seen = view([first, before, after(before, '4 5 6')], {});
+  expect(doneLines(seen.present, seen, progressOf(seen)).at(-1)).toBe(
+    'If that is another one, you can stop acceptor 3 and delete its data.',
+  );
 });
 
 test('progress is one short line, with reasons only while nothing moves', () => {

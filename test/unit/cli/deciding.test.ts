@@ -3,9 +3,10 @@
  * member has a row. Method: what members say is given, as pure data.
  */
 import { describe, expect, test } from '@jest/globals';
+import { prospectOfSpares } from '../../../services/cli/commands/spares.ts';
 import { namedInStatus } from '../../../services/learner/status.ts';
 import { withConfigured } from '../../../shared/view/configured.ts';
-import { canChange, decidingOf } from '../../../shared/view/deciding.ts';
+import { decidingOf } from '../../../shared/view/deciding.ts';
 import { gather } from '../../../shared/view/gather.ts';
 import type { Member, Said } from '../../../shared/view/gather.ts';
 import { marked } from '../../../shared/view/later.ts';
@@ -620,10 +621,18 @@ test.each([
   expect(decidingOf(members).code).toBe(code);
 });
 
-test.each<[string, World, string, boolean]>([
-  ['proposers are cut off', { cut: true }, 'NO QUORUM', true],
-  ['two of three are down', { down: ['a1', 'a2'] }, 'NO QUORUM', false],
-  ['a leader goes on', { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], led: 1 }, 'NO ELECTIONS', false],
-])('whether the acceptors can be changed depends on them alone: %s', (_, world, code, isPossible) => {
-  expect([decidingOf(cluster(world)).code, canChange(cluster(world))]).toEqual([code, isPossible]);
+test.each<[string, World, string, string | undefined]>([
+  ['only proposers are cut off', { cut: true }, 'NO QUORUM', 'can join'],
+  ['two of three are down', { down: ['a1', 'a2'] }, 'NO QUORUM', 'no quorum'],
+  [
+    'only a leader goes on',
+    { acceptors: 4, setting: 'sizes:3,2', down: ['a1', 'a2'], led: 1 },
+    'NO ELECTIONS',
+    'no quorum',
+  ],
+  ['journals are full', { waiting: ['a1', 'a2'] }, 'NO ROOM', undefined],
+])('what status says of spares if %s', (_, world, code, prospect) => {
+  const members = cluster(world);
+  const deciding = decidingOf(members);
+  expect([deciding.code, prospectOfSpares(members, deciding)]).toEqual([code, prospect]);
 });

@@ -5,7 +5,7 @@ import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
 import { legalSystems } from '../../../../shared/view/configuration/operator.ts';
 import { progressOf } from '../../../../shared/view/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/view/configuration/progress.ts';
-import { changeText } from '../../../../shared/view/configuration/words.ts';
+import { changeText, hasLeftFirst } from '../../../../shared/view/configuration/words.ts';
 import { votersOf } from '../../../../shared/view/deciding.ts';
 import type {
   Certificate,
@@ -120,6 +120,12 @@ function problemsOf({ overview }: Heard): Problem[] {
   }));
 }
 
+const KEEP_NO_DISK = { en: 'No disk that has left is needed any more.', zh: '不再需要任何已退出的磁盘。' };
+const KEEP_ONE_DISK = {
+  en: 'Keep one of the acceptors in --acceptors running with its data: a role that starts asks them where the members are.',
+  zh: '请让 --acceptors 中的一个接受者带着它的数据继续运行：角色启动时会向它们询问成员的位置。',
+};
+
 function changeOf(view: View): ChangeProgress {
   const { stage, members } = progressOf(view);
   const { number } = view.present;
@@ -128,15 +134,12 @@ function changeOf(view: View): ChangeProgress {
     `${complete} of ${members.length} acceptors are complete`,
     `${members.length} 个接受者中 ${complete} 个已完成`,
   ];
+  const disks = hasLeftFirst(view) ? KEEP_ONE_DISK : KEEP_NO_DISK;
   return {
     stage,
     verdict:
       stage === 'done'
-        ? verdict(
-            'good',
-            `The change is done: ${en}. No disk that has left is needed any more.`,
-            `变更已完成：${zh}。不再需要任何已退出的磁盘。`,
-          )
+        ? verdict('good', `The change is done: ${en}. ${disks.en}`, `变更已完成：${zh}。${disks.zh}`)
         : verdict(
             'warn',
             `The change to configuration ${number} is under way: ${en}. Delete no disk yet.`,
