@@ -34,6 +34,7 @@ import { trace } from './commands/trace.ts';
 import type { TraceOptions } from './commands/trace.ts';
 import { START } from '../../shared/client/local-ports.ts';
 import { VERSION } from '../../shared/platform/version.ts';
+import { readName } from '../../shared/view/text.ts';
 import { SHELLS } from './completion.ts';
 import { contextOf } from './context.ts';
 import type { Context } from './context.ts';
@@ -68,6 +69,15 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   }
 }
 
+/** Wherever a log is named, the quoted form of the tables names it too. */
+function readLogNames(command: Command): void {
+  const { log, without } = command.opts<{ log?: string; without?: string[] }>();
+  const [first] = command.args;
+  if (log !== undefined && log !== readName(log)) command.setOptionValueWithSource('log', readName(log), 'cli');
+  if (without !== undefined) command.setOptionValueWithSource('without', without.map(readName), 'cli');
+  if (first !== undefined && command.registeredArguments[0]?.name() === 'log') command.args[0] = readName(first);
+}
+
 function build(io: Io, done: (code: number) => void): Command {
   const program = new Command('synodctl')
     .description('Synod from the command line: propose values, read logs, look at a cluster and operate it.')
@@ -87,6 +97,9 @@ function build(io: Io, done: (code: number) => void): Command {
     .configureHelp({ groupItems })
     .showHelpAfterError('(see --help)')
     .enablePositionalOptions()
+    .hook('preAction', (_, command) => {
+      readLogNames(command);
+    })
     .addHelpText('after', `\nExample:\n  synodctl propose hello\n${EXIT_HELP}`);
   clusterOptions(program);
   const add: Add = (parent, usage, about, example) =>

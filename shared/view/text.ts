@@ -16,6 +16,21 @@ export function showName(name: string): string {
   return name === name.trim() ? showText(name) : quoted(name);
 }
 
+/** The name that `showName` shows so. Other texts stand for themselves. No argument of a program can hold a NUL, but this form can. */
+export function readName(shown: string): string {
+  try {
+    const name: unknown = JSON.parse(shown);
+    return typeof name === 'string' && showName(name) === shown ? name : shown;
+  } catch {
+    return shown;
+  }
+}
+
+/** The name of a log in a command that people paste into a shell; `readName` takes it. */
+export function shellName(name: string): string {
+  return shellText(name.search(CONTROL) >= 0 || readName(name) !== name ? quoted(name) : name);
+}
+
 function quoted(text: string): string {
   return showLine(JSON.stringify(text));
 }
@@ -30,8 +45,9 @@ export function shellText(word: string): string {
   return /^(?!=)[\w.,:=+/@%-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
+/** As in JSON: a character above U+FFFF takes two escapes. */
 function escaped(character: string): string {
-  return `\\u${(character.codePointAt(0) ?? 0).toString(16).padStart(4, '0')}`;
+  return character.replaceAll(/./gs, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, '0')}`);
 }
 
 /** Characters that take two columns of a terminal, and those that take none. */

@@ -469,6 +469,9 @@ describe('a restore', () => {
     await (await openLearnerStore({ folder: source, identity })).close();
     const { code, err } = await restore([...whole(), '--without', 'typo']);
     expect([code, err]).toEqual([2, expect.stringContaining('--without "typo": this learner has no such log')]);
+    // A name in the quoted form of the tables stands for that name.
+    const quoted = String.raw`"typo\u0000"`;
+    expect((await restore([...whole(), '--without', quoted])).err).toContain(`--without ${quoted}: this learner`);
   });
 
   test('is not made with a store that was created after the end of the list, and a dry run says so', async () => {

@@ -69,6 +69,16 @@ describe('four acceptors of which two are lost', () => {
   }, 120_000);
 });
 
+test('a proposer names its probes if acceptors are connected and their disks hang', async () => {
+  const running = (cluster = await TestCluster.startAll({ acceptors: 3 }, { 'probe.interval': '500ms' }));
+  await running.propose(1);
+  const reasons = (): string => running.proposers.get(1)!.notReady().join();
+  const releases = [1, 2].map((id) => running.hangDisk(id));
+  await until(() => reasons().includes('probes were not answered by a quorum'));
+  for (const release of releases) release();
+  await until(() => reasons() === '');
+}, 120_000);
+
 describe('a quorum system that a rolling restart changes', () => {
   const three = { acceptors: '1=127.0.0.1:1,2=127.0.0.1:2,3=127.0.0.1:3' };
 

@@ -135,6 +135,14 @@ export class TestCluster {
     this.acceptors.set(id, acceptor);
   }
 
+  /** Makes the disk of an acceptor hang. Returns what ends that. */
+  hangDisk(id: number): () => void {
+    let release = (): void => undefined;
+    const released = new Promise<void>((resolve) => (release = resolve));
+    this.#disks.get(id)!.gate = () => released;
+    return release;
+  }
+
   async stopAcceptor(id: number, wipes = false): Promise<void> {
     await this.acceptors.get(id)?.stop(0);
     if (wipes) this.#disks.delete(id);

@@ -6,7 +6,7 @@ import { readPayload } from '../../../shared/wire/codec/client.ts';
 import { OK } from '../context.ts';
 import { EXIT, PartialError, exitCodeOf, worseCode } from '../exit.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
-import { shellText, showLine } from '../../../shared/view/text.ts';
+import { shellName } from '../../../shared/view/text.ts';
 import { parseValue } from '../../../shared/view/values.ts';
 import type { Printer, Ranges } from './propose-printer.ts';
 
@@ -101,7 +101,7 @@ function failureOf(printer: Printer, stopped: Error | undefined): Error | undefi
 }
 
 function summaryOf({ log, unit, chosen, unknown, error, unknownFrom }: Printer, refused: Ranges, next: number): string {
-  const show = `synodctl log --log ${showLine(shellText(log))} --from ${String(unknownFrom)}`;
+  const show = `synodctl log --log ${shellName(log)} --from ${String(unknownFrom)}`;
   return [
     `${messageOf(error)}. ${String(chosen)} ${unit}s were chosen`,
     ...(unknown.length === 0

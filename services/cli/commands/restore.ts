@@ -23,7 +23,7 @@ import { openSource } from '../restore/source.ts';
 import type { Source } from '../restore/source.ts';
 import { isLocal, undoCluster, writeCluster } from '../restore/write.ts';
 import { table } from '../../../shared/view/table.ts';
-import { shellText, showName } from '../../../shared/view/text.ts';
+import { shellName, shellText, showName } from '../../../shared/view/text.ts';
 
 /** Logs that are listed for a person; `--json` lists all. */
 const LOGS_SHOWN = 40;
@@ -108,7 +108,7 @@ function refuseUnlisted(source: Source): void {
   const last = lastListed(source);
   const unlisted = [...source.ends.keys()].filter((log) => (storeNumber(log) ?? 0) > last);
   if (unlisted.length === 0) return;
-  const flags = unlisted.map((log) => `--without ${shellText(log)}`).join(' ');
+  const flags = unlisted.map((log) => `--without ${shellName(log)}`).join(' ');
   const cause = source.ends.has(STORES_LOG)
     ? `log "${STORES_LOG}" ends here before the stores above number ${String(last)} were created, so their keys`
     : `without log "${STORES_LOG}", the keys of all stores but the default one`;

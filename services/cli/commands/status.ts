@@ -13,7 +13,7 @@ import type { CommonOptions, Context } from '../context.ts';
 import { EXIT } from '../exit.ts';
 import { Sheet } from '../sheet.ts';
 import type { Row } from '../sheet.ts';
-import { ageText, bytesText, shellText, showLine, showName } from '../../../shared/view/text.ts';
+import { ageText, bytesText, shellName, shellText, showLine, showName } from '../../../shared/view/text.ts';
 import { decidingOf } from '../../../shared/view/deciding.ts';
 import { guessedAmong } from '../../../shared/view/endpoints.ts';
 import { gather } from '../../../shared/view/gather.ts';
@@ -381,7 +381,7 @@ function logsNote(state: string, logs: readonly string[], count: number): string
   if (first === undefined) return '';
   const names = logs.slice(0, STOPPED_MAX).map((log) => showName(log));
   const more = count > names.length ? ` and ${String(count - names.length)} more` : '';
-  return `${state} here: ${names.join(', ')}${more} (synodctl status --log ${showLine(shellText(first))} says why)`;
+  return `${state} here: ${names.join(', ')}${more} (synodctl status --log ${shellName(first)} says why)`;
 }
 
 /** A journal without room that may still grow has found no place to do so. */

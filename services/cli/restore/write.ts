@@ -47,7 +47,7 @@ import type { Plan } from './plan.ts';
 import { endsWithList, RELIST, writeList } from './relist.ts';
 import { endsAfterSkipping, skipRevisions } from './revisions.ts';
 import type { Source } from './source.ts';
-import { shellText } from '../../../shared/view/text.ts';
+import { shellName } from '../../../shared/view/text.ts';
 
 /** What a supervisor of a local cluster can start: ids from 1 on, and a cluster's id as it draws them. */
 const LOCAL_ID = /^[0-9a-f]{32}$/;
@@ -140,7 +140,7 @@ async function writeLearner(
       } catch (error) {
         // Leaving the log out would lose it, and would not mend the new disk.
         if (isOfNewDisk(error)) throw error;
-        const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellText(asLeftOut(log))}`;
+        const way = log === STORES_LOG ? RELIST : `leave this log out: --without ${shellName(asLeftOut(log))}`;
         throw new SynodError(
           'DATA_LOSS',
           `log "${log}" cannot be restored: ${messageOf(error)}. Restore from another learner, or ${way}`,

@@ -19,7 +19,7 @@ import { LearnerLog } from '../../../shared/wire/gen/synod/v1/learner.ts';
 import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import { Leading, ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
-import { shellText } from '../../../shared/view/text.ts';
+import { readName, shellName, shellText, showName } from '../../../shared/view/text.ts';
 
 function standing(setting: string, size: number, out: number[] = [], full: number[] = []): Standing {
   const ids = Array.from({ length: size }, (_, at) => at + 1);
@@ -248,3 +248,11 @@ test('a certificate warns in its last 14 days', () => {
 test('the name of a log cannot break out of the command that is shown', () => {
   expect(shellText("a'; rm $x")).toBe(String.raw`'a'\''; rm $x'`);
 });
+
+test.each(['orders', 'a b ', 'orders\0', '\uFEFFa', 'a\u{E0001}', '"a"', String.raw`"a\u0000"`, '7'])(
+  'the log %j can be named as a table or a command shows it',
+  (name) => {
+    const word = shellName(name).replaceAll(/^'|'$/g, '');
+    expect([word, readName(word), readName(showName(name))]).toEqual([expect.stringMatching(/^[ -~]+$/), name, name]);
+  },
+);

@@ -15,7 +15,7 @@ import { standingOf } from './picture.ts';
 import { hasQuorum, verdict } from './quorums.ts';
 import { answersOf, leadersOf, rowOf } from './rows.ts';
 import type { Heard } from './rows.ts';
-import { shellText } from '../../../../shared/view/text.ts';
+import { shellName } from '../../../../shared/view/text.ts';
 
 /** Rejects with NOT_FOUND for a log or a proposer that is not there, and with ALREADY_EXISTS if that proposer leads the log. */
 export async function previewMove(setting: Setting, wish: MoveWish): Promise<MovePreview> {
@@ -49,7 +49,7 @@ export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
       ),
     ],
     risks: [...learnerRisks(members, to), ...risksOf(target, mayLead, heard)],
-    command: `synodctl leader move ${shellText(log)} ${to}`,
+    command: `synodctl leader move ${shellName(log)} ${to}`,
     previewed: { from, number: laterOf(members)?.number ?? 1 },
   };
 }
