@@ -48,7 +48,7 @@ export function spareAdvice(
   const what =
     spare === 'lost'
       ? `Start acceptor ${String(id)} with the data that it had. If that is gone, make it a member again${isLocal ? '' : ' (add --address HOST:PORT if it runs elsewhere now)'}`
-      : `To make acceptor ${String(id)} a member`;
+      : `If acceptor ${String(id)} is meant to be a member`;
   return {
     advice: `${what}${needsData ? ` (FOLDER is the data folder of ${START})` : ''}:`,
     command: command.join(' '),
