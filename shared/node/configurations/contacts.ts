@@ -4,7 +4,7 @@
  */
 import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
-import { withoutQuorum } from '../../paxos/membership/refusals.ts';
+import { namedByRemoved, withoutQuorum } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
@@ -54,6 +54,8 @@ export class Contacts {
   #askedAt = -Infinity;
   #formerAt = -Infinity;
   #isChecking = false;
+  /** The last time that a removed acceptor named a later configuration of this cluster. */
+  #unbelieved: { readonly teller: number; readonly number: number; readonly at: number } | undefined;
   /** The origin that is attested in this start. */
   #attested: string | undefined;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
@@ -102,7 +104,11 @@ export class Contacts {
       return heard?.standing.disk === member.disk && now - heard.at <= FORMER_MS;
     };
     const silent = members.flatMap((member) => (isThere(member) ? [] : member.acceptor));
-    this.#asking.trouble = holdBothQuorums(newest, isThere) ? undefined : withoutQuorum(newest, silent);
+    const { teller = 0, number = 0, at = -Infinity } = this.#unbelieved ?? {};
+    if (holdBothQuorums(newest, isThere)) this.#asking.trouble = undefined;
+    else if (number > newest.number && now - at <= 2 * FORMER_MS)
+      this.#asking.trouble = namedByRemoved(newest.number, teller, number);
+    else this.#asking.trouble = withoutQuorum(newest, silent);
   }
 
   /** Tells and asks the members, and those before them while the change is not done. Resolves with the answers that came. */
@@ -162,9 +168,11 @@ export class Contacts {
    */
   hear(teller: number, told: readonly Configuration[]): void {
     const { history } = this.#own;
-    const { number = 0, id = '', members = [] } = told.at(-1) ?? {};
+    const { number = 0, id = '', members = [], origin } = told.at(-1) ?? {};
     if (!wasRemoved(teller, history) || id === this.namedByLearner) return this.#own.learn(told);
-    if (this.#isChecking || number <= (history.at(-1)?.number ?? 0)) return;
+    if (number <= (history.at(-1)?.number ?? 0)) return;
+    if (origin === history.at(-1)?.origin) this.#unbelieved = { teller, number, at: this.#clock.now() };
+    if (this.#isChecking) return;
     this.#isChecking = true;
     const others = members.filter(({ acceptor }) => !wasRemoved(acceptor, history));
     void this.ask(others).finally(() => (this.#isChecking = false));

@@ -192,6 +192,14 @@ export function withoutQuorum({ number, change }: Configuration, silent: readonl
   );
 }
 
+/** It takes the place of `withoutQuorum`, whose advice would lose what the later configuration has chosen. */
+export function namedByRemoved(own: number, teller: number, named: number): string {
+  return (
+    `too few members of configuration ${String(own)} answer. Acceptor ${String(teller)}, which was removed, names configuration ${String(named)}, ` +
+    'and is believed once a learner is in that one. Start all learners. If that does not help, see "A change that few have heard of" in docs/operations.md before you restore.'
+  );
+}
+
 export function rememberedByLearner(known: Configuration, learner: number): string {
   return (
     `its disk is new like this one, but learner ${String(learner)} has named configuration ${String(known.number)} of this cluster, ` +

@@ -361,8 +361,11 @@ describe('an acceptor that was removed', () => {
     await cluster.complete(last);
     for (const id of [1, 2]) cluster.stop(id);
     await cluster.start(3, away);
-    await cluster.run(3_000);
+    await cluster.run(20_000);
     expect(cluster.newest(3).number).toBe(3);
+    const { silentBecause } = cluster.own(3);
+    expect(silentBecause).toMatch(/Acceptor [45], which was removed, names configuration 4/);
+    expect(silentBecause).not.toContain('cluster restore');
     cluster
       .own(3)
       .heardLearner(headerIn({ cluster: '', configuration: '', role: 'learner', id: 1, incarnation: undefined }, last));
