@@ -107,7 +107,7 @@ export class Contacts {
     const { teller = 0, number = 0, at = -Infinity } = this.#unbelieved ?? {};
     if (holdBothQuorums(newest, isThere)) this.#asking.trouble = undefined;
     else if (number > newest.number && now - at <= 2 * FORMER_MS)
-      this.#asking.trouble = namedByRemoved(newest.number, teller, number);
+      this.#asking.trouble = namedByRemoved(newest.number, silent, teller, number);
     else this.#asking.trouble = withoutQuorum(newest, silent);
   }
 

@@ -238,30 +238,25 @@ export function doneLines(chosen: Configuration, view: View, { members }: Progre
   const kept = [...idsOf(chosen), ...members.map(({ acceptor }) => acceptor)];
   const left = (previous === undefined ? [] : idsOf(previous)).filter((id) => !kept.includes(id));
   const hasDiskLeft = previous?.members.some((member) => positionIn(chosen, member) < 0) ?? true;
-  const done = `done     ${membersText(members)}.`;
-  const allDone = hasDiskLeft ? `${done} No disk that has left is needed any more.` : done;
-  // A long history no longer has it.
+  const keepsOne = mayLackFirst(view);
+  const done = `done     ${membersText(members)}.${hasDiskLeft && !keepsOne ? ' No disk that has left is needed any more.' : ''}`;
+  if (left.length === 0) return keepsOne && local === undefined ? [done, KEEP_ONE] : [done];
   const first = view.history.find(({ number }) => number === 1);
-  if (left.length === 0) return local === undefined && hasLeftFirst(view) ? [done, KEEP_ONE] : [allDone];
-  if (local !== undefined && first !== undefined) return [allDone, ...leftLocally(left, idsOf(first), local)];
-  const stop = `stop ${names(left)} and delete ${left.length === 1 ? 'its' : 'their'} data`;
-  if (first !== undefined && !hasLeftFirst(view)) return [allDone, `You can ${stop}.`];
-  return [
-    done,
-    KEEP_ONE,
-    left.length === 1 ? `If that is another one, you can ${stop}.` : `Apart from that one, you can ${stop}.`,
-  ];
+  if (local !== undefined && first !== undefined) return [done, ...leftLocally(left, idsOf(first), local)];
+  const stop = `stop ${names(left)} and delete ${left.length === 1 ? 'its' : 'their'} data.`;
+  if (!keepsOne) return [done, `You can ${stop}`];
+  return [done, KEEP_ONE, `${left.length === 1 ? 'If that is another one' : 'Apart from that one'}, you can ${stop}`];
 }
 
 const KEEP_ONE =
   'Keep one of the acceptors in --acceptors running with its data, if only as a spare: a role that starts asks them where the members are, and an empty one cannot tell it.';
 
-/** Whether no member is at an address of the first configuration any more. False if the history no longer has that one. */
-export function hasLeftFirst({ history, present }: View): boolean {
+/** Whether no member is at an address of the first configuration any more, or the history is too long to tell. */
+export function mayLackFirst({ history, present }: View): boolean {
   const first = history.find(({ number }) => number === 1);
   const isMember = ({ acceptor, address }: Configuration['members'][number]): boolean =>
     present.members.some((member) => member.acceptor === acceptor && member.address === address);
-  return first !== undefined && !first.members.some(isMember);
+  return first?.members.some(isMember) !== true;
 }
 
 function leftLocally(left: readonly number[], first: readonly number[], { data }: Local): string[] {

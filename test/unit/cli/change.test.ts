@@ -191,12 +191,21 @@ test('the end of a change names the folders to delete, and --acceptors only if n
   expect([said('1 2 3 4 5 6'), said('1 2 3 4 5b')].map((text) => text.includes('No disk'))).toEqual([false, true]);
 });
 
-test('whoever removes the last of the first acceptors is not told to delete its data', () => {
+test('whoever removes the last of the first acceptors is told to keep one of them', () => {
   const before = after(first, '3 4 5');
   const seen = view([first, before, after(before, '4 5 6')], {});
-  expect(doneLines(seen.present, seen, progressOf(seen)).at(-1)).toBe(
+  expect(doneLines(seen.present, seen, progressOf(seen)).slice(1)).toEqual([
+    expect.stringMatching(/^Keep one of the acceptors in --acceptors running with its data/),
     'If that is another one, you can stop acceptor 3 and delete its data.',
-  );
+  ]);
+});
+
+test('so is whoever replaces a disk once the history no longer has the first acceptors', () => {
+  const seen = view([replaced, after(replaced, '1 2 3c')], {});
+  expect(doneLines(seen.present, seen, progressOf(seen))).toEqual([
+    expect.not.stringContaining('No disk'),
+    expect.stringMatching(/^Keep one/),
+  ]);
 });
 
 test('progress is one short line, with reasons only while nothing moves', () => {

@@ -369,6 +369,13 @@ describe('propose', () => {
     expect(table(['log', 'end'], [[name, '1']])).toHaveLength(2);
   });
 
+  test('a log can be named in the quoted form of the tables, in an option and in an argument', async () => {
+    const shown = String.raw`"orders\u0000"`;
+    const { out } = await synodctl(['propose', 'v', '--log', shown, '--json']);
+    expect(JSON.parse(out[0]!)).toMatchObject({ log: 'orders\0' });
+    expect((await synodctl(['leader', 'move', shown, '2'])).out.join()).toContain(`${shown} is led by proposer 2`);
+  });
+
   test('proposes a decree', async () => {
     const { out } = await synodctl(['propose', '--protocol', 'basic', '--log', 'd', 'me']);
     expect(out).toEqual([`d  slot 0  ballot ${BALLOT_TEXT}  me`]);

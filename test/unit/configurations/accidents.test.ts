@@ -364,7 +364,9 @@ describe('an acceptor that was removed', () => {
     await cluster.run(20_000);
     expect(cluster.newest(3).number).toBe(3);
     const { silentBecause } = cluster.own(3);
-    expect(silentBecause).toMatch(/Acceptor [45], which was removed, names configuration 4/);
+    expect(silentBecause).toMatch(
+      /acceptors 1, 2 do not answer.* Acceptor [45], which was removed, names configuration 4/,
+    );
     expect(silentBecause).not.toContain('cluster restore');
     cluster
       .own(3)

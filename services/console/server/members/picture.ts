@@ -5,7 +5,7 @@ import { idsOf } from '../../../../shared/paxos/membership/configuration.ts';
 import { legalSystems } from '../../../../shared/view/configuration/operator.ts';
 import { progressOf } from '../../../../shared/view/configuration/progress.ts';
 import type { MemberProgress, View } from '../../../../shared/view/configuration/progress.ts';
-import { changeText, hasLeftFirst } from '../../../../shared/view/configuration/words.ts';
+import { changeText, mayLackFirst } from '../../../../shared/view/configuration/words.ts';
 import { votersOf } from '../../../../shared/view/deciding.ts';
 import type {
   Certificate,
@@ -134,7 +134,7 @@ function changeOf(view: View): ChangeProgress {
     `${complete} of ${members.length} acceptors are complete`,
     `${members.length} 个接受者中 ${complete} 个已完成`,
   ];
-  const disks = hasLeftFirst(view) ? KEEP_ONE_DISK : KEEP_NO_DISK;
+  const disks = mayLackFirst(view) ? KEEP_ONE_DISK : KEEP_NO_DISK;
   return {
     stage,
     verdict:
