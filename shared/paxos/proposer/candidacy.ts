@@ -114,6 +114,8 @@ export class Candidacy {
   handOver(successor: number, until: number): void {
     this.#leader = successor;
     this.#handedOver = { successor, until };
+    // It may have been told to take over while it led.
+    this.#eagerUntil = -Infinity;
   }
 
   /** The proposer that was just given the log, if any. */

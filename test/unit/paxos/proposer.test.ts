@@ -730,6 +730,17 @@ describe('moving a log', () => {
     expect(rig.take('prepare')).not.toEqual([]);
   });
 
+  test('a leader that was told to take over its own log does not take it back after a move', () => {
+    const rig = two();
+    lead(rig, new Acceptors(), MINE);
+    rig.peer(2, { kind: 'take-over', log: MINE });
+    rig.step({ kind: 'move', token: 99, log: MINE, to: 2 });
+    letResign(rig, MINE);
+    rig.hear(2);
+    rig.tick(100);
+    expect([toPeers(rig, 'take-over').length, rig.take('prepare')]).toEqual([1, []]);
+  });
+
   test('a successor that has missed the hand-over campaigns when its proposal comes back', () => {
     const rig = two();
     rig.propose('x', { log: HERS });
