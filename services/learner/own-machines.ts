@@ -40,7 +40,9 @@ export async function loadMachines(file: string | undefined): Promise<ReadonlyMa
     if (missing !== undefined) throw refuse(`has a machine "${name}" without a method ${missing}`);
     const { version = 1 } = machine as StateMachine;
     if (!Number.isSafeInteger(version) || version < 1 || version > VERSION_MAX)
-      throw refuse(`has a machine "${name}" whose version is ${inspect(version)}, not a whole number from 1 on`);
+      throw refuse(
+        `has a machine "${name}" whose version is ${inspect(version)}, not a whole number from 1 to ${String(VERSION_MAX)}`,
+      );
     machines.set(name, machine as StateMachine);
   }
   return machines;
