@@ -1,5 +1,6 @@
 /** The learner's settings. */
 import { z } from 'zod';
+import { KEEP_MS_MAX } from '../../shared/machine/stores.ts';
 import {
   addressBook,
   commonSettings,
@@ -65,6 +66,7 @@ export const learnerSettings = z
       duration({
         describe: 'how long the earlier revisions of a store can be read; without it, until a client compacts them',
         min: 1_000,
+        max: KEEP_MS_MAX,
       }),
     ),
     'store.keep.revisions': optional(

@@ -36,6 +36,9 @@ export function isStoreLog(log: string): boolean {
 /** The store that every cluster has. It cannot be deleted, and the settings of the learners are its limits. */
 export const DEFAULT_STORE: StoreEntry = { name: 'default', number: 1, port: 0, from: 1 };
 
+/** The longest time for which earlier revisions can be kept: a year. Milliseconds. */
+export const KEEP_MS_MAX = 365 * 24 * 3_600_000;
+
 /** What a store may have, where that is not for the settings of the learners to say. */
 export interface StoreLimits {
   /** Bytes of keys and values. */

@@ -1,7 +1,7 @@
 /** `synodctl store`: the stores for clients of etcd. */
 import { ClientError } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
-import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
+import { DEFAULT_STORE, KEEP_MS_MAX } from '../../../shared/machine/stores.ts';
 import type {
   StoreEntry,
   StoreLimits,
@@ -26,7 +26,6 @@ export interface StoreOptions {
 }
 
 const MACHINE = 'stores';
-const YEAR_MS = 365 * 24 * 3_600_000;
 
 export function createStore(name: string, options: StoreOptions, context: Context): Promise<number> {
   return change({ create: name, ...limitsOf(options) }, context);
@@ -111,7 +110,7 @@ function limitsText({ quota, keepMs, keepRevisions }: StoreLimits): string {
 function limitsOf({ quota, keepTime, keepRevisions }: StoreOptions): StoreLimits {
   return {
     ...(quota === undefined ? {} : { quota: parseSize(quota, '--quota', 1024 * 1024) }),
-    ...(keepTime === undefined ? {} : { keepMs: parseDuration(keepTime, '--keep-time', 1_000, YEAR_MS) }),
+    ...(keepTime === undefined ? {} : { keepMs: parseDuration(keepTime, '--keep-time', 1_000, KEEP_MS_MAX) }),
     ...(keepRevisions === undefined ? {} : { keepRevisions: parseNumber(keepRevisions, '--keep-revisions', 1) }),
   };
 }

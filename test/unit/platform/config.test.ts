@@ -326,3 +326,8 @@ describe('etcd.url, of which the addresses of further stores are made', () => {
     expect(setting.safeParse(given).success).toBe(false);
   });
 });
+
+test('store.keep.time takes up to a year, as a created store does', () => {
+  const setting = learnerSettings.shape['store.keep.time'];
+  expect(['72h', '8760h', '8761h'].map((given) => setting.safeParse(given).success)).toEqual([true, true, false]);
+});
