@@ -200,7 +200,7 @@ test('whoever removes the last of the first acceptors is told to keep one of the
   ]);
 });
 
-test('so is whoever replaces a disk once the history no longer has the first acceptors', () => {
+test('a replacement says to keep one of the first acceptors if the history no longer has them', () => {
   const seen = view([replaced, after(replaced, '1 2 3c')], {});
   expect(doneLines(seen.present, seen, progressOf(seen))).toEqual([
     expect.not.stringContaining('No disk'),
