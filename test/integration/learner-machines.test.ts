@@ -312,3 +312,12 @@ test('a pipe in the place of a module is refused, not read', async () => {
   execFileSync('mkfifo', [pipe]);
   await expect(loadMachines(pipe)).rejects.toThrow(/cannot be loaded: .*pipe\.mjs.* not a/);
 });
+
+test.each([0, 2 ** 31 + 1])('a machine of version %i is refused, with both limits', async (version) => {
+  const machines = join(cluster.folder, `version-${version}.mjs`);
+  writeFileSync(
+    machines,
+    `export const machines = { own: { check() {}, apply() {}, read() {}, version: ${version} } };`,
+  );
+  await expect(loadMachines(machines)).rejects.toThrow(`is ${version}, not a whole number from 1 to 2147483648`);
+});

@@ -22,7 +22,7 @@ export function prospectOfSpares(
   members: readonly Member[],
   { canDecide, code }: Pick<Deciding, 'canDecide' | 'code'>,
 ): 'can join' | 'no quorum' | undefined {
-  if (canDecide !== true && code !== 'NO QUORUM') return undefined;
+  if (canDecide !== true && code !== 'NO QUORUM' && code !== 'NO PROPOSER') return undefined;
   return canChange(members) ? 'can join' : 'no quorum';
 }
 

@@ -222,7 +222,7 @@ function inConfiguration(
   if (typeof said === 'string')
     return spare === undefined
       ? row
-      : { ...row, state: 'no member', notes: [needed ?? `not needed in configuration ${number}`] };
+      : { ...row, state: 'no member', notes: [needed ?? `not in configuration ${number}`] };
   if (spare !== undefined && said.role === 'acceptor') {
     const why = isAdvised
       ? spareNote(member)

@@ -12,8 +12,10 @@ test.each([
   const lookup = { find: () => Promise.resolve([{ target, addresses: ['[fd00::4]:7101'] }]) };
   const endpoints = await findEndpoints({}, { env, lookup, listens: () => Promise.resolve(true) });
   const spare = { id: 4, place: endpoints.places[0]!, said: '', spare: 'unlisted' as const };
-  const { command } = spareAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context);
+  const { advice, command } = spareAdvice(spare, {}, { endpoints, io: { env } } as unknown as Context);
   expect(command).toBe(`synodctl acceptor add 4 --address ${address}`);
+  // It may have been removed on purpose.
+  expect(advice).toBe('If acceptor 4 is meant to be a member:');
 });
 
 test('a spare under the id of a member may run elsewhere, and the advice says what to add then', async () => {

@@ -623,6 +623,7 @@ test.each([
 
 test.each<[string, World, string, string | undefined]>([
   ['only proposers are cut off', { cut: true }, 'NO QUORUM', 'can join'],
+  ['all proposers are down', { down: ['p1', 'p2'] }, 'NO PROPOSER', 'can join'],
   ['two of three are down', { down: ['a1', 'a2'] }, 'NO QUORUM', 'no quorum'],
   [
     'only a leader goes on',

@@ -20,6 +20,7 @@ import { LearnerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/
 import { Leading, ProposerLog } from '../../../shared/wire/gen/synod/v1/proposer.ts';
 import { ProposerServiceStatusResponse } from '../../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { readName, shellName, shellText, showName } from '../../../shared/view/text.ts';
+import { firstOf, nextOf } from '../configurations/support.ts';
 
 function standing(setting: string, size: number, out: number[] = [], full: number[] = []): Standing {
   const ids = Array.from({ length: size }, (_, at) => at + 1);
@@ -256,3 +257,17 @@ test.each(['orders', 'a b ', 'orders\0', '\uFEFFa', 'a\u{E0001}', '"a"', String.
     expect([word, readName(word), readName(showName(name))]).toEqual([expect.stringMatching(/^[ -~]+$/), name, name]);
   },
 );
+
+test.each([
+  [[3, 4, 5], 'No disk that has left is needed any more.'],
+  [[4, 5, 6], 'Keep one of the acceptors in --acceptors running with its data'],
+])('after a change from acceptors 1, 2, 3 to %j, the console says: %s', (ids, advice) => {
+  const first = firstOf([1, 2, 3]);
+  const present = nextOf(first, ids);
+  const standings = present.members.map(({ acceptor, disk }) => ({
+    ...{ acceptor, disk, number: 2, isMember: true, speaks: true, isComplete: true },
+    ...{ copied: 0, logs: 0, holdsPrevious: false, lacksSpace: false, trouble: '' },
+  }));
+  const view = { history: [first, present], present, standings, proposed: undefined };
+  expect(pictureOf({ ...lookAt(), view }).progress?.verdict.text.en).toContain(advice);
+});
