@@ -6,6 +6,7 @@ import { DEFAULT_STORE } from '../../../shared/machine/stores.ts';
 import type { StoreEntry, StoresList } from '../../../shared/machine/stores.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
 import { Compactor } from '../../../shared/node/store/compactor.ts';
+import type { Seen } from '../../../shared/node/store/compactor.ts';
 import { StoreNode } from '../../../shared/node/store/node.ts';
 import type { StoreNodePorts } from '../../../shared/node/store/node.ts';
 import { heapLimit } from '../../../shared/platform/heap.ts';
@@ -65,6 +66,7 @@ export class StoreServer {
   #server: RunningServer | undefined;
   #isPublishing = false;
   #isStopped = false;
+  readonly #seen: Seen[] = [];
   #stopCompacting = (): void => undefined;
 
   constructor(config: LearnerConfig, ports: StorePorts, entry: StoreEntry) {
@@ -206,11 +208,12 @@ export class StoreServer {
     const entry = this.#entry;
     const { keepMs, keepRevisions } = entry;
     this.#stopCompacting();
-    this.#stopCompacting = new Compactor(this.node, this.#ports.host.clock, {
+    const kept = {
       ms: keepMs ?? this.#config['store.keep.time'],
       revisions: keepRevisions ?? this.#config['store.keep.revisions'],
       isCurrent: () => this.#isCurrent(entry),
-    }).start();
+    };
+    this.#stopCompacting = new Compactor(this.node, this.#ports.host.clock, kept, this.#seen).start();
   }
 
   /** A compaction counts at all learners, so one that is behind in the list of stores must not go by earlier limits. */

@@ -13,6 +13,14 @@ export interface Kept {
   readonly isCurrent?: () => Promise<boolean>;
 }
 
+/** A revision that the store had reached at that time of the learner's clock. */
+export interface Seen {
+  readonly at: number;
+  readonly revision: number;
+}
+
+/** About so many revisions are noted at most, however long they are kept. */
+const SEEN_MAX = 1_000;
 const STEP_MS_MIN = 1_000;
 const STEP_MS_MAX = 60_000;
 
@@ -21,12 +29,14 @@ export class Compactor {
   readonly #clock: Clock;
   readonly #kept: Kept;
   /** The store's revisions at earlier times; the first is the newest one that is old enough, once there is one. */
-  readonly #seen: { readonly at: number; readonly revision: number }[] = [];
+  readonly #seen: Seen[];
 
-  constructor(node: StoreNode, clock: Clock, kept: Kept) {
+  /** `seen`: give the same array to the store's next compactor, so that new limits do not begin the wait again. */
+  constructor(node: StoreNode, clock: Clock, kept: Kept, seen: Seen[] = []) {
     this.#node = node;
     this.#clock = clock;
     this.#kept = kept;
+    this.#seen = seen;
   }
 
   /** Call the returned function to stop it. */
@@ -58,7 +68,9 @@ export class Compactor {
     const { ms } = this.#kept;
     if (ms === undefined) return revision;
     const now = this.#clock.now();
-    this.#seen.push({ at: now, revision });
+    const last = this.#seen.at(-1);
+    if (last === undefined || (last.revision !== revision && now - last.at >= ms / SEEN_MAX))
+      this.#seen.push({ at: now, revision });
     while ((this.#seen[1]?.at ?? Infinity) <= now - ms) this.#seen.shift();
     const [first] = this.#seen;
     return first !== undefined && first.at <= now - ms ? first.revision : 0;

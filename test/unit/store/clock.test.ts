@@ -4,7 +4,7 @@
  */
 import { describe, expect, test } from '@jest/globals';
 import { Compactor } from '../../../shared/node/store/compactor.ts';
-import type { Kept } from '../../../shared/node/store/compactor.ts';
+import type { Kept, Seen } from '../../../shared/node/store/compactor.ts';
 import { leaseOf } from '../../../shared/store/leases.ts';
 import { PutRequest } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
@@ -220,6 +220,32 @@ describe('old revisions', () => {
   test('are compacted once they are old enough', async () => {
     // -1: never. 11 was written 20 seconds before 31.
     expect(await compacted({ ms: 15_000, revisions: undefined })).toEqual([-1, 11, 21, 31, 41]);
+  });
+
+  /** Writes once a minute. Each minute has a new compactor, as after a change of the store's limits. */
+  const afterChanges = async (ms: number, seen: Seen[] | undefined): Promise<number> => {
+    const world = new World(1);
+    const { node } = await world.start(1);
+    await world.pass(500);
+    for (let minute = 0; minute < 4; minute++) {
+      const stop = new Compactor(node, world.clock, { ms, revisions: undefined }, seen).start();
+      void node.submit({ request: { $case: 'put', value: PutRequest.fromPartial({ key: utf8('a') }) } });
+      await world.pass(61_000);
+      stop();
+    }
+    return node.head.compacted;
+  };
+
+  test('keep their age when the limits of the store change', async () => {
+    // Revision 4 was written two minutes before the end, and 5 only one.
+    expect([await afterChanges(100_000, []), await afterChanges(100_000, undefined)]).toEqual([4, -1]);
+  });
+
+  test('are noted less often if they are kept for long', async () => {
+    const [hour, year]: [Seen[], Seen[]] = [[], []];
+    await afterChanges(3_600_000, hour);
+    await afterChanges(365 * 24 * 3_600_000, year);
+    expect([hour.length, year.length]).toEqual([4, 1]);
   });
 
   test('stay where the limits have changed meanwhile', async () => {
