@@ -114,7 +114,7 @@ export class Candidacy {
   handOver(successor: number, until: number): void {
     this.#leader = successor;
     this.#handedOver = { successor, until };
-    // It may have been told to take over while it led.
+    // This proposer may have been told to take over while it led.
     this.#eagerUntil = -Infinity;
   }
 

@@ -16,8 +16,9 @@ groups:
         annotations:
           summary: No probe is chosen in cluster {{ $labels.cluster }}
           description: >-
-            No proposer of cluster {{ $labels.cluster }} got a probe chosen in the last 90 seconds, although each tries every 10 s. Linearizable
-            reads fail. So do proposals, unless a leader goes on with a smaller phase-2 quorum. Values that were already chosen are safe.
+            No proposer of cluster {{ $labels.cluster }} got a probe chosen in the last 90 seconds, although each tries every 10 s. Proposals fail,
+            unless a leader goes on with a smaller phase-2 quorum. Linearizable reads fail if learners reach no phase-1 quorum.
+            Values that were already chosen are safe.
           runbook: docs/runbooks/no-quorum.md
 
       - alert: SynodQuorumNotConnected

@@ -26,7 +26,7 @@ tests:
               severity: critical
               cluster: hurt
             exp_annotations:
-              description: 'No proposer of cluster hurt got a probe chosen in the last 90 seconds, although each tries every 10 s. Linearizable reads fail. So do proposals, unless a leader goes on with a smaller phase-2 quorum. Values that were already chosen are safe.'
+              description: 'No proposer of cluster hurt got a probe chosen in the last 90 seconds, although each tries every 10 s. Proposals fail, unless a leader goes on with a smaller phase-2 quorum. Linearizable reads fail if learners reach no phase-1 quorum. Values that were already chosen are safe.'
               runbook: 'docs/runbooks/no-quorum.md'
               summary: 'No probe is chosen in cluster hurt'
   # SynodQuorumNotConnected: too few acceptors for every proposer; where one has enough, clients are served.
