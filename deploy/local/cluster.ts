@@ -352,6 +352,12 @@ class LocalCluster implements Cluster {
     return false;
   }
 
+  /** A start would make the folder of a removed acceptor again, and it would run on as a spare. */
+  #isLeaving({ role, id, data = '' }: Member): boolean {
+    if (this.#options.watches !== true || !this.#isStarted) return false;
+    return role === 'acceptor' && id > this.#shape.acceptors && !this.#deciders.ids.includes(id) && !existsSync(data);
+  }
+
   #processOf(member: Member): RoleProcess {
     const options = this.#options;
     const files = options.tls === true ? filesFor(options.data, member) : undefined;
@@ -372,6 +378,7 @@ class LocalCluster implements Cluster {
       logFolder: this.#place.folder.logs,
       say: this.#say,
       mayRestart: () => this.#mayRestart(member),
+      isLeaving: () => this.#isLeaving(member),
       // Empty acceptors would give slots second values under the same cluster id (R5).
       envNow: () => (member.role === 'acceptor' && this.#hasRun ? { SYNOD_BOOTSTRAP: 'false' } : {}),
       onRefused: (who) => {

@@ -49,6 +49,8 @@ export interface RoleProcessOptions {
   readonly onRefused: (who: RoleProcess) => void;
   /** Asked just before a process that has ended is started again. Default: yes. */
   readonly mayRestart?: () => boolean;
+  /** Whether its supervisor is about to stop it. For as long as that holds, a process that has ended is not started again. Default: no. */
+  readonly isLeaving?: () => boolean;
 }
 
 /**
@@ -278,8 +280,17 @@ export class RoleProcess {
     this.#restarts = ranMs > RAN_WELL_MS ? 0 : this.#restarts;
     const waitMs = Math.min(RESTART_MS_MAX, RESTART_MS_MIN * 2 ** this.#restarts);
     if (!this.#signalled) this.#restarts++;
-    this.#options.say(`${this.name} ${how}; starting it again in ${String(waitMs)} ms (log ${this.logFile}).`);
+    const next = this.#options.isLeaving?.() === true ? '' : `; starting it again in ${String(waitMs)} ms`;
+    this.#options.say(`${this.name} ${how}${next} (log ${this.logFile}).`);
+    this.#restartAfter(waitMs);
+  }
+
+  #restartAfter(waitMs: number): void {
     this.#timer = setTimeout(() => {
+      if (this.#options.isLeaving?.() === true) {
+        this.#restartAfter(waitMs);
+        return;
+      }
       if (this.#options.mayRestart?.() === false) return;
       this.start();
       const pid = this.#child?.pid;

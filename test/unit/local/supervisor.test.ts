@@ -84,6 +84,36 @@ test('a role that got no log is not quoted from the file of that name', async ()
   expect(refusal).toContain('it could not say why');
 });
 
+test('a role that is about to be stopped is not started again, unless that changes', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-supervisor-'));
+  const events: string[] = [];
+  const answers = [true, true, false];
+  await new Promise<void>((resolve) => {
+    const role = new RoleProcess({
+      member: memberOf('acceptor', 4, 7000, folder),
+      command: () => ({ command: 'sh', arguments: ['-c', 'exit 1'] }),
+      arguments: [],
+      env: {},
+      ca: undefined,
+      restart: true,
+      logFolder: folder,
+      say: (line) => {
+        events.push(line);
+        if (line.includes('now has pid')) resolve(role.stop(60_000));
+      },
+      onRefused: () => undefined,
+      isLeaving: () => answers.shift() ?? false,
+    });
+    role.start();
+  });
+  rmSync(folder, { recursive: true });
+  expect(answers).toEqual([]);
+  expect(events).toEqual([
+    expect.stringMatching(/^acceptor 4 ended with code 1 \(log /),
+    expect.stringContaining('now has pid'),
+  ]);
+});
+
 test('a folder that cannot be listed is an error, not a folder without acceptors', async () => {
   await expect(acceptorsIn(join(tmpdir(), 'synod-no-such-folder'), 3, 7000)).rejects.toMatchObject({ code: 'ENOENT' });
 });
