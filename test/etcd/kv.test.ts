@@ -280,6 +280,21 @@ describe('what is held', () => {
     expect((JSON.parse((await waiting).out[0] ?? '') as { revision: number }).revision).toBeGreaterThan(theirs);
   });
 
+  test('a lock that is lost under its command is named, and so is the end of the command', async () => {
+    const started = join(folder, 'holding');
+    const script = ['sh', '-c', 'touch "$0"; while [ -e "$0" ]; do sleep 0.05; done', started];
+    const locked = kv('lock', 'l', '--ttl', '600', '--', ...script);
+    await until(() => existsSync(started));
+    // As after a pause of an hour.
+    const real = performance.now.bind(performance);
+    const now = jest.spyOn(performance, 'now').mockImplementation(() => real() + 3_600_000);
+    rmSync(started);
+    expect(await locked.finally(() => now.mockRestore())).toMatchObject({
+      code: 3,
+      err: [expect.stringContaining('the lock l was lost while its command ran, and the command has ended; the lease')],
+    });
+  });
+
   test('a lock that is given up stays until the processes that its command started have ended', async () => {
     const [started, ended, worker] = [join(folder, 'started'), join(folder, 'ended'), join(folder, 'worker.cjs')];
     // Asked to end, it waits until its script is gone, and notes what the store has then.

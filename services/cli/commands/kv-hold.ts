@@ -1,4 +1,5 @@
 /** `synodctl kv lock`, `kv elect` and `kv lease`: what ends with the process that holds it, or soon after. */
+import { messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -50,8 +51,9 @@ export async function lock(
       // As etcdctl sets them, so that one resource can fence the commands of both.
       const env = { ...io.env, ETCD_LOCK_KEY: showBytes(key), ETCD_LOCK_REV: String(revision) };
       const code = await runCommand(program, args, { ...io, env }, held);
-      if (held.isLost) throw held.lost.reason;
-      return code;
+      if (!held.isLost) return code;
+      const lost = `the lock ${name} was lost while its command ran, and the command has ended`;
+      throw new ClientError('ABORTED', `${lost}; ${messageOf(held.lost.reason)}`, 'unknown');
     }
     io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showKey(key)}, until Ctrl-C`);
     return untilEnd(held, io);
