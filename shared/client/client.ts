@@ -216,6 +216,11 @@ export class SynodClient {
     this.store = storeOf(this.#stores);
   }
 
+  /** @internal The id of the cluster that this client keeps to; empty until it is given or has answered. */
+  get cluster(): string {
+    return this.#header.cluster;
+  }
+
   /**
    * Proposes a value for the next slot of a log; the first proposal creates the log. Strings are sent as UTF-8. The value takes effect
    * once, however often it is sent. Rejects with a ClientError: with outcome none, the value did not take effect; with unknown, it may

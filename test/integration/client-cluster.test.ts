@@ -4,6 +4,8 @@
  */
 import { Metadata } from '@grpc/grpc-js';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
+import type { Io } from '../../services/cli/io.ts';
+import { run } from '../../services/cli/program.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { clientHeader } from '../../shared/client/client.ts';
 import { messagesOf } from '../../shared/client/errors.ts';
@@ -238,4 +240,23 @@ test('a member without a quorum tells no origin, and answers UNAVAILABLE to anot
   // Control: with a quorum.
   expect(meeting('own', true)).toEqual(['c/own', 'served']);
   expect(meeting('new', true)).toEqual(['c/new', 'FAILED_PRECONDITION']);
+});
+
+test('the list of stores gives no address of a learner with another cluster id', async () => {
+  for (const each of [a, b]) {
+    await each.stopLearner();
+    await each.startLearner({ 'etcd.listen': '127.0.0.1:0' });
+  }
+  const listed = async (...clusters: TestCluster[]): Promise<unknown> => {
+    const lines: string[] = [];
+    const io = { out: (line: string) => lines.push(line), err: () => 0, env: {}, signal: new AbortController().signal };
+    const endpoints = clusters.map((each) => `learner=${each.at('learners', 1)}`).join();
+    await run(['store', 'list', '--json', '--timeout', '60', '--endpoints', endpoints], io as unknown as Io);
+    return JSON.parse(lines.join());
+  };
+  expect(await listed(a)).toMatchObject({ urls: [expect.any(String)] });
+  expect(await listed(a, b)).toMatchObject({
+    urls: [expect.any(String)],
+    notServed: [expect.stringContaining('another cluster with another id')],
+  });
 });

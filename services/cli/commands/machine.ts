@@ -1,5 +1,5 @@
 /** `synodctl execute` and `synodctl ask`: commands and questions to state machines on the learners. */
-import type { Executed } from '../../../shared/client/index.ts';
+import type { Executed, SynodClient } from '../../../shared/client/index.ts';
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { OK, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
@@ -44,14 +44,17 @@ export function executeBytes(machine: string, command: Uint8Array, context: Cont
  * Has a command applied that names the present state, so that it undoes nothing if it arrives late (`shared/machine/seen.ts`). Only the sender
  * can name it: a paused learner does not know how long a call has waited. Returns the result.
  */
-export function executeAsSeen(machine: string, command: object, context: Context): Promise<unknown> {
-  return withClient(context, ['learner'], async (client) => {
-    // A learner of an earlier version has no count, and would refuse the field.
-    const { changes } = decodeJson(await client.ask(machine, encodeJson({}))) as { readonly changes?: number };
-    const named = encodeJson({ ...command, seen: changes });
-    const { result } = await changeBy(context.io, client, () => client.execute(machine, named));
-    return decodeJson(result);
-  });
+export async function executeAsSeen(
+  client: SynodClient,
+  machine: string,
+  command: object,
+  { io }: Context,
+): Promise<unknown> {
+  // A learner of an earlier version has no count, and would refuse the field.
+  const { changes } = decodeJson(await client.ask(machine, encodeJson({}))) as { readonly changes?: number };
+  const named = encodeJson({ ...command, seen: changes });
+  const { result } = await changeBy(io, client, () => client.execute(machine, named));
+  return decodeJson(result);
 }
 
 export function askBytes(machine: string, question: Uint8Array, context: Context): Promise<Uint8Array> {

@@ -5,7 +5,7 @@ import type { Retention, RetentionCommand, RetentionList, RetentionResult } from
 import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { RETENTION_LOG } from '../../../shared/machine/machines.ts';
 import { CHECKPOINT_SLOTS } from '../../../shared/replica/types.ts';
-import { OK, parseNumber, parseSize } from '../context.ts';
+import { OK, parseNumber, parseSize, withClient } from '../context.ts';
 import type { Context } from '../context.ts';
 import { names } from '../../../shared/view/configuration/words.ts';
 import { askPlace } from '../../../shared/view/gather.ts';
@@ -53,7 +53,9 @@ export async function showRetention(context: Context): Promise<number> {
 }
 
 async function change(command: RetentionCommand, log: string, context: Context): Promise<number> {
-  const result = (await executeAsSeen(MACHINE, command, context)) as RetentionResult;
+  const result = (await withClient(context, ['learner'], (client) =>
+    executeAsSeen(client, MACHINE, command, context),
+  )) as RetentionResult;
   if (result.refused !== undefined) throw new ClientError('FAILED_PRECONDITION', result.refused, 'none');
   if (result.ended === true && !('end' in command))
     throw new ClientError('FAILED_PRECONDITION', `log "${log}" was ended, so nothing of it is kept`, 'none');

@@ -1,23 +1,16 @@
 /** `synodctl store`: the stores for clients of etcd. */
 import { ClientError } from '../../../shared/client/index.ts';
-import { decodeJson, encodeJson } from '../../../shared/machine/json.ts';
 import { DEFAULT_STORE, KEEP_MS_MAX } from '../../../shared/machine/stores.ts';
-import type {
-  StoreEntry,
-  StoreLimits,
-  StoresCommand,
-  StoresList,
-  StoresResult,
-} from '../../../shared/machine/stores.ts';
+import type { StoreEntry, StoreLimits, StoresCommand, StoresResult } from '../../../shared/machine/stores.ts';
 import { durationText, sizeText } from '../../../shared/platform/config/values.ts';
 import { storeLog } from '../../../shared/store/log.ts';
-import { OK, parseDuration, parseNumber, parseSize } from '../context.ts';
-import { askLearners, placesOf } from '../../../shared/view/store/served.ts';
+import { OK, parseDuration, parseNumber, parseSize, withClient } from '../context.ts';
+import { askLearners, listedBy, placesOf } from '../../../shared/view/store/served.ts';
 import type { Learner } from '../../../shared/view/store/served.ts';
 import type { Context } from '../context.ts';
 import { table } from '../../../shared/view/table.ts';
 import { countText } from '../../../shared/view/text.ts';
-import { askBytes, executeAsSeen } from './machine.ts';
+import { executeAsSeen } from './machine.ts';
 
 export interface StoreOptions {
   readonly quota?: string;
@@ -40,8 +33,8 @@ export async function deleteStore(name: string, context: Context): Promise<numbe
 }
 
 export async function listStores(context: Context): Promise<number> {
-  const { stores } = decodeJson(await askBytes(MACHINE, encodeJson({}), context)) as StoresList;
-  const learners = await askLearners(context, context.io.signal);
+  const { stores, cluster } = await withClient(context, ['learner'], (client) => listedBy(client));
+  const learners = await askLearners(context, cluster, context.io.signal);
   context.io.signal.throwIfAborted();
   const all = [DEFAULT_STORE, ...stores];
   if (context.json) for (const store of all) context.io.out(JSON.stringify(plain(store, learners)));
@@ -55,14 +48,17 @@ export async function listStores(context: Context): Promise<number> {
 }
 
 async function change(command: StoresCommand, context: Context): Promise<number> {
-  const answer = (await executeAsSeen(MACHINE, command, context)) as StoresResult;
+  const { answer, cluster } = await withClient(context, ['learner'], async (client) => ({
+    answer: (await executeAsSeen(client, MACHINE, command, context)) as StoresResult,
+    cluster: client.cluster,
+  }));
   // A creation is also late if another store was deleted meanwhile. It is safe to try again, since it destroys nothing.
   if ('late' in answer && 'create' in command) return change(command, context);
   if ('refused' in answer) throw new ClientError('FAILED_PRECONDITION', answer.refused, 'none');
   const { store } = answer;
   const isPlaceShown = 'create' in command || ('set' in command && context.json);
   const learners = isPlaceShown
-    ? await askLearners(context, context.io.signal, 'create' in command ? store : undefined)
+    ? await askLearners(context, cluster, context.io.signal, 'create' in command ? store : undefined)
     : [];
   // After Ctrl-C the outcome is known, but not all learners have said where they serve the store.
   const isCutShort = context.io.signal.aborted;

@@ -1,14 +1,22 @@
 /** Where the learners serve the stores of a cluster. */
 import { setTimeout as sleep } from 'node:timers/promises';
 import { clientHeader } from '../../client/client.ts';
-import type { StoreEntry } from '../../machine/stores.ts';
+import type { SynodClient } from '../../client/client.ts';
+import { decodeJson, encodeJson } from '../../machine/json.ts';
+import type { StoreEntry, StoresList } from '../../machine/stores.ts';
 import { storeLog } from '../../store/log.ts';
+import type { Header } from '../../wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../wire/gen/synod/v1/learner_service.ts';
 import type { StoreAddress } from '../../wire/gen/synod/v1/learner_service.ts';
 import { gather } from '../gather.ts';
 import { straysOf } from '../later.ts';
 import { ask, untilInterrupted } from '../reach.ts';
 import type { Reach } from '../reach.ts';
+
+export interface Listed {
+  readonly stores: readonly StoreEntry[];
+  readonly cluster: string;
+}
 
 /** What one learner says of its stores. */
 export interface Learner {
@@ -18,14 +26,28 @@ export interface Learner {
   readonly stopped: readonly { readonly log: string }[];
   /** The logs of which it lacks values that acceptors have dropped. */
   readonly lacking: readonly string[];
-  /** It is of another cluster with the same id, so its stores are other ones. */
-  readonly isStray?: boolean;
+  /** How its cluster differs from the one that was asked about. Its stores are other ones then. */
+  readonly foreign?: 'the same id' | 'another id' | undefined;
 }
 
 const LOOK_MS = 50;
 
-/** The learners that serve clients of etcd and answer. `awaited`: a new store, which each is given time to learn of and to try. */
-export async function askLearners(reach: Reach, signal: AbortSignal, awaited?: StoreEntry): Promise<Learner[]> {
+/** The created stores, and the id of the cluster that has answered: the addresses of a client may lead to several. */
+export async function listedBy(client: SynodClient, options: { signal?: AbortSignal } = {}): Promise<Listed> {
+  const { stores } = decodeJson(await client.ask('stores', encodeJson({}), options)) as StoresList;
+  return { stores, cluster: client.cluster };
+}
+
+/**
+ * The learners that serve clients of etcd and answer. `cluster`: the id of the cluster that has named the stores; empty if it did not say.
+ * `awaited`: a new store, which each learner of that cluster is given time to learn of and to try.
+ */
+export async function askLearners(
+  reach: Reach,
+  cluster: string,
+  signal: AbortSignal,
+  awaited?: StoreEntry,
+): Promise<Learner[]> {
   const end = performance.now() + reach.timeoutMs;
   const asked = reach.endpoints.reachable('learner').map(async (address) => {
     const request = { header: clientHeader() };
@@ -37,19 +59,31 @@ export async function askLearners(reach: Reach, signal: AbortSignal, awaited?: S
       const lacking = [...said.lost, ...said.lacking];
       const isTried = awaited === undefined || stores.length === 0 || triedAt(stores, awaited) !== undefined;
       const origin = Buffer.from(header?.origin ?? []).toString('hex');
-      if (isTried || performance.now() >= end || signal.aborted) return { address, stores, stopped, lacking, origin };
+      const isOther = isOtherId(cluster, header);
+      if (isTried || isOther || performance.now() >= end || signal.aborted)
+        return { address, stores, stopped, lacking, origin, isOther };
       await sleep(LOOK_MS);
     }
   });
   const answers = await Promise.allSettled(asked.map((answer) => untilInterrupted(answer, signal)));
   const learners = answers.flatMap((each) => (each.status === 'fulfilled' ? (each.value ?? []) : []));
   // Only the other members can tell who is the stray. Asking them may take long, so it is done only if there is one.
-  const origins = new Set(learners.map(({ origin }) => origin).filter((origin) => origin !== ''));
+  const origins = new Set(learners.flatMap(({ origin, isOther }) => (isOther || origin === '' ? [] : origin)));
   const members = origins.size > 1 ? await untilInterrupted(gather(reach, { all: false, logsMax: 0 }), signal) : [];
-  const strays = straysOf(members ?? []);
+  const ours = (members ?? []).filter(
+    ({ said }) => typeof said === 'string' || !isOtherId(cluster, said.status.header),
+  );
+  const strays = straysOf(ours).map(({ place }) => place.address);
   return learners
     .filter(({ stores }) => stores.length > 0)
-    .map((learner) => ({ ...learner, isStray: strays.some(({ place }) => place.address === learner.address) }));
+    .map((learner) => ({
+      ...learner,
+      foreign: learner.isOther ? 'another id' : strays.includes(learner.address) ? 'the same id' : undefined,
+    }));
+}
+
+function isOtherId(cluster: string, header: Header | undefined): boolean {
+  return cluster !== '' && header !== undefined && header.cluster !== cluster;
 }
 
 function triedAt(stores: readonly StoreAddress[], store: StoreEntry): StoreAddress | undefined {
@@ -70,10 +104,10 @@ export function placesOf(store: StoreEntry, learners: readonly Learner[]): { url
 }
 
 function placeAt(
-  { stores, stopped, lacking, isStray }: Learner,
+  { stores, stopped, lacking, foreign }: Learner,
   store: StoreEntry,
 ): Pick<StoreAddress, 'url' | 'failure'> {
-  if (isStray === true) return { url: '', failure: 'it is of another cluster with the same id' };
+  if (foreign !== undefined) return { url: '', failure: `it is of another cluster with ${foreign}` };
   if (stopped.some(({ log }) => log === storeLog(store.number)))
     return { url: '', failure: 'its log is stopped there' };
   if (lacking.includes(storeLog(store.number)))

@@ -128,7 +128,9 @@ test('a store has no address at a learner that lacks dropped values of its log',
 
 test('a store has no address at a learner of another cluster', () => {
   const stores = [{ number: 1, url: 'http://a:2379', failure: '', isFull: false }];
-  expect(placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [], isStray: true }])).toEqual({
+  expect(
+    placesOf(DEFAULT_STORE, [{ address: 'a:7301', stores, stopped: [], lacking: [], foreign: 'the same id' }]),
+  ).toEqual({
     urls: [],
     notServed: [expect.stringContaining('another cluster')],
   });

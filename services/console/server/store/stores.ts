@@ -6,11 +6,10 @@ import { readTls } from '../../../../shared/client/places.ts';
 import { listens } from '../../../../shared/platform/listens.ts';
 import { StoreClient } from '../../../../shared/client/store/client.ts';
 import type { StorePlace } from '../../../../shared/client/store/client.ts';
-import { decodeJson, encodeJson } from '../../../../shared/machine/json.ts';
 import { DEFAULT_STORE } from '../../../../shared/machine/stores.ts';
-import type { StoreEntry, StoresList } from '../../../../shared/machine/stores.ts';
 import { findStore, parseStore, parseUser } from '../../../../shared/view/store/place.ts';
-import { askLearners, placesOf } from '../../../../shared/view/store/served.ts';
+import { askLearners, listedBy, placesOf } from '../../../../shared/view/store/served.ts';
+import type { Listed } from '../../../../shared/view/store/served.ts';
 import { UsageError } from '../../../../shared/view/usage.ts';
 import type { Setting } from '../route.ts';
 
@@ -24,7 +23,7 @@ export class Stores {
   }
 
   async names(): Promise<string[]> {
-    return [DEFAULT_STORE, ...(await this.#created())].map(({ name }) => name);
+    return [DEFAULT_STORE, ...(await this.#created()).stores].map(({ name }) => name);
   }
 
   /** The caller closes it. No client is kept, because the port of a deleted store goes to the next new one. */
@@ -46,21 +45,22 @@ export class Stores {
     const files = readTls(env);
     const tls = files === 'half' ? undefined : files;
     if (name === DEFAULT_STORE.name) return findStore({}, tls, { env, listens, storeUrlAt });
-    const entry = (await this.#created()).find((each) => each.name === name);
+    const { stores, cluster } = await this.#created();
+    const entry = stores.find((each) => each.name === name);
     if (entry === undefined) throw new SynodError('NOT_FOUND', `there is no store ${JSON.stringify(name)}`);
-    const { urls, notServed } = placesOf(entry, await askLearners(await reach(), stopping));
+    const { urls, notServed } = placesOf(entry, await askLearners(await reach(), cluster, stopping));
     if (urls.length > 0) return parseStore(urls.join(','), `the address of store ${name}`, tls);
     throw new SynodError('UNAVAILABLE', [`no learner that answers serves store ${name}`, ...notServed].join('; '));
   }
 
-  async #created(): Promise<readonly StoreEntry[]> {
+  async #created(): Promise<Listed> {
     const { reach, patienceMs, stopping } = this.#setting;
     const { endpoints, tls } = await reach();
-    if (!endpoints.roles.includes('learner')) return [];
+    if (!endpoints.roles.includes('learner')) return { stores: [], cluster: '' };
     const learners = endpoints.reachable('learner');
     const client = connect({ learners, timeoutMs: patienceMs, ...(tls === undefined ? {} : { tls }) });
     try {
-      return (decodeJson(await client.ask('stores', encodeJson({}), { signal: stopping })) as StoresList).stores;
+      return await listedBy(client, { signal: stopping });
     } finally {
       client.close();
     }
