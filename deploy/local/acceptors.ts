@@ -2,6 +2,7 @@
  * The acceptors of a local cluster after they were changed (R17). The first ones always run, also when they are removed: the flags of all
  * roles name them as where to ask. A further one runs while it has a folder, or is a member at the address that it would get here.
  */
+import { existsSync } from 'node:fs';
 import { readdir } from 'node:fs/promises';
 import { join } from 'node:path';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
@@ -66,6 +67,11 @@ async function knownIn(
   if (newest === undefined || cluster === undefined) return undefined;
   const stamp = await readStamp(disk);
   return stamp?.cluster === cluster ? { newest, disk: stamp.disk } : undefined;
+}
+
+/** Whether it is a further acceptor that is no member and has no folder. A start would make that folder again, and it would run on as a spare. */
+export function isLeaving({ role, id, data = '' }: Member, first: number, members: readonly number[]): boolean {
+  return role === 'acceptor' && id > first && !members.includes(id) && !existsSync(data);
 }
 
 /** What a person is told of members that the others call at another address than they would get here. */

@@ -9,7 +9,7 @@ import type { TlsFiles } from '../../shared/client/index.ts';
 import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { LOOKED_AT } from '../../shared/client/local-ports.ts';
 import { inodeOf } from '../../shared/platform/whole-file.ts';
-import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, spareLine } from './acceptors.ts';
+import { NONE_ON_DISK, acceptorsIn, addressLines, checkPortBase, isLeaving, spareLine } from './acceptors.ts';
 import { NO_TLS, certify, filesFor, tlsVariables } from './certificates.ts';
 import { claimFolder, hasRun, isGone, noteRun, refuseRunning } from './folder.ts';
 import type { ClaimedFolder } from './folder.ts';
@@ -352,12 +352,6 @@ class LocalCluster implements Cluster {
     return false;
   }
 
-  /** A start would make the folder of a removed acceptor again, and it would run on as a spare. */
-  #isLeaving({ role, id, data = '' }: Member): boolean {
-    if (this.#options.watches !== true || !this.#isStarted) return false;
-    return role === 'acceptor' && id > this.#shape.acceptors && !this.#deciders.ids.includes(id) && !existsSync(data);
-  }
-
   #processOf(member: Member): RoleProcess {
     const options = this.#options;
     const files = options.tls === true ? filesFor(options.data, member) : undefined;
@@ -378,7 +372,8 @@ class LocalCluster implements Cluster {
       logFolder: this.#place.folder.logs,
       say: this.#say,
       mayRestart: () => this.#mayRestart(member),
-      isLeaving: () => this.#isLeaving(member),
+      isLeaving: () =>
+        options.watches === true && this.#isStarted && isLeaving(member, this.#shape.acceptors, this.#deciders.ids),
       // Empty acceptors would give slots second values under the same cluster id (R5).
       envNow: () => (member.role === 'acceptor' && this.#hasRun ? { SYNOD_BOOTSTRAP: 'false' } : {}),
       onRefused: (who) => {

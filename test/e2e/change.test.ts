@@ -97,6 +97,8 @@ describe('synodctl', () => {
     );
     await harness.cluster.dropAcceptor(2);
     expect(await calmStatus()).not.toMatch(/acceptor [24]/);
+    const named = await ctl(`status ${through},acceptor=${harness.member('acceptor', 1).grpc}`);
+    expect(named.out).toMatch(/ no member .*\s+not in configuration 5$/m);
   });
 
   test('its other commands work afterwards', async () => {

@@ -291,7 +291,9 @@ describe('what is held', () => {
     rmSync(started);
     expect(await locked.finally(() => now.mockRestore())).toMatchObject({
       code: 3,
-      err: [expect.stringContaining('the lock l was lost while its command ran, and the command has ended; the lease')],
+      err: [
+        expect.stringMatching(/the lock l was lost \(the lease .*\)\. Its command ended with code \d+, .* \[PARTIAL]$/),
+      ],
     });
   });
 

@@ -52,11 +52,11 @@ export async function lock(
       const env = { ...io.env, ETCD_LOCK_KEY: showBytes(key), ETCD_LOCK_REV: String(revision) };
       const code = await runCommand(program, args, { ...io, env }, held);
       if (!held.isLost) return code;
-      const lost = `the lock ${name} was lost while its command ran, and the command has ended`;
-      throw new ClientError('ABORTED', `${lost}; ${messageOf(held.lost.reason)}`, 'unknown');
+      const after = `Its command ended with code ${String(code)}, and may not have finished its work`;
+      throw new PartialError(`${lostText(wish.what, held)}. ${after}`, EXIT.unknown);
     }
     io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showKey(key)}, until Ctrl-C`);
-    return untilEnd(held, io);
+    return untilEnd(wish.what, held, io);
   });
 }
 
@@ -88,7 +88,7 @@ export async function elect(
   const wish = { name: election, value, what: `the lead of ${name}`, why: `somebody else leads ${name}` };
   return holding(wish, options, context, ({ lease, key }) => {
     say(key, value, ', until Ctrl-C');
-    return untilEnd(lease, io);
+    return untilEnd(wish.what, lease, io);
   });
 }
 
@@ -126,12 +126,16 @@ async function holding(
   }
 }
 
+function lostText(what: string, { lost }: Pick<HeldLease, 'lost'>): string {
+  return `${what} was lost (${messageOf(lost.reason)})`;
+}
+
 /** Resolves at Ctrl-C. Rejects if the lease ends before. */
-function untilEnd({ lost }: HeldLease, { signal }: Io): Promise<number> {
+function untilEnd(what: string, { lost }: HeldLease, { signal }: Io): Promise<number> {
   return new Promise((resolve, reject) => {
     const end = (): void => {
       if (signal.aborted) resolve(OK);
-      else if (lost.aborted) reject(lost.reason as ClientError);
+      else if (lost.aborted) reject(new PartialError(lostText(what, { lost }), EXIT.unknown));
     };
     end();
     for (const each of [signal, lost]) each.addEventListener('abort', end);

@@ -19,7 +19,7 @@ export interface Seen {
   readonly revision: number;
 }
 
-/** About so many revisions are noted at most, however long they are kept. */
+/** Roughly the most revisions that are noted, however long they are kept. */
 const SEEN_MAX = 1_000;
 const STEP_MS_MIN = 1_000;
 const STEP_MS_MAX = 60_000;
@@ -32,7 +32,7 @@ export class Compactor {
   readonly #seen: Seen[];
 
   /** `seen`: give the same array to the store's next compactor, so that new limits do not begin the wait again. */
-  constructor(node: StoreNode, clock: Clock, kept: Kept, seen: Seen[] = []) {
+  constructor(node: StoreNode, clock: Clock, kept: Kept, seen: Seen[]) {
     this.#node = node;
     this.#clock = clock;
     this.#kept = kept;

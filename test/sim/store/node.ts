@@ -67,7 +67,7 @@ export class SimStore {
       if (log === STORE) node.applied();
     };
     node.start();
-    new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }).start();
+    new Compactor(node, clock, { ms: setup.keepMs, revisions: setup.keepRevisions }, []).start();
   }
 
   /** Rejects like `StoreNode.submit`. */

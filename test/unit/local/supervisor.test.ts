@@ -4,7 +4,7 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterEach, beforeEach, describe, expect, test } from '@jest/globals';
-import { acceptorsIn, addressLines, checkPortBase } from '../../../deploy/local/acceptors.ts';
+import { acceptorsIn, addressLines, checkPortBase, isLeaving } from '../../../deploy/local/acceptors.ts';
 import { isGone } from '../../../deploy/local/folder.ts';
 import { memberOf } from '../../../deploy/local/layout.ts';
 import { decidersOf, suffices } from '../../../deploy/local/ready.ts';
@@ -149,6 +149,12 @@ describe('the acceptors of a changed cluster', () => {
     await store(4, cluster, { 3: 7103, 4: 7104, 5: 7105 });
     const found = await acceptorsIn(data, 3, 7000);
     expect([found.ids, found.later !== undefined]).toEqual([ids, cluster === OURS]);
+  });
+
+  test('only a further one that is no member and has no folder is leaving', () => {
+    mkdirSync(join(data, 'acceptor-5'));
+    const leaving = [3, 4, 5, 6].filter((id) => isLeaving(memberOf('acceptor', id, 7000, data), 3, [1, 2, 4]));
+    expect(leaving).toEqual([6]);
   });
 
   test.each([7555, 7124])('a member at port %i without a folder here is left alone', async (port) => {

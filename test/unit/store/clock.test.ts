@@ -202,7 +202,7 @@ describe('old revisions', () => {
     const world = new World(1);
     const learner = await world.start(1);
     await world.pass(500);
-    const stop = new Compactor(learner.node, world.clock, kept).start();
+    const stop = new Compactor(learner.node, world.clock, kept, []).start();
     const after: number[] = [];
     for (let i = 0; i < 5; i++) {
       for (let put = 0; put < 10; put++) {
@@ -223,29 +223,32 @@ describe('old revisions', () => {
   });
 
   /** Writes once a minute. Each minute has a new compactor, as after a change of the store's limits. */
-  const afterChanges = async (ms: number, seen: Seen[] | undefined): Promise<number> => {
+  const afterChanges = async (ms: number, seen: () => Seen[], writes = 4): Promise<number> => {
     const world = new World(1);
     const { node } = await world.start(1);
     await world.pass(500);
     for (let minute = 0; minute < 4; minute++) {
-      const stop = new Compactor(node, world.clock, { ms, revisions: undefined }, seen).start();
-      void node.submit({ request: { $case: 'put', value: PutRequest.fromPartial({ key: utf8('a') }) } });
+      const stop = new Compactor(node, world.clock, { ms, revisions: undefined }, seen()).start();
+      if (minute < writes)
+        void node.submit({ request: { $case: 'put', value: PutRequest.fromPartial({ key: utf8('a') }) } });
       await world.pass(61_000);
       stop();
     }
     return node.head.compacted;
   };
 
-  test('keep their age when the limits of the store change', async () => {
+  test('keep their age if the next compactor gets the notes of the last one', async () => {
+    const seen: Seen[] = [];
     // Revision 4 was written two minutes before the end, and 5 only one.
-    expect([await afterChanges(100_000, []), await afterChanges(100_000, undefined)]).toEqual([4, -1]);
+    expect([await afterChanges(100_000, () => seen), await afterChanges(100_000, () => [])]).toEqual([4, -1]);
   });
 
-  test('are noted less often if they are kept for long', async () => {
-    const [hour, year]: [Seen[], Seen[]] = [[], []];
-    await afterChanges(3_600_000, hour);
-    await afterChanges(365 * 24 * 3_600_000, year);
-    expect([hour.length, year.length]).toEqual([4, 1]);
+  test('are noted less often if they are kept for long, and not at all while the store is idle', async () => {
+    const [hour, year, idle]: [Seen[], Seen[], Seen[]] = [[], [], []];
+    await afterChanges(3_600_000, () => hour);
+    await afterChanges(3_600_000, () => idle, 1);
+    await afterChanges(365 * 24 * 3_600_000, () => year);
+    expect([hour.length, year.length, idle.length]).toEqual([4, 1, 1]);
   });
 
   test('stay where the limits have changed meanwhile', async () => {
