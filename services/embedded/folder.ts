@@ -54,7 +54,7 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
   return found;
 }
 
-/** Call it when all members are ready, before any client has the cluster. */
+/** Call it when the cluster is ready, before any client has the cluster. */
 export function noteRun(folder: string, found: Identity): void {
   if (found.hasRun !== true) write(folder, { ...found, hasRun: true });
 }

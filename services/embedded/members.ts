@@ -19,6 +19,8 @@ import type { ClusterOptions } from './types.ts';
 /** How long members may take to become ready or to find a leader, and how often they are looked at. Milliseconds. */
 const WAIT_MS = 60_000;
 const LOOK_MS = 10;
+/** How long a start waits for the other learners once one is ready. Milliseconds. */
+const LAGGARDS_MS = 10_000;
 /** No operator compacts the store of an embedded cluster. */
 const KEEP_REVISIONS = 10_000;
 
@@ -40,7 +42,7 @@ export class Members {
   #failure: SynodError | undefined;
   #closing: Promise<void> | undefined;
 
-  /** Resolves when all members are ready. After a rejection nothing is left running. */
+  /** Resolves when all members are ready, or all but learners of a cluster that has run before. After a rejection nothing is left running. */
   static async start(options: ClusterOptions, abilities: Abilities): Promise<Members> {
     const members = new Members();
     try {
@@ -82,7 +84,7 @@ export class Members {
     this.all.push(...places.map((place) => new Member(place, common)));
     // A member that finds nobody at an address waits before its next try, so the members that others call start first.
     for (const role of ['acceptor', 'learner', 'proposer'] as const) await this.#each(role, (member) => member.start());
-    await this.ready();
+    await (identity.hasRun === true ? this.#readyButForLaggards() : this.ready());
     if (data !== undefined) noteRun(data, identity);
     this.#isStarted = true;
   }
@@ -100,15 +102,27 @@ export class Members {
 
   /** Resolves when all members that run are ready, or lack only a module. */
   async ready(timeoutMs = WAIT_MS): Promise<void> {
-    // No wait brings the module, and such a learner serves all other logs.
-    const isWaitedFor = (why: string): boolean => !why.includes(`(copies: ${WITHOUT_MODULE}`);
-    const reasons = (): string[] => this.#notReady().filter(isWaitedFor);
-    if ((await this.waitFor(() => reasons().length === 0 || undefined, timeoutMs)) === undefined)
-      throw new SynodError('DEADLINE_EXCEEDED', `not ready after ${String(timeoutMs)} ms: ${reasons().join('; ')}`);
+    if (!(await this.#until(() => this.all.every(isReady), timeoutMs))) throw this.#tooLate(timeoutMs);
   }
 
-  #notReady(): string[] {
-    return this.all.flatMap(({ name, run }) => run?.host.notReady().map((why) => `${name} (${why})`) ?? []);
+  /** One bad log can keep a learner from ever being ready, and only a running cluster can end that log. */
+  async #readyButForLaggards(): Promise<void> {
+    const learners = this.all.filter(({ place }) => place.role === 'learner');
+    const areOthersReady = (): boolean => this.all.every((member) => learners.includes(member) || isReady(member));
+    const isEnough = await this.#until(() => areOthersReady() && learners.some(isReady), WAIT_MS);
+    if (!isEnough && !areOthersReady()) throw this.#tooLate(WAIT_MS);
+    if (await this.#until(() => learners.every(isReady), isEnough ? LAGGARDS_MS : 0)) return;
+    const reasons = learners.flatMap(whyNotReady).join('; ');
+    warn(new Error(`The cluster starts, although learners are not ready: ${reasons}. See synodctl status`));
+  }
+
+  async #until(holds: () => boolean, timeoutMs: number): Promise<boolean> {
+    return (await this.waitFor(() => holds() || undefined, timeoutMs)) ?? false;
+  }
+
+  #tooLate(timeoutMs: number): SynodError {
+    const reasons = this.all.flatMap(whyNotReady).join('; ');
+    return new SynodError('DEADLINE_EXCEEDED', `not ready after ${String(timeoutMs)} ms: ${reasons}`);
   }
 
   /** Resolves with the first thing that `look` finds; with undefined after `timeoutMs`. */
@@ -146,6 +160,16 @@ export class Members {
   async #each(role: Role, work: (member: Member) => Promise<void>): Promise<void> {
     await Promise.all(this.all.filter(({ place }) => place.role === role).map(work));
   }
+}
+
+/** A missing module does not count: no wait brings it, and such a learner serves all other logs. */
+function whyNotReady({ name, run }: Member): string[] {
+  const reasons = run?.host.notReady() ?? [];
+  return reasons.filter((why) => !why.startsWith(`copies: ${WITHOUT_MODULE}`)).map((why) => `${name} (${why})`);
+}
+
+function isReady(member: Member): boolean {
+  return whyNotReady(member).length === 0;
 }
 
 /** Whatever is not named here has the default of production. */

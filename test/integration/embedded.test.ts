@@ -19,6 +19,7 @@ import type { Cluster, ClusterOptions } from '../../services/embedded/index.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
 import { connect } from '../../shared/client/index.ts';
 import { defaultPlaces } from '../../shared/client/places.ts';
+import { LearnerNode } from '../../shared/node/learner/node.ts';
 import { connect as connectTo } from '../../shared/platform/grpc/connection.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { eventually } from '../e2e/cluster.ts';
@@ -239,6 +240,24 @@ describe('on disk', () => {
     rmSync(join(data, 'learner-2'), { recursive: true });
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
+  });
+
+  test('a learner that never gets a log does not keep the cluster from starting, and a warning names both', async () => {
+    const data = newFolder();
+    const first = await start({ data, proposers: 1 });
+    await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
+    await first.close();
+    const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
+    // As if the log were disputed. Only learner 2 has learner 1 among the others.
+    jest.spyOn(LearnerNode.prototype, 'toCopy').mockImplementation((others) => Number(others.includes(1)));
+    jest.spyOn(LearnerNode.prototype, 'firstToCopy').mockReturnValue('bad');
+    try {
+      const later = await start({ data, proposers: 1 });
+      expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
+      expect(warned).toHaveBeenCalledWith(expect.stringMatching(/learner-2 \(copies: .*log "bad"/), 'SynodWarning');
+    } finally {
+      jest.restoreAllMocks();
+    }
   });
 
   test('a folder of something else is refused', async () => {

@@ -278,6 +278,12 @@ export class LearnerNode {
     return this.lacking().length - this.lost(others).length;
   }
 
+  /** One of the logs that `toCopy` counts, for people. */
+  firstToCopy(others: readonly number[]): string | undefined {
+    const lost = new Set(this.lost(others));
+    return this.lacking().find((log) => !lost.has(log));
+  }
+
   /**
    * Why this learner lacks state that others have, and cannot copy it: it was started without a module. Undefined if there is nothing
    * like that.

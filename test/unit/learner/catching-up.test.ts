@@ -186,7 +186,7 @@ describe('a replaced learner', () => {
     expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([0, [LOG]]);
     await learners.start(1, disk);
     second.onLearnerUp(1);
-    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([1, []]);
+    expect([second.toCopy([1, 3]), second.lost([1, 3]), second.firstToCopy([1, 3])]).toEqual([1, [], LOG]);
     await learners.pass(300);
     expect([nextOf(second), second.toCopy([1, 3])]).toEqual([100, 0]);
   });
