@@ -230,12 +230,15 @@ describe('on disk', () => {
     await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
     await untilKnown(() => first.connect(PATIENT).execute('seats', '{"reserve":"12A","for":"Ada"}'));
     // Without a floor, the empty learner can be ready before it hears of the other one.
-    const acceptor = connectTo(/acceptor\w*=([^,]+)/.exec(first.endpoints)?.[1] ?? '');
+    const acceptors = [...first.endpoints.matchAll(/acceptor\w*=([^,]+)/g)].map(([, at = '']) => connectTo(at));
     const look = { header: undefined, log: 'synod.machine.seats', after: '', limit: 0, all: true };
+    // The command may have been chosen without any one of them.
     await eventually('an acceptor drops the command', async () => {
-      const { logs } = await acceptor.unary(AcceptorServiceService.logs, look, PATIENT);
-      return (logs[0]?.floor ?? 0) > 1;
-    }).finally(() => acceptor.close());
+      const said = await Promise.all(acceptors.map((each) => each.unary(AcceptorServiceService.logs, look, PATIENT)));
+      return said.some(({ logs }) => (logs[0]?.floor ?? 0) > 1);
+    }).finally(() => {
+      for (const each of acceptors) each.close();
+    });
     await first.close();
     rmSync(join(data, 'learner-2'), { recursive: true });
     const later = await start({ data, proposers: 1 });
