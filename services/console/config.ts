@@ -110,6 +110,8 @@ export function optionsOf(
   const isFlag = (key: keyof Config): boolean => shown[key]?.includes('(--') === true;
   // As with synodctl, the flag --port-base wins over the variable of the endpoints.
   if (isFlag('port.base') && !isFlag('endpoints')) env['SYNOD_ENDPOINTS'] = undefined;
+  // Otherwise the view of the store could change another cluster than the one that the page names.
+  if ((isFlag('port.base') || isFlag('endpoints')) && !isFlag('endpoint')) env['SYNOD_ENDPOINT'] = undefined;
   if (!config.allow.includes('operate')) env['SYNOD_SECRET'] = undefined;
   const { 'https.cert': cert, 'https.key': key, 'https.users.ca': ca, cluster = '' } = config;
   const users = ca === undefined ? undefined : { ca, cluster, idForm: config['tls.id'] };

@@ -338,6 +338,15 @@ describe('settings', () => {
   });
 
   test.each([
+    ['--port-base 17000', undefined],
+    ['--endpoints learner=a:7301,store=a:2379', undefined],
+    ['--port-base 17000 --endpoint c:2379', 'c:2379'],
+    ['--allow write', 'b:2379'],
+  ])('with %s, and SYNOD_ENDPOINT of another cluster, the store is named as %s', (line, named) => {
+    expect(optionsFor(line, { SYNOD_ENDPOINT: 'b:2379' }).env['SYNOD_ENDPOINT']).toBe(named);
+  });
+
+  test.each([
     ['--allow write,all', '--allow must be none, or some of write,operate,faults, not "write,all"'],
     ['--token short', '--token must be 16 to 256 printable characters without spaces, not (hidden)'],
     [`--token-file ${join(page, 'index.html')}`, '(--token-file) must hold 16 to 256'],
