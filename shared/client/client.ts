@@ -135,9 +135,10 @@ const SUBSCRIBE: Kinds<SubscribeOptions> = { from: SLOT, all: FLAG, onWaiting: C
 /**
  * Creates a client. It sends nothing before the first call. Throws INVALID_ARGUMENT for an invalid address.
  *
- * Without any address in the options, it finds the cluster as synodctl does:
+ * Without any address in the options, it finds the cluster by the same variables as synodctl:
  *
- * - in `SYNOD_ENDPOINTS`, such as `proposer=host:7201,learner=host:7301,store=host:2379`; a role may be named several times;
+ * - in `SYNOD_ENDPOINTS`, such as `proposer=host:7201,learner=host:7301,store=host:2379`; a role may be named several times, and each
+ *   address needs its port as a number, also after `dns:`;
  * - or else the local cluster of `npx synod start` or `npm start`, on the port base `SYNOD_PORT_BASE` (default 7000).
  *
  * If `SYNOD_ENDPOINT` is set, it gives the addresses of the store. `SYNOD_TLS_CA`, `SYNOD_TLS_CERT` and `SYNOD_TLS_KEY` stand in for the option `tls`.

@@ -16,11 +16,14 @@ export function showName(name: string): string {
   return name === name.trim() ? showText(name) : quoted(name);
 }
 
-/** The name that `showName` shows so. Other texts stand for themselves. No argument of a program can hold a NUL, but this form can. */
+/**
+ * The name of a log in an argument. Only a name that `needsQuotes` is read from its quoted form. Any other text stands for itself, so that the
+ * exact name of one log does not lead to another one.
+ */
 export function readName(shown: string): string {
   try {
     const name: unknown = JSON.parse(shown);
-    return typeof name === 'string' && showName(name) === shown ? name : shown;
+    return typeof name === 'string' && quoted(name) === shown && needsQuotes(name) ? name : shown;
   } catch {
     return shown;
   }
@@ -28,7 +31,12 @@ export function readName(shown: string): string {
 
 /** The name of a log in a command that people paste into a shell; `readName` takes it. */
 export function shellName(name: string): string {
-  return shellText(name.search(CONTROL) >= 0 || readName(name) !== name ? quoted(name) : name);
+  return shellText(needsQuotes(name) ? quoted(name) : name);
+}
+
+/** No argument can hold a NUL, one with a dash is taken for an option, and a quoted form for the name in it. */
+function needsQuotes(name: string): boolean {
+  return name.search(CONTROL) >= 0 || name.startsWith('-') || readName(name) !== name;
 }
 
 function quoted(text: string): string {

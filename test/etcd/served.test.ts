@@ -11,6 +11,7 @@ import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import type { LeaderResponse } from '../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
 import {
+  AuthRoleGetResponse,
   AuthService,
   ClusterService,
   DeleteRangeRequest,
@@ -951,4 +952,15 @@ test('a renewal at a learner that has just started names no revision from before
     .toArray();
   caller.close();
   expect(answers.map(({ header }: LeaseKeepAliveResponse) => Number(header?.revision))).toEqual([2]);
+});
+
+test('JSON shows a permission of an unknown type with its number', () => {
+  const perm = [6, 1].map((permType) => ({ permType, key: Uint8Array.of(97) }));
+  const answer = AuthRoleGetResponse.encode(AuthRoleGetResponse.fromPartial({ perm })).finish();
+  expect(METHODS.get('/v3/auth/role/get')?.write(Buffer.from(answer))).toEqual({
+    perm: [
+      { permType: 6, key: 'YQ==' },
+      { permType: 'WRITE', key: 'YQ==' },
+    ],
+  });
 });

@@ -1,5 +1,6 @@
 /** The paths of etcd's JSON gateway, with the method behind each and its messages. */
 import type { JsonValue } from '@bufbuild/protobuf';
+import { Permission, Permission_Type } from '../../../shared/wire/gen-store/etcd/auth.ts';
 import * as election from '../../../shared/wire/gen-store/etcd/election.ts';
 import * as lock from '../../../shared/wire/gen-store/etcd/lock.ts';
 import * as rpc from '../../../shared/wire/gen-store/etcd/rpc.ts';
@@ -24,6 +25,19 @@ function method<Res>(
   response: { toJSON(message: Res): unknown },
 ): JsonMethod {
   return { path, read: requestReader(path), write: (bytes) => response.toJSON(responseDeserialize(bytes)) };
+}
+
+/** A client can store any number as the type of a permission. Protobuf's JSON shows an unknown one as it is, but the generated code throws. */
+function roleJson({ header, perm }: rpc.AuthRoleGetResponse): unknown {
+  const shown = perm.map(({ permType, ...range }) =>
+    Object.values(Permission_Type).includes(permType)
+      ? Permission.toJSON({ permType, ...range })
+      : { permType, ...(Permission.toJSON({ permType: Permission_Type.READ, ...range }) as object) },
+  );
+  return {
+    ...(rpc.AuthRoleGetResponse.toJSON({ header, perm: [] }) as object),
+    ...(shown.length > 0 && { perm: shown }),
+  };
 }
 
 export const METHODS: ReadonlyMap<string, JsonMethod> = new Map([
@@ -66,7 +80,7 @@ export const METHODS: ReadonlyMap<string, JsonMethod> = new Map([
   ['/v3/auth/user/grant', method(rpc.AuthService.userGrantRole, rpc.AuthUserGrantRoleResponse)],
   ['/v3/auth/user/revoke', method(rpc.AuthService.userRevokeRole, rpc.AuthUserRevokeRoleResponse)],
   ['/v3/auth/role/add', method(rpc.AuthService.roleAdd, rpc.AuthRoleAddResponse)],
-  ['/v3/auth/role/get', method(rpc.AuthService.roleGet, rpc.AuthRoleGetResponse)],
+  ['/v3/auth/role/get', method(rpc.AuthService.roleGet, { toJSON: roleJson })],
   ['/v3/auth/role/list', method(rpc.AuthService.roleList, rpc.AuthRoleListResponse)],
   ['/v3/auth/role/delete', method(rpc.AuthService.roleDelete, rpc.AuthRoleDeleteResponse)],
   ['/v3/auth/role/grant', method(rpc.AuthService.roleGrantPermission, rpc.AuthRoleGrantPermissionResponse)],

@@ -250,13 +250,18 @@ test('the name of a log cannot break out of the command that is shown', () => {
   expect(shellText("a'; rm $x")).toBe(String.raw`'a'\''; rm $x'`);
 });
 
-test.each(['orders', 'a b ', 'orders\0', '\uFEFFa', 'a\u{E0001}', '"a"', String.raw`"a\u0000"`, '7'])(
-  'the log %j can be named as a table or a command shows it',
+test.each(['orders', 'a b ', 'orders\0', '\uFEFFa', 'a\u{E0001}', '"a"', String.raw`"a\u0000"`, '7', '-x'])(
+  'the log %j can be named as a command shows it',
   (name) => {
     const word = shellName(name).replaceAll(/^'|'$/g, '');
-    expect([word, readName(word), readName(showName(name))]).toEqual([expect.stringMatching(/^[ -~]+$/), name, name]);
+    expect([word, readName(word)]).toEqual([expect.stringMatching(/^(?!-)[ -~]+$/), name]);
   },
 );
+
+test('the form in a table names a log with control characters, and other names with quotes stand for themselves', () => {
+  const given = [showName('orders\0'), '"base64:x"', '" a"'];
+  expect(given.map(readName)).toEqual(['orders\0', '"base64:x"', '" a"']);
+});
 
 test.each([
   [[3, 4, 5], 'No disk that has left is needed any more.'],
