@@ -136,6 +136,8 @@ const READY_MS = 300_000;
 const STOP_MS = 10_000;
 /** How often folders and spares are looked at. Milliseconds. */
 const WATCH_MS = 250;
+/** How long a cluster that has run before waits for a first ready learner. */
+const LEARNERS_MS = 60_000;
 const AGAIN_MS = 2_000;
 
 class LocalCluster implements Cluster {
@@ -261,6 +263,7 @@ class LocalCluster implements Cluster {
     return waitReady(this.#deciders, this.#processes, chosen, {
       readyMsMax,
       laggardsMsMax,
+      learnersMsMax: this.#hasRun && laggardsMsMax < Infinity ? LEARNERS_MS : Infinity,
       say: this.#say,
       signal,
       inVain: () => this.#whyGone,

@@ -71,6 +71,8 @@ export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, proc
 interface Patience {
   readonly readyMsMax: number;
   readonly laggardsMsMax: number;
+  /** How long a start waits for a first ready learner once the other roles are enough. Default: to the end. */
+  readonly learnersMsMax?: number;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal | undefined;
   /** Why waiting is in vain, if it is. */
@@ -90,10 +92,10 @@ export async function waitReady(
   quorum: Deciders,
   all: readonly RoleProcess[],
   chosen: readonly RoleProcess[] | undefined,
-  { readyMsMax, laggardsMsMax, say, signal, inVain }: Patience,
+  { readyMsMax, laggardsMsMax, learnersMsMax = Infinity, say, signal, inVain }: Patience,
 ): Promise<void> {
   const began = performance.now();
-  let enoughAt: number | undefined;
+  let goesOnAt = Infinity;
   for (let isTold = false; ;) {
     const processes = chosen ?? all.filter(({ refusal }) => refusal === undefined);
     const asked = await Promise.all(processes.map(async (each) => ({ each, why: await each.whyNotReady() })));
@@ -125,8 +127,8 @@ export async function waitReady(
       );
     const waitedMs = performance.now() - began;
     const ready = new Set(answers.flatMap(({ each, why }) => (why === undefined ? [each] : [])));
-    enoughAt ??= suffices(quorum, all, (each) => ready.has(each)) ? performance.now() : undefined;
-    if (enoughAt !== undefined && performance.now() - enoughAt > laggardsMsMax) {
+    goesOnAt = Math.min(goesOnAt, performance.now() + graceMs(quorum, all, ready, { laggardsMsMax, learnersMsMax }));
+    if (performance.now() > goesOnAt) {
       for (const line of missing) say(`Not ready yet, and the rest goes on meanwhile: ${line}`);
       return;
     }
@@ -144,6 +146,19 @@ export async function waitReady(
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
+}
+
+/** How much longer those that are not ready are waited for. */
+function graceMs(
+  quorum: Deciders,
+  all: readonly RoleProcess[],
+  ready: ReadonlySet<RoleProcess>,
+  { laggardsMsMax, learnersMsMax }: { readonly laggardsMsMax: number; readonly learnersMsMax: number },
+): number {
+  if (suffices(quorum, all, (each) => ready.has(each))) return laggardsMsMax;
+  // One bad log can keep every learner from being ready. They serve all other logs, and only a running cluster can end that one.
+  const serves = (each: RoleProcess): boolean => ready.has(each) || (each.member.role === 'learner' && mayServe(each));
+  return suffices(quorum, all, serves) ? learnersMsMax : Infinity;
 }
 
 /** Resolves when an acceptor is a member or a spare. */

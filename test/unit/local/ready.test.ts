@@ -48,6 +48,28 @@ test('a start that waits long says why a member refuses to run', async () => {
 });
 
 test.each([
+  [['learner'], 60_000, 'goes on'],
+  [['learner'], Infinity, 'UNAVAILABLE'],
+  [['learner', 'proposer'], 60_000, 'UNAVAILABLE'],
+])('a start in which no %j is ready, with %d ms for learners: %s', async (unready, learnersMsMax, end) => {
+  jest.useFakeTimers();
+  const all = ['acceptor', 'acceptor', 'acceptor', 'proposer', 'learner'].map((role, at) => ({
+    name: role,
+    member: { role, id: at + 1 },
+    whyNotReady: async () => (unready.includes(role) ? 'log "bad" is damaged' : undefined),
+  })) as unknown as RoleProcess[];
+  const said: string[] = [];
+  const limits = { readyMsMax: 70_000, laggardsMsMax: 5_000, learnersMsMax };
+  const patience = { ...limits, signal: undefined, say: said.push.bind(said) };
+  const waiting = waitReady(decidersOf([1, 2, 3], 'majority'), all, undefined, patience).then(
+    () => 'goes on',
+    (error: unknown) => (error as { code: string }).code,
+  );
+  await jest.advanceTimersByTimeAsync(71_000);
+  expect([await waiting, said.some((line) => line.includes('learner: log "bad"'))]).toEqual([end, end === 'goes on']);
+});
+
+test.each([
   ['no spare', [1, 2, 4], 0, 'The other 2 of 3 acceptors go on'],
   ['no member whose disk is lost', [1, 2, 3, 4, 5], 5, 'The other 3 of 5 acceptors go on'],
   ['only the members if a spare refuses', [2, 3, 4], 0, 'It is no member, and 3 of 3 acceptors go on'],
