@@ -75,7 +75,8 @@ export class Member {
         this.#run = { ...run, end: (isKill) => run.end(isKill).finally(clock.letGo) };
       } catch (error) {
         clock.letGo();
-        throw error;
+        if (!(error instanceof SynodError)) throw error;
+        throw new SynodError(error.code, `${this.name} cannot start: ${error.message}`, error.outcome, error);
       }
     });
   }

@@ -50,7 +50,7 @@ export class Members {
       return members;
     } catch (error) {
       await members.close().catch(() => undefined);
-      throw error;
+      throw withWayOut(error, options.data);
     }
   }
 
@@ -113,7 +113,11 @@ export class Members {
     if (!isEnough && !areOthersReady()) throw this.#tooLate(WAIT_MS);
     if (await this.#until(() => learners.every(isReady), isEnough ? LAGGARDS_MS : 0)) return;
     const reasons = learners.flatMap(whyNotReady).join('; ');
-    warn(new Error(`The cluster starts, although learners are not ready: ${reasons}. See synodctl status`));
+    warn(
+      new Error(
+        `The cluster starts, although learners are not ready: ${reasons}. See synodctl status, with cluster.endpoints in SYNOD_ENDPOINTS`,
+      ),
+    );
   }
 
   async #until(holds: () => boolean, timeoutMs: number): Promise<boolean> {
@@ -160,6 +164,18 @@ export class Members {
   async #each(role: Role, work: (member: Member) => Promise<void>): Promise<void> {
     await Promise.all(this.all.filter(({ place }) => place.role === role).map(work));
   }
+}
+
+/** An acceptor's advice is for an operator. Here the others do not run, and "the data folder" would be taken for that of the whole cluster. */
+function withWayOut(error: unknown, data: string | undefined): unknown {
+  if (data === undefined || !(error instanceof SynodError)) return error;
+  if (!error.message.includes('synodctl acceptor replace')) return error;
+  const sentences = error.message.split(/(?<=\.) (?=[A-Z])/);
+  const cause = sentences
+    .filter((each) => !/^(The others go on|To replace the disk|Keep the old folder)/.test(each))
+    .join(' ');
+  const way = `In an embedded cluster, move only that acceptor's folder out of ${resolve(data)}, and start again: the start replaces its disk, without synodctl. Keep the old folder until that is done`;
+  return new SynodError(error.code, `${cause.replace(/\.$/, '')}. ${way}`, error.outcome, error);
 }
 
 /** A missing module does not count: no wait brings it, and such a learner serves all other logs. */

@@ -17,6 +17,7 @@ import { afterAll, afterEach, describe, expect, jest, test } from '@jest/globals
 import { startCluster } from '../../services/embedded/index.ts';
 import type { Cluster, ClusterOptions } from '../../services/embedded/index.ts';
 import { MemoryDisk } from '../../services/embedded/memory-disk.ts';
+import { WITHOUT_MODULE } from '../../services/learner/learner.ts';
 import { connect } from '../../shared/client/index.ts';
 import { defaultPlaces } from '../../shared/client/places.ts';
 import { LearnerNode } from '../../shared/node/learner/node.ts';
@@ -241,7 +242,25 @@ describe('on disk', () => {
     });
     await first.close();
     rmSync(join(data, 'learner-2'), { recursive: true });
+    // Without its own rule for a module, the start would take it for a learner that stays behind.
+    const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
     const later = await start({ data, proposers: 1 });
+    expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
+    expect(JSON.stringify(warned.mock.calls)).not.toContain(WITHOUT_MODULE);
+    warned.mockRestore();
+  });
+
+  test('the error for a damaged acceptor names it, and a way out that works', async () => {
+    const data = newFolder();
+    const first = await start({ data, ...SMALL });
+    await untilKnown(() => first.connect(PATIENT).store.put('colour', 'blue'));
+    await first.close();
+    writeFileSync(join(data, 'acceptor-2', 'roster'), 'damaged');
+    const message = await startCluster({ data, ...SMALL }).then(String, String);
+    expect(message).toMatch(/acceptor-2 cannot start: .*roster.*move only that acceptor's folder out of /s);
+    expect(message).not.toMatch(/synodctl acceptor|this data folder/);
+    rmSync(join(data, 'acceptor-2'), { recursive: true });
+    const later = await start({ data, ...SMALL });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
 

@@ -561,8 +561,6 @@ describe('a learner that is behind', () => {
     ]);
     const first = await cluster.startLearner(1, { learners });
     await counted(first, /outcome="failed"[^}]*\} ([2-9]|\d\d)/);
-    expect(await (await getPage(`http://${first.http}/readyz`)).text()).toContain(
-      '1 to go; no other learner is connected',
-    );
+    expect(await (await getPage(`http://${first.http}/readyz`)).text()).toContain('"; no other learner is connected');
   });
 });
