@@ -33,6 +33,7 @@ export const INTERRUPTED = 'interrupted before there was an answer: it may have 
 /** Some of what was asked for is done, and the rest was not tried. */
 export class PartialError extends Error {
   override readonly name = 'PartialError';
+  readonly code: 'PARTIAL' | 'ABORTED' = 'PARTIAL';
   /** Of what was tried, all together. */
   readonly exitCode: number;
   /** What a script needs to go on from there. */
@@ -41,6 +42,14 @@ export class PartialError extends Error {
     super(message);
     this.exitCode = exitCode;
     this.facts = facts;
+  }
+}
+
+/** A lock or a lead was lost while it was held. Unlike a failed write, nothing of it may still take effect. */
+export class LostError extends PartialError {
+  override readonly code = 'ABORTED';
+  constructor(message: string) {
+    super(message, EXIT.unknown);
   }
 }
 
@@ -71,8 +80,8 @@ export function errorLine(error: unknown, json: boolean): string {
   if (error instanceof PartialError) {
     const outcome = error.exitCode === EXIT.unknown ? 'unknown' : 'none';
     return json
-      ? JSON.stringify({ error: { code: 'PARTIAL', message, outcome, ...error.facts } })
-      : `synodctl: ${message}${error.exitCode === EXIT.interrupted ? '' : ' [PARTIAL]'}`;
+      ? JSON.stringify({ error: { code: error.code, message, outcome, ...error.facts } })
+      : `synodctl: ${message}${error.exitCode === EXIT.interrupted ? '' : ` [${error.code}]`}`;
   }
   const code = error instanceof SynodError ? error.code : 'INTERNAL';
   const outcome = error instanceof SynodError ? error.outcome : 'unknown';

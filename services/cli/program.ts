@@ -69,7 +69,7 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   }
 }
 
-/** Wherever a log is named, the quoted form of the tables names it too. */
+/** Wherever a log is named, a name with control characters can be given in the quoted form of the tables. */
 function readLogNames(command: Command): void {
   const { log, without } = command.opts<{ log?: string; without?: string[] }>();
   const [first] = command.args;

@@ -17,8 +17,8 @@ export function showName(name: string): string {
 }
 
 /**
- * The name of a log in an argument. Only a name that `needsQuotes` is read from its quoted form. Any other text stands for itself, so that the
- * exact name of one log does not lead to another one.
+ * The name of a log in an argument. Only a name that `needsQuotes` is read from its quoted form. Any other text stands for itself. So only a
+ * log whose own name is such a form needs care: without further quotes, it leads to the log inside them.
  */
 export function readName(shown: string): string {
   try {
@@ -34,9 +34,9 @@ export function shellName(name: string): string {
   return shellText(needsQuotes(name) ? quoted(name) : name);
 }
 
-/** No argument can hold a NUL, one with a dash is taken for an option, and a quoted form for the name in it. */
+/** No argument can hold a NUL, and a quoted form would be taken for the name in it. */
 function needsQuotes(name: string): boolean {
-  return name.search(CONTROL) >= 0 || name.startsWith('-') || readName(name) !== name;
+  return name.search(CONTROL) >= 0 || readName(name) !== name;
 }
 
 function quoted(text: string): string {

@@ -292,7 +292,7 @@ describe('what is held', () => {
     expect(await locked.finally(() => now.mockRestore())).toMatchObject({
       code: 3,
       err: [
-        expect.stringMatching(/the lock l was lost \(the lease .*\)\. Its command ended with code \d+, .* \[PARTIAL]$/),
+        expect.stringMatching(/the lock l was lost \(the lease .*\)\. Its command ended with code \d+, .* \[ABORTED]$/),
       ],
     });
   });

@@ -4,7 +4,7 @@ import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
-import { EXIT, PartialError } from '../exit.ts';
+import { EXIT, LostError, PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
 import { renewLeases } from '../../../shared/client/store/renewals.ts';
@@ -53,7 +53,7 @@ export async function lock(
       const code = await runCommand(program, args, { ...io, env }, held);
       if (!held.isLost) return code;
       const after = `Its command ended with code ${String(code)}, and may not have finished its work`;
-      throw new PartialError(`${lostText(wish.what, held)}. ${after}`, EXIT.unknown);
+      throw new LostError(`${lostText(wish.what, held)}. ${after}`);
     }
     io.out(json ? JSON.stringify({ ...jsonKey(key), revision }) : `${name} is locked by ${showKey(key)}, until Ctrl-C`);
     return untilEnd(wish.what, held, io);
@@ -95,7 +95,7 @@ export async function elect(
 interface Wanted {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
-  /** Said at Ctrl-C, which may come before any store has answered. */
+  /** Said when it is lost, and at Ctrl-C, which may come before any store has answered. */
   readonly what: string;
   /** Said if the time is over while somebody is ahead. */
   readonly why: string;
@@ -135,7 +135,7 @@ function untilEnd(what: string, { lost }: HeldLease, { signal }: Io): Promise<nu
   return new Promise((resolve, reject) => {
     const end = (): void => {
       if (signal.aborted) resolve(OK);
-      else if (lost.aborted) reject(new PartialError(lostText(what, { lost }), EXIT.unknown));
+      else if (lost.aborted) reject(new LostError(lostText(what, { lost })));
     };
     end();
     for (const each of [signal, lost]) each.addEventListener('abort', end);

@@ -75,9 +75,9 @@ function sizeOf({ screen, color }: Io, live: boolean): Size {
 }
 
 async function sample(options: TopOptions, context: Context, intervalMs: number): Promise<Sample> {
-  // Members come and go: who listens is found out each time. One that hangs must not hold up the others for long.
+  // Members come and go: who listens is found out each time. One that hangs must not hold up the next screen for long.
   const { endpoints } = await contextOf(options, context.io);
-  const timeoutMs = Math.min(context.timeoutMs, Math.max(intervalMs, INTERVAL_MS));
+  const timeoutMs = Math.min(context.timeoutMs, options.once === true ? Infinity : Math.max(intervalMs, INTERVAL_MS));
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
   return {
     at: performance.now(),

@@ -92,20 +92,20 @@ export function yesNo(about: About): Setting<boolean> {
 
 const DURATION_MS: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
 
-/** `100ms`, `5s`, `2m`, `1h`; milliseconds in code. A number without a unit is refused. */
+/** `100ms`, `5s`, `2m`, `1h`, `7d`; milliseconds in code. A number without a unit is refused. */
 export function duration(about: RangeAbout): Setting<number> {
   const min = about.min ?? 0;
   const max = about.max ?? 24 * 3_600_000;
   return setting('DURATION', about, (given) => {
-    const value = withUnit(given, DURATION_MS);
+    const value = readDuration(given);
     if (value !== undefined && value >= min && value <= max) return { value };
     return { must: `must be a duration such as 100ms, 5s or 2m, from ${durationText(min)} to ${durationText(max)}` };
   });
 }
 
-/** Milliseconds of `100ms`, `5s`, `2m`, `1h`; undefined for anything else. */
+/** Milliseconds of `100ms`, `5s`, `2m`, `1h`, `7d`; undefined for anything else. */
 export function readDuration(given: string): number | undefined {
-  return withUnit(given, DURATION_MS);
+  return withUnit(given, { ...DURATION_MS, d: 24 * 3_600_000 });
 }
 
 const SIZE_BYTES: Readonly<Record<string, number>> = {

@@ -194,7 +194,7 @@ describe('history', () => {
     bothRecords();
     const env = { SYNOD_ENDPOINTS: `${endpoints},proposer=${one.address}` };
     expect(await synodctl(['history'], { env })).toEqual(await synodctl(['history']));
-    const { out } = await synodctl(['top', '--once', '--json', '--interval', '100ms'], { env });
+    const { out } = await synodctl(['top', '--once', '--json', '--interval', '100ms', '--timeout', '60'], { env });
     expect(JSON.parse(out[0]!)).toMatchObject({ proposers: [{ id: 1 }, { id: 2 }] });
   });
 
@@ -415,7 +415,7 @@ test('the trial of a picture does not open a pipe', () => {
 
 describe('top', () => {
   test('--once --json has rates and latencies of what happened between two questions', async () => {
-    const { code, out } = await synodctl(['top', '--once', '--json', '--interval', '100ms']);
+    const { code, out } = await synodctl(['top', '--once', '--json', '--interval', '100ms', '--timeout', '60']);
     expect([code, out.length]).toEqual([0, 1]);
     const view = JSON.parse(out[0]!) as Record<string, Record<string, unknown>[]>;
     expect(view['proposers']).toMatchObject([

@@ -330,4 +330,5 @@ describe('etcd.url, of which the addresses of further stores are made', () => {
 test('store.keep.time takes up to a year, as a created store does', () => {
   const setting = learnerSettings.shape['store.keep.time'];
   expect(['72h', '8760h', '8761h'].map((given) => setting.safeParse(given).success)).toEqual([true, true, false]);
+  expect(['365d', '366d'].map((given) => setting.safeParse(given).success)).toEqual([true, false]);
 });

@@ -49,7 +49,7 @@ export function moveOf(heard: Heard, { log, to }: MoveWish): MovePreview {
       ),
     ],
     risks: [...learnerRisks(members, to), ...risksOf(target, mayLead, heard)],
-    command: `synodctl leader move ${shellName(log)} ${to}`,
+    command: `synodctl leader move ${log.startsWith('-') ? '-- ' : ''}${shellName(log)} ${to}`,
     previewed: { from, number: laterOf(members)?.number ?? 1 },
   };
 }
