@@ -4,6 +4,7 @@ import { join } from 'node:path';
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import { newId } from '../../shared/platform/clock.ts';
+import { commonSettings } from '../../shared/platform/config/common.ts';
 import { holdsData } from '../../shared/platform/make-folder.ts';
 import { readWhole, writeWhole } from '../../shared/platform/whole-file.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
@@ -13,7 +14,7 @@ const FILE = 'embedded.json';
 const COUNTED = ['acceptors', 'learners'] as const;
 
 const identity = z.object({
-  cluster: z.string(),
+  cluster: commonSettings.cluster,
   acceptors: z.int().positive(),
   learners: z.int().positive(),
   /** The cluster was ready once, so it may have acknowledged values. */
@@ -89,7 +90,10 @@ function read(file: string): Identity {
   try {
     return identity.parse(JSON.parse(readWhole(file).toString()));
   } catch (error) {
-    const why = error instanceof z.ZodError ? 'it lacks cluster, acceptors or learners' : messageOf(error);
+    const why =
+      error instanceof z.ZodError
+        ? error.issues.map(({ path, message }) => [...path, message].join(': ')).join('; ')
+        : messageOf(error);
     throw new SynodError('FAILED_PRECONDITION', `${file} cannot be read: ${why}`, 'none', error);
   }
 }

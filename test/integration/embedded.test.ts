@@ -287,7 +287,11 @@ describe('on disk', () => {
     mkdirSync(join(data, 'acceptor-1'));
     await expect(startCluster({ data })).rejects.toThrow('has acceptor-1 but no embedded.json');
     writeFileSync(join(data, 'embedded.json'), '{}');
-    await expect(startCluster({ data })).rejects.toThrow('embedded.json cannot be read: it lacks cluster');
+    await expect(startCluster({ data })).rejects.toThrow('embedded.json cannot be read: cluster: ');
+    writeFileSync(join(data, 'embedded.json'), '{"cluster":"a","acceptors":"3","learners":1}');
+    await expect(startCluster({ data })).rejects.toThrow(/cannot be read: acceptors: .*expected number/);
+    writeFileSync(join(data, 'embedded.json'), '{"cluster":"","acceptors":3,"learners":1}');
+    await expect(startCluster({ data })).rejects.toThrow('cannot be read: cluster: must not be empty');
   });
 });
 

@@ -69,3 +69,8 @@ test('an error that a module has printed does not take the place of a refusal', 
   // The control: at another end, it may be the cause.
   expect(lastWords(file, 0)).toBe('Error: no prices.json');
 });
+
+test('nor does one without a stack hide it', () => {
+  appendFileSync(file, 'Error: no collector, going on without\nthe store is damaged\n');
+  expect(lastWords(file, 0, true)).toMatch(/the store is damaged$/);
+});
