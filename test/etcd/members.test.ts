@@ -45,6 +45,12 @@ const add = async (url: string, isLearner = false): Promise<string> =>
 const refusal = (code: number, text: string): Record<string, unknown> => ({ code, message: `etcdserver: ${text}` });
 /** One start of a learner. */
 const learner = (id: number): OwnMember => new OwnMember(store.served, id, BigInt, silentLog);
+
+test('a learner that has moved names its new URL before it has entered it', async () => {
+  await learner(1).publish('http://old:2379');
+  const listed = learner(1).withSelf(store.node.view(membersOf), 'http://new:2379');
+  expect(listed.flatMap(({ clientURLs }) => clientURLs)).toEqual(['http://new:2379']);
+});
 const names = (): string[] =>
   store.node
     .view(membersOf)

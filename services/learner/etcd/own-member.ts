@@ -29,9 +29,12 @@ export class OwnMember {
     return first?.ID ?? this.#usualId(Math.min(...learners));
   }
 
-  /** The list for clients. This learner is in it before it has entered itself: clients that take their addresses from it must get one. */
+  /** The list for clients. This learner is in it, at its present URL, before it has entered that: clients that take their addresses from it must get one. */
   withSelf(members: Member[], url: string | undefined): Member[] {
-    if (url === undefined || this.#state !== 'new' || this.#find(members, this.#learner) !== undefined) return members;
+    if (url === undefined) return members;
+    const listed = this.#find(members, this.#learner);
+    if (listed !== undefined) return members.map((each) => (each === listed ? { ...each, clientURLs: [url] } : each));
+    if (this.#state !== 'new') return members;
     const [added, own] = [addedFor(members, url), this.#usual(url)];
     if (added === undefined) return [...members, own];
     return members.map((each) => (each === added ? { ...added, name: own.name, clientURLs: own.clientURLs } : each));
