@@ -71,9 +71,13 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
     lostOf('learner', learners, hasStore),
   ];
   if (lostAcceptors.length * 2 < acceptors && lostLearners.length < learners) return;
+  const restore =
+    lostLearners.length < learners
+      ? 'If they are gone, a learner\'s folder can make a new cluster: see "Losing a majority" in docs/operations.md. '
+      : '';
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back, or delete the whole folder to begin with an empty cluster`,
+    `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back. ${restore}Deleting the whole folder begins an empty cluster, and loses what the members still hold`,
   );
 }
 

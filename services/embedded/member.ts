@@ -33,7 +33,7 @@ export interface Common {
 }
 
 /** One start of a member. */
-export interface Run extends Pick<RunningProposer, 'host'>, Partial<Pick<RunningLearner, 'stores'>> {
+export interface Run extends Pick<RunningProposer, 'host'>, Partial<Pick<RunningLearner, 'stores' | 'lost'>> {
   readonly proposer?: RunningProposer['node']['machine'];
   readonly end: (isKill: boolean) => Promise<void>;
 }
@@ -131,7 +131,12 @@ export class Member {
     }
     const own = { ...ports, virtualTime, ...(isInMemory && { rows: this.#rows.rows() }) };
     const learner = await startLearner(learnerSettings.parse(settings), own);
-    return { host: learner.host, stores: learner.stores, end: (isKill) => learner.stop(isKill ? 0 : GRACE_MS) };
+    return {
+      host: learner.host,
+      stores: learner.stores,
+      lost: learner.lost,
+      end: (isKill) => learner.stop(isKill ? 0 : GRACE_MS),
+    };
   }
 
   async #beginAcceptor(config: ReturnType<typeof acceptorSettings.parse>, ports: RolePorts): Promise<Run> {

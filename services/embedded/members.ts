@@ -85,6 +85,7 @@ export class Members {
     // A member that finds nobody at an address waits before its next try, so the members that others call start first.
     for (const role of ['acceptor', 'learner', 'proposer'] as const) await this.#each(role, (member) => member.start());
     await (identity.hasRun === true ? this.#readyButForLaggards() : this.ready());
+    this.#warnOfLostLogs();
     if (data !== undefined) noteRun(data, identity);
     this.#isStarted = true;
   }
@@ -117,6 +118,17 @@ export class Members {
       new Error(
         `The cluster starts, although learners are not ready: ${reasons}. See synodctl status, with cluster.endpoints in SYNOD_ENDPOINTS`,
       ),
+    );
+  }
+
+  /** Learners are ready without such logs, and an empty folder that an earlier start made passes for one with data. */
+  #warnOfLostLogs(): void {
+    const [first, ...more] = new Set(this.all.flatMap(({ run }) => run?.lost?.() ?? []));
+    if (first === undefined) return;
+    const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${String(more.length)} more` : ''}`;
+    const way = "If a learner's folder was moved away, keep it: it may have the only copy. See docs/salvage.md";
+    warn(
+      new Error(`The cluster starts, although no learner has all values of ${logs}. Calls that need them fail. ${way}`),
     );
   }
 

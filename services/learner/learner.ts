@@ -81,6 +81,8 @@ export interface RunningLearner extends RunningRole {
   readonly host: Host;
   readonly stores: Stores;
   readonly store: LearnerStore;
+  /** Logs with values that acceptors have dropped, and that no learner can give to this one. */
+  readonly lost: () => string[];
 }
 
 /** Starts a learner. Rejects with what is wrong with its configuration, its folder or its store. */
@@ -220,6 +222,8 @@ class LearnerProcess implements RunningLearner {
     });
     this.#counts = this.#makeCounts();
   }
+
+  readonly lost = (): string[] => this.#node.lost(this.#peers.links.map(({ id }) => id));
 
   get host(): Host {
     return this.#host;

@@ -51,7 +51,7 @@ export class StoreDamage extends SynodError {
     super(
       'DATA_LOSS',
       `the learner's store in ${folder} is damaged: ${what}. Put a whole copy back; or move the folder away, and the learner takes ` +
-        'everything anew from another one',
+        'everything anew from another one, if there is one with data. Keep the folder until then',
       'none',
       cause,
     );

@@ -7,6 +7,7 @@ import { connect, Socket } from 'node:net';
 import { Metadata } from '@grpc/grpc-js';
 import type { ServiceError } from '@grpc/grpc-js';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
+import type { Permission_Type } from '../../shared/wire/gen-store/etcd/auth.ts';
 import { ElectionService } from '../../shared/wire/gen-store/etcd/election.ts';
 import type { LeaderResponse } from '../../shared/wire/gen-store/etcd/election.ts';
 import { LockService } from '../../shared/wire/gen-store/etcd/lock.ts';
@@ -955,7 +956,7 @@ test('a renewal at a learner that has just started names no revision from before
 });
 
 test('JSON shows a permission of an unknown type with its number', () => {
-  const perm = [6, 1].map((permType) => ({ permType, key: Uint8Array.of(97) }));
+  const perm = ([6, 1] as Permission_Type[]).map((permType) => ({ permType, key: Uint8Array.of(97) }));
   const answer = AuthRoleGetResponse.encode(AuthRoleGetResponse.fromPartial({ perm })).finish();
   expect(METHODS.get('/v3/auth/role/get')?.write(Buffer.from(answer))).toEqual({
     perm: [

@@ -212,7 +212,9 @@ describe('on disk', () => {
       for (const name of lost) renameSync(join(data, name), join(aside, name));
       // A fresh volume is as lost as a missing folder.
       mkdirSync(join(data, lost[0]!, 'lost+found'), { recursive: true });
-      await expect(start({ data, ...SMALL })).rejects.toThrow(`has lost the data of ${lost.join(', ')}:`);
+      const refusal = await start({ data, ...SMALL }).then(() => '', String);
+      expect(refusal).toContain(`has lost the data of ${lost.join(', ')}:`);
+      expect(refusal.includes('Losing a majority')).toBe(!lost.includes('learner-1'));
       rmSync(join(data, lost[0]!), { recursive: true });
       for (const name of lost) renameSync(join(aside, name), join(data, name));
     }
@@ -276,7 +278,25 @@ describe('on disk', () => {
     try {
       const later = await start({ data, proposers: 1 });
       expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
-      expect(warned).toHaveBeenCalledWith(expect.stringMatching(/learner-2 \(copies: .*log "bad"/), 'SynodWarning');
+      expect(warned.mock.calls).toContainEqual([
+        expect.stringMatching(/learner-2 \(copies: .*log "bad"/),
+        'SynodWarning',
+      ]);
+    } finally {
+      jest.restoreAllMocks();
+    }
+  });
+
+  test('a start warns of logs that no learner has', async () => {
+    const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
+    const data = newFolder();
+    try {
+      await (await start({ data, ...SMALL })).close();
+      expect(JSON.stringify(warned.mock.calls)).not.toContain('no learner has');
+      jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue(['gone']);
+      jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue(['gone']);
+      await start({ data, ...SMALL });
+      expect(warned.mock.calls).toContainEqual([expect.stringContaining('all values of log "gone"'), 'SynodWarning']);
     } finally {
       jest.restoreAllMocks();
     }
