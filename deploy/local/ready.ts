@@ -71,7 +71,10 @@ export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, proc
 interface Patience {
   readonly readyMsMax: number;
   readonly laggardsMsMax: number;
-  /** How long a start waits for a first ready learner once the other roles are enough. Default: to the end. */
+  /**
+   * How long a start waits for a first ready learner once the other roles are enough. Default: to the end. With this limit, the start is not
+   * given up after `readyMsMax` either: members that are not ready may still serve reads, and an operator needs them to mend the cause.
+   */
   readonly learnersMsMax?: number;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal | undefined;
@@ -96,7 +99,7 @@ export async function waitReady(
 ): Promise<void> {
   const began = performance.now();
   let goesOnAt = Infinity;
-  for (let isTold = false; ;) {
+  for (let isTold = false, isLate = false; ;) {
     const processes = chosen ?? all.filter(({ refusal }) => refusal === undefined);
     const asked = await Promise.all(processes.map(async (each) => ({ each, why: await each.whyNotReady() })));
     const answers = asked.filter(({ each }) => chosen !== undefined || each.spare === undefined);
@@ -132,11 +135,12 @@ export async function waitReady(
       for (const line of missing) say(`Not ready yet, and the rest goes on meanwhile: ${line}`);
       return;
     }
-    if (waitedMs > readyMsMax)
-      throw new SynodError(
-        'UNAVAILABLE',
-        `the cluster was not ready within ${String(Math.round(readyMsMax / 1000))} s:\n  ${missing.join('\n  ')}`,
-      );
+    if (waitedMs > readyMsMax && !isLate) {
+      const late = `the cluster was not ready within ${String(Math.round(readyMsMax / 1000))} s:\n  ${missing.join('\n  ')}`;
+      if (learnersMsMax === Infinity) throw new SynodError('UNAVAILABLE', late);
+      say(`Its members keep running until Ctrl-C, but ${late}`);
+      isLate = true;
+    }
     if (waitedMs > LONG_MS && !isTold) {
       const who = unready.length > 2 ? `${String(unready.length)} members` : unready.join(' and ');
       say(`Still waiting for ${who || 'a quorum'}; see the logs in ${dirname(processes[0]?.logFile ?? '')}`);

@@ -50,7 +50,7 @@ test('a start that waits long says why a member refuses to run', async () => {
 test.each([
   [['learner'], 60_000, 'goes on'],
   [['learner'], Infinity, 'UNAVAILABLE'],
-  [['learner', 'proposer'], 60_000, 'UNAVAILABLE'],
+  [['learner', 'proposer'], 60_000, 'waits'],
 ])('a start in which no %j is ready, with %d ms for learners: %s', async (unready, learnersMsMax, end) => {
   jest.useFakeTimers();
   const all = ['acceptor', 'acceptor', 'acceptor', 'proposer', 'learner'].map((role, at) => ({
@@ -66,7 +66,8 @@ test.each([
     (error: unknown) => (error as { code: string }).code,
   );
   await jest.advanceTimersByTimeAsync(71_000);
-  expect([await waiting, said.some((line) => line.includes('learner: log "bad"'))]).toEqual([end, end === 'goes on']);
+  expect(await Promise.race([waiting, Promise.resolve('waits')])).toBe(end);
+  expect(said.filter((line) => line.includes('learner: log "bad"'))).toHaveLength(end === 'UNAVAILABLE' ? 0 : 1);
 });
 
 test.each([
