@@ -60,6 +60,7 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly readyMsMax?: number;
   /**
    * How long to wait for members that are not ready, such as a learner that is catching up, once the others are enough for proposals.
+   * With it, a cluster that has run before, or was restored, is not given up after `readyMsMax`: the start says what is missing, and waits on.
    * Milliseconds. Default: wait for all.
    */
   readonly laggardsMsMax?: number;
@@ -136,7 +137,7 @@ const READY_MS = 300_000;
 const STOP_MS = 10_000;
 /** How often folders and spares are looked at. Milliseconds. */
 const WATCH_MS = 250;
-/** How long a cluster that has run before waits for a first ready learner. */
+/** How long a cluster that has run before, or was restored, waits for a first ready learner. */
 const LEARNERS_MS = 60_000;
 const AGAIN_MS = 2_000;
 

@@ -45,7 +45,7 @@ export class PartialError extends Error {
   }
 }
 
-/** A lock or a lead was lost while it was held. Unlike a failed write, nothing of it may still take effect. */
+/** A lock or a lead was lost while it was held. Its line lacks the words for a write that may yet take effect; the exit code is the same, because the holder's work may be unfinished. */
 export class LostError extends PartialError {
   override readonly code = 'ABORTED';
   constructor(message: string) {

@@ -126,7 +126,8 @@ export class Members {
     const [first, ...more] = new Set(this.all.flatMap(({ run }) => run?.lost?.() ?? []));
     if (first === undefined) return;
     const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${String(more.length)} more` : ''}`;
-    const way = "If a learner's folder was moved away, keep it: it may have the only copy. See docs/salvage.md";
+    const way =
+      "If a learner's folder was moved away, it may have the only copy: close the cluster, and put it back. If it is damaged, see docs/salvage.md";
     warn(
       new Error(`The cluster starts, although no learner has all values of ${logs}. Calls that need them fail. ${way}`),
     );
@@ -182,12 +183,12 @@ export class Members {
 function withWayOut(error: unknown, data: string | undefined): unknown {
   if (data === undefined || !(error instanceof SynodError)) return error;
   if (!error.message.includes('synodctl acceptor replace')) return error;
-  const sentences = error.message.split(/(?<=\.) (?=[A-Z])/);
-  const cause = sentences
-    .filter((each) => !/^(The others go on|To replace the disk|Keep the old folder)/.test(each))
-    .join(' ');
-  const way = `In an embedded cluster, move only that acceptor's folder out of ${resolve(data)}, and start again: the start replaces its disk, without synodctl. Keep the old folder until that is done`;
-  return new SynodError(error.code, `${cause.replace(/\.$/, '')}. ${way}`, error.outcome, error);
+  const cause = error.message.replace('this data folder', "that acceptor's folder").replace(/\.$/, '');
+  const way =
+    `In an embedded cluster, each acceptor has its own folder in ${resolve(data)}, and nothing runs now. The next start replaces an acceptor ` +
+    'whose folder was moved away, without synodctl, if more than half of the acceptors still have their data. Otherwise put the folders ' +
+    'back, and see "Losing a majority" in docs/operations.md';
+  return new SynodError(error.code, `${cause}. ${way}`, error.outcome, error);
 }
 
 /** A missing module does not count: no wait brings it, and such a learner serves all other logs. */

@@ -81,7 +81,7 @@ export interface RunningLearner extends RunningRole {
   readonly host: Host;
   readonly stores: Stores;
   readonly store: LearnerStore;
-  /** Logs with values that acceptors have dropped, and that no learner can give to this one. */
+  /** Logs that are damaged here or lack values that acceptors have dropped, and that no learner can give to this one. */
   readonly lost: () => string[];
 }
 

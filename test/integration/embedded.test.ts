@@ -55,6 +55,7 @@ function openFiles(): string[] {
 }
 
 afterEach(async () => {
+  jest.restoreAllMocks();
   for (const cluster of clusters.splice(0)) await cluster.close();
 });
 
@@ -249,7 +250,6 @@ describe('on disk', () => {
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
     expect(JSON.stringify(warned.mock.calls)).not.toContain(WITHOUT_MODULE);
-    warned.mockRestore();
   });
 
   test('the error for a damaged acceptor names it, and a way out that works', async () => {
@@ -259,8 +259,8 @@ describe('on disk', () => {
     await first.close();
     writeFileSync(join(data, 'acceptor-2', 'roster'), 'damaged');
     const message = await startCluster({ data, ...SMALL }).then(String, String);
-    expect(message).toMatch(/acceptor-2 cannot start: .*roster.*move only that acceptor's folder out of /s);
-    expect(message).not.toMatch(/synodctl acceptor|this data folder/);
+    expect(message).toMatch(/acceptor-2 cannot start: .*roster.*move that acceptor's folder away.*if more than half/s);
+    expect(message).not.toMatch(/this data folder/);
     rmSync(join(data, 'acceptor-2'), { recursive: true });
     const later = await start({ data, ...SMALL });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
@@ -275,31 +275,23 @@ describe('on disk', () => {
     // As if the log were disputed. Only learner 2 has learner 1 among the others.
     jest.spyOn(LearnerNode.prototype, 'toCopy').mockImplementation((others) => Number(others.includes(1)));
     jest.spyOn(LearnerNode.prototype, 'firstToCopy').mockReturnValue('bad');
-    try {
-      const later = await start({ data, proposers: 1 });
-      expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
-      expect(warned.mock.calls).toContainEqual([
-        expect.stringMatching(/learner-2 \(copies: .*log "bad"/),
-        'SynodWarning',
-      ]);
-    } finally {
-      jest.restoreAllMocks();
-    }
+    const later = await start({ data, proposers: 1 });
+    expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
+    expect(warned.mock.calls).toContainEqual([
+      expect.stringMatching(/learner-2 \(copies: .*log "bad"/),
+      'SynodWarning',
+    ]);
   });
 
   test('a start warns of logs that no learner has', async () => {
     const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
     const data = newFolder();
-    try {
-      await (await start({ data, ...SMALL })).close();
-      expect(JSON.stringify(warned.mock.calls)).not.toContain('no learner has');
-      jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue(['gone']);
-      jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue(['gone']);
-      await start({ data, ...SMALL });
-      expect(warned.mock.calls).toContainEqual([expect.stringContaining('all values of log "gone"'), 'SynodWarning']);
-    } finally {
-      jest.restoreAllMocks();
-    }
+    await (await start({ data, ...SMALL })).close();
+    expect(JSON.stringify(warned.mock.calls)).not.toContain('no learner has');
+    jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue(['gone']);
+    jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue(['gone']);
+    await start({ data, ...SMALL });
+    expect(warned.mock.calls).toContainEqual([expect.stringContaining('all values of log "gone"'), 'SynodWarning']);
   });
 
   test('a folder of something else is refused', async () => {

@@ -77,10 +77,13 @@ function sizeOf({ screen, color }: Io, live: boolean): Size {
 async function sample(options: TopOptions, context: Context, intervalMs: number): Promise<Sample> {
   // Members come and go: who listens is found out each time. One that hangs must not hold up the next screen for long.
   const { endpoints } = await contextOf(options, context.io);
-  const timeoutMs = Math.min(context.timeoutMs, options.once === true ? Infinity : Math.max(intervalMs, INTERVAL_MS));
+  const isPatient = options.once === true && options.timeout !== undefined;
+  const timeoutMs = Math.min(context.timeoutMs, isPatient ? Infinity : Math.max(intervalMs, INTERVAL_MS));
+  // Sound members answer at once, however long the wait for another one is.
+  const at = performance.now();
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
   return {
-    at: performance.now(),
+    at,
     members: withStraysSilent(onceEach(members), { keepsOthers: true }),
     notFound: endpoints.notFound,
   };

@@ -234,6 +234,11 @@ test('the preview of a move says that a log has no leader only if all proposers 
   expect(silent).toContain('Proposer 2 does not answer, and may be the leader.');
 });
 
+test('the command of a move does not let a name with a dash pass for an option', () => {
+  const commands = ['a', '-x'].map((log) => moveOf(lookAt(proposer(1, log), proposer(2)), { log, to: 2 }).command);
+  expect(commands).toEqual(['synodctl leader move a 2', 'synodctl leader move -- -x 2']);
+});
+
 test('the preview of a move is red while no learner answers', () => {
   const isRed = (one: Member): boolean =>
     moveOf(lookAt(proposer(1, 'a'), proposer(2), one), { log: 'a', to: 2 }).risks.some(

@@ -65,7 +65,9 @@ test.each([
     () => 'goes on',
     (error: unknown) => (error as { code: string }).code,
   );
-  await jest.advanceTimersByTimeAsync(71_000);
+  await jest.advanceTimersByTimeAsync(59_000);
+  expect(await Promise.race([waiting, Promise.resolve('waits')])).toBe('waits');
+  await jest.advanceTimersByTimeAsync(12_000);
   expect(await Promise.race([waiting, Promise.resolve('waits')])).toBe(end);
   expect(said.filter((line) => line.includes('learner: log "bad"'))).toHaveLength(end === 'UNAVAILABLE' ? 0 : 1);
 });
