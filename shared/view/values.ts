@@ -37,7 +37,7 @@ export function parseValue(given: string | Uint8Array, base64: boolean): Uint8Ar
   if (typeof given !== 'string') return given;
   if (given.includes('\ufffd'))
     throw new UsageError(
-      'a VALUE on the command line must be UTF-8, other bytes do not arrive as they are: give it on standard input, or with --base64',
+      'a VALUE on the command line must be UTF-8, other bytes do not arrive as they are: give it with --base64, or on standard input if the command reads that',
     );
   return Buffer.from(given, 'utf8');
 }

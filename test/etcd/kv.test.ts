@@ -131,6 +131,10 @@ describe('keys', () => {
     ]);
   });
 
+  test('are not compared by a sign that only JavaScript knows', async () => {
+    expect(await kv('txn', '--if', 'value a constructor 1', '--then', 'put a 1')).toMatchObject({ code: 2 });
+  });
+
   test('are not all deleted by a prefix that is empty', async () => {
     await kv('put', 'a', '1');
     expect(await kv('txn', '--then', 'del --prefix ""')).toMatchObject({ code: 2 });

@@ -45,7 +45,7 @@ export function readCondition(given: string, form: Form): Compare {
   // A key that is not there has version 0.
   if (sign === undefined && field === 'exists') return compare(Result.GREATER, { $case: 'version', value: 0n });
   if (sign === undefined && field === 'absent') return compare(Result.EQUAL, { $case: 'version', value: 0n });
-  const result = RESULTS[sign ?? ''];
+  const result = sign !== undefined && Object.hasOwn(RESULTS, sign) ? RESULTS[sign] : undefined;
   const wanted = what === undefined ? undefined : readWanted(field, what, form);
   if (result === undefined || wanted === undefined) throw wrong(IF, given);
   return compare(result, wanted);
