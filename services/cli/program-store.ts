@@ -230,7 +230,7 @@ function holdCommands(kv: Command, add: Add, store: Store): void {
     add(
       kv,
       'lock <name> [command...]',
-      'Run a command while this process alone holds a lock; without one, hold it until Ctrl-C. The exit code is that of the command. If the lock cannot be kept, the processes of the command get SIGTERM, and SIGKILL when it ends; where standard input is a terminal, only the command itself does.',
+      'Run a command while this process alone holds a lock; without one, hold it until Ctrl-C. The exit code is that of the command. If the lock cannot be kept, the processes of the command get SIGTERM, and SIGKILL when it ends; where standard input is a terminal, only the command itself does. Every key that begins with NAME/ counts as a holder, so keep other keys out of there.',
       ['synodctl kv lock nightly -- ./backup.sh --full', 'synodctl kv lock nightly --timeout 10 -- ./backup.sh'],
     ),
   )
@@ -241,7 +241,7 @@ function holdCommands(kv: Command, add: Add, store: Store): void {
       add(
         kv,
         'elect <name> [value]',
-        'Campaign in an election, and lead until Ctrl-C; without a value, print who leads.',
+        'Campaign in an election, and lead until Ctrl-C; without a value, print who leads. Every key that begins with NAME/ counts as a candidate, so keep other keys out of there.',
         ['synodctl kv elect primary node-1', 'synodctl kv elect primary'],
       ),
     ),

@@ -3,6 +3,7 @@ import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
+import { spareKind } from '../../shared/paxos/membership/refusals.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
@@ -110,7 +111,10 @@ export class Members {
   async #readyButForLaggards(): Promise<void> {
     const learners = this.all.filter(({ place }) => place.role === 'learner');
     const areOthersReady = (): boolean => this.all.every((member) => learners.includes(member) || isReady(member));
-    const isEnough = await this.#until(() => areOthersReady() && learners.some(isReady), WAIT_MS);
+    const isEnough = await this.#until(() => {
+      this.#requireQuorum();
+      return areOthersReady() && learners.some(isReady);
+    }, WAIT_MS);
     if (!isEnough && !areOthersReady()) throw this.#tooLate(WAIT_MS);
     if (await this.#until(() => learners.every(isReady), isEnough ? LAGGARDS_MS : 0)) return;
     const reasons = learners.flatMap(whyNotReady).join('; ');
@@ -118,6 +122,17 @@ export class Members {
       new Error(
         `The cluster starts, although learners are not ready: ${reasons}. See synodctl status, with cluster.endpoints in SYNOD_ENDPOINTS`,
       ),
+    );
+  }
+
+  /** A failed start gives an acceptor without a folder an empty one, which passes for one with data until the others refuse it. */
+  #requireQuorum(): void {
+    const acceptors = this.all.filter(({ place }) => place.role === 'acceptor');
+    const lost = acceptors.filter((member) => spareKind(whyNotReady(member).join()) === 'lost').map(({ name }) => name);
+    if (lost.length * 2 < acceptors.length) return;
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `the cluster has lost the data of ${lost.join(', ')}, and needs that of more than half of its acceptors. Put their folders back, in place of the ones that a start has made. If they are gone or damaged, a learner's folder can make a new cluster: see "Losing a majority" in docs/operations.md`,
     );
   }
 

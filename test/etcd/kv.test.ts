@@ -386,6 +386,16 @@ describe('what is held', () => {
     expect(err).toEqual([expect.stringContaining('interrupted while it waited for the lock l')]);
   });
 
+  test('a key without a lease that stands in the line of a lock is named', async () => {
+    await kv('put', 'l/last-run', 'today');
+    // On a busy machine, the time may be over before it has its lease and waits.
+    const said = async (seconds: number): Promise<string> => {
+      const text = (await kv('lock', 'l', '--timeout', String(seconds), '--', 'true')).err.join();
+      return /in time|no connection within|no answer within|deadline/i.test(text) ? said(2 * seconds) : text;
+    };
+    expect(await said(1)).toContain('the key l/last-run is ahead for the lock l, and has no lease');
+  });
+
   test('a lock that somebody else has is waited for no longer than asked', async () => {
     const abort = new AbortController();
     // On a busy machine, the time may be over before it has its lease and waits.

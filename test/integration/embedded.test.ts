@@ -266,6 +266,18 @@ describe('on disk', () => {
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
   });
 
+  test('a quorum is known to be lost although a failed start has made an empty folder', async () => {
+    const data = newFolder();
+    await (await start({ data, ...SMALL })).close();
+    rmSync(join(data, 'acceptor-1'), { recursive: true });
+    writeFileSync(join(data, 'acceptor-2', 'roster'), 'damaged');
+    await expect(start({ data, ...SMALL })).rejects.toThrow('acceptor-2 cannot start');
+    rmSync(join(data, 'acceptor-2'), { recursive: true });
+    await expect(start({ data, ...SMALL })).rejects.toThrow(
+      /lost the data of acceptor-1, acceptor-2.*Losing a majority/,
+    );
+  });
+
   test('a learner that never gets a log does not keep the cluster from starting, and a warning names both', async () => {
     const data = newFolder();
     const first = await start({ data, proposers: 1 });

@@ -99,14 +99,24 @@ describe('a start', () => {
     expect(second.id).toBe(first.id);
   });
 
-  test('goes on without a learner that has much to catch up with, and says so; without its only learner it does not', async () => {
+  test('goes on without a learner that has much to catch up with, and says so; a new cluster does not without its only learner', async () => {
     const lines: string[] = [];
     const late = { laggardsMsMax: 0, say: (line: string) => lines.push(line) };
-    await start({ ...late, env: { FAKE_NEVER_READY: 'learner-2' } });
-    expect(lines.join('\n')).toMatch(/Not ready yet, and the rest goes on meanwhile: learner 2: (quorum|is starting)/);
-    await clusters.pop()?.stop();
     const only = start({ ...late, readyMsMax: 2_000, learners: 1, env: { FAKE_NEVER_READY: 'learner-1' } });
     await expect(only).rejects.toThrow(/not ready within[^]*learner 1/);
+    await start({ ...late, env: { FAKE_NEVER_READY: 'learner-2' } });
+    expect(lines.join('\n')).toMatch(/Not ready yet, and the rest goes on meanwhile: learner 2: (quorum|is starting)/);
+  });
+
+  test('of a cluster that has run before is not given up while a member is not ready', async () => {
+    await (await start()).stop();
+    const abort = new AbortController();
+    const say = (line: string): void => {
+      if (line.startsWith('Its members keep running')) abort.abort();
+    };
+    const late = { laggardsMsMax: 0, readyMsMax: 0, say, signal: abort.signal };
+    const starting = start({ ...late, learners: 1, env: { FAKE_NEVER_READY: 'learner-1' } });
+    await expect(starting).rejects.toMatchObject({ code: 'CANCELLED' });
   });
 
   test('that is not ready in time says which role is not and why, and leaves nothing running', async () => {

@@ -2,6 +2,7 @@
 import { messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
+import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
 import { EXIT, LostError, PartialError } from '../exit.ts';
@@ -111,7 +112,10 @@ async function holding(
   const { signal } = io;
   const ttl = options.ttl === undefined ? TTL : parseNumber(options.ttl, '--ttl', 1, HELD_TTL_MAX);
   const limits = options.timeout === undefined ? { signal } : { signal, timeoutMs: place.timeoutMs };
-  const taken = (): ClientError => new ClientError('ABORTED', why, 'none');
+  const taken = ({ key, lease }: KeyValue): ClientError => {
+    const stray = `the key ${showKey(key)} is ahead for ${what}, and has no lease that would end it: keep other keys out of ${showKey(name)}/`;
+    return new ClientError('ABORTED', lease === 0n ? stray : why, 'none');
+  };
   const done = io.undoing?.();
   try {
     return await withStore(place, async (client) => {
