@@ -1,4 +1,5 @@
 /** `synodctl`. */
+import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
 import { APART, asChild, asParent } from './apart.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
@@ -19,12 +20,16 @@ let undoing = 0;
 let interruptedCode: number = EXIT.interrupted;
 let isChanging = false;
 let isOutputLost = false;
+// Only a terminal that closes means its SIGHUP; Node does not keep what nohup has set. Without a listener, SIGUSR1 would open Node's
+// debugger in a process that may have an operator's key.
+const hasTerminal = [0, 1, 2].some(isatty);
+for (const signal of ['SIGUSR1', ...(hasTerminal ? [] : ['SIGHUP'])]) process.on(signal, () => undefined);
 // A child ends at once, and its parent cleans up.
 if (!isChild)
   for (const [signal, exitCode] of [
     ['SIGINT', EXIT.interrupted],
     ['SIGTERM', 143],
-    ['SIGHUP', 129],
+    ...(hasTerminal ? [['SIGHUP', 129] as const] : []),
   ] as const)
     process.once(signal, () => {
       giveUp(exitCode, LEAVE_MS);

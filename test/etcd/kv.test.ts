@@ -351,6 +351,21 @@ describe('what is held', () => {
     expect(await once(holder, 'close')).toEqual([null, 'SIGKILL']);
   });
 
+  test('without a terminal, SIGHUP does not end the command of a lock, and SIGUSR1 opens no debugger', async () => {
+    const program = fileURLToPath(new URL('../../bin/synodctl.mjs', import.meta.url));
+    // The start of Node gives a holder that takes the signal the time to end the script.
+    const script = ['sh', '-c', 'echo started; read line; "$0" -e ""', process.execPath];
+    const args = [program, 'kv', 'lock', 'l', '--endpoint', store.address, '--ttl', '600', '--', ...script];
+    const holder = spawn(process.execPath, args);
+    let errors = '';
+    holder.stderr.on('data', (bytes) => (errors += String(bytes)));
+    await once(holder.stdout, 'data');
+    holder.kill('SIGHUP');
+    holder.kill('SIGUSR1');
+    holder.stdin.end('go on\n');
+    expect([await once(holder, 'close'), errors]).toEqual([[0, null], '']);
+  });
+
   test('a command is killed at the end of the lease, also if its holder is stopped and does nothing', async () => {
     const lease = { lost: new AbortController().signal, endsAt: performance.now(), onEndsAt: () => undefined };
     const io = { env: process.env, piped: true, signal: new AbortController().signal };
