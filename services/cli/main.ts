@@ -1,6 +1,7 @@
 /** `synodctl`. */
 import { isatty } from 'node:tty';
 import { fileURLToPath } from 'node:url';
+import { closeStrayDebugger } from '../../shared/platform/debugger.ts';
 import { APART, asChild, asParent } from './apart.ts';
 import { EXIT, INTERRUPTED, worseCode } from './exit.ts';
 import { processIo } from './io.ts';
@@ -24,6 +25,7 @@ let isOutputLost = false;
 // debugger in a process that may have an operator's key.
 const hasTerminal = [0, 1, 2].some(isatty);
 for (const signal of ['SIGUSR1', ...(hasTerminal ? [] : ['SIGHUP'])]) process.on(signal, () => undefined);
+closeStrayDebugger();
 // A child ends at once, and its parent cleans up.
 if (!isChild)
   for (const [signal, exitCode] of [

@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
-import { spareKind } from '../../shared/paxos/membership/refusals.ts';
+import { REPLACE_DISK, spareKind } from '../../shared/paxos/membership/refusals.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
@@ -142,7 +142,7 @@ export class Members {
     if (first === undefined) return;
     const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${String(more.length)} more` : ''}`;
     const way =
-      "If a learner's folder was moved away, it may have the only copy: close the cluster, and put it back. If it is damaged, see docs/salvage.md";
+      "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on. See docs/salvage.md";
     warn(
       new Error(`The cluster starts, although no learner has all values of ${logs}. Calls that need them fail. ${way}`),
     );
@@ -194,11 +194,13 @@ export class Members {
   }
 }
 
+const MOVE_FOLDER = "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
+
 /** An acceptor's advice is for an operator. Here the others do not run, and "the data folder" would be taken for that of the whole cluster. */
 function withWayOut(error: unknown, data: string | undefined): unknown {
   if (data === undefined || !(error instanceof SynodError)) return error;
   if (!error.message.includes('synodctl acceptor replace')) return error;
-  const cause = error.message.replace('this data folder', "that acceptor's folder").replace(/\.$/, '');
+  const cause = error.message.replaceAll(REPLACE_DISK, MOVE_FOLDER).replace(/\.$/, '');
   const way =
     `In an embedded cluster, each acceptor has its own folder in ${resolve(data)}, and nothing runs now. The next start replaces an acceptor ` +
     'whose folder was moved away, without synodctl, if more than half of the acceptors still have their data. Otherwise put the folders ' +

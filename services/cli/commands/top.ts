@@ -79,7 +79,7 @@ async function sample(options: TopOptions, context: Context, intervalMs: number)
   const { endpoints } = await contextOf(options, context.io);
   const isPatient = options.once === true && options.timeout !== undefined;
   const timeoutMs = Math.min(context.timeoutMs, isPatient ? Infinity : Math.max(intervalMs, INTERVAL_MS));
-  // Sound members answer at once, however long the wait for another one is.
+  // Most members answer at once, however long the wait for another one is.
   const at = performance.now();
   const members = await gather({ ...context, endpoints, timeoutMs }, { all: false, logsMax: LOGS_MAX });
   return {
