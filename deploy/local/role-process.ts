@@ -334,7 +334,7 @@ export function lastWords(file: string, begin: number, hasRefused = false): stri
   const stack = hasRefused ? all.slice(0, -1).findLastIndex((line) => /^\s+at |^}$/.test(line)) : -1;
   const lines = all.slice(Math.max(0, fatal, stack + 1));
   const plain = lines.filter((line) => !line.startsWith('{'));
-  // For an uncaught exception, the line with the error; otherwise all lines. A refusal is no exception.
+  // For an uncaught exception, the line with the error; otherwise all lines. A role that refuses to run has thrown nothing.
   const thrown = hasRefused ? undefined : plain.find((line) => /^\w*Error\b/.test(line));
   if (thrown !== undefined) return thrown;
   if (plain.length > 0) return plain.slice(-20).join('\n');

@@ -43,7 +43,7 @@ export class Members {
   #failure: SynodError | undefined;
   #closing: Promise<void> | undefined;
 
-  /** Resolves when all members are ready, or all but learners of a cluster that has run before. After a rejection nothing is left running. */
+  /** Resolves when the members are ready. A cluster that has run before may go on without its learners being ready. After a rejection nothing is left running. */
   static async start(options: ClusterOptions, abilities: Abilities): Promise<Members> {
     const members = new Members();
     try {
