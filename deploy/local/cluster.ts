@@ -70,6 +70,8 @@ export interface ClusterOptions extends Partial<Shape> {
   readonly signal?: AbortSignal;
   /** Called once the processes are started, and before they are ready. */
   readonly onStarting?: (cluster: Cluster) => void;
+  /** Called if a start waits on after `readyMsMax`. */
+  readonly onLate?: () => void;
   /** The command of a role, for tests. Default: the built roles. */
   readonly roleCommand?: RoleCommand;
 }
@@ -154,7 +156,8 @@ class LocalCluster implements Cluster {
   #processes: readonly RoleProcess[];
   #deciders: Deciders;
   #reportRefusal: (why: string) => void = () => undefined;
-  #isStarted = false;
+  /** Also while a start waits on after its time limit. */
+  #isRunning = false;
   #hasRun = false;
   /** Of the data folder at the start. */
   #inode: string | undefined;
@@ -207,9 +210,21 @@ class LocalCluster implements Cluster {
     for (const each of this.#processes) each.start();
     this.#options.onStarting?.(this);
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
-    this.#isStarted = true;
     this.#hasRun = true;
     noteRun(this.#options.data, this.#say);
+    this.#run();
+  }
+
+  /** Members that are not ready may still serve reads, and an operator needs them, and perhaps new acceptors, to mend the cause. */
+  #waitOn(text: string): void {
+    this.#say(`Its members keep running until Ctrl-C, but ${text}`);
+    this.#run();
+    this.#options.onLate?.();
+  }
+
+  #run(): void {
+    if (this.#isRunning) return;
+    this.#isRunning = true;
     // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
     for (const each of this.#processes)
       if (each.refusal !== undefined) this.#say(goesOn(each, this.#deciders, this.#processes));
@@ -261,10 +276,11 @@ class LocalCluster implements Cluster {
     await this.#readFolders().catch((error: unknown) => {
       throw existsSync(data) ? error : new SynodError('FAILED_PRECONDITION', goneText(data), 'none', error);
     });
-    return waitReady(this.#deciders, this.#processes, chosen, {
+    const isPatient = this.#hasRun && laggardsMsMax < Infinity;
+    return waitReady(() => ({ quorum: this.#deciders, all: this.#processes }), chosen, {
       readyMsMax,
       laggardsMsMax,
-      learnersMsMax: this.#hasRun && laggardsMsMax < Infinity ? LEARNERS_MS : Infinity,
+      ...(isPatient ? { learnersMsMax: LEARNERS_MS, onLate: (text) => this.#waitOn(text) } : {}),
       say: this.#say,
       signal,
       inVain: () => this.#whyGone,
@@ -345,7 +361,7 @@ class LocalCluster implements Cluster {
   #onRefused(who: RoleProcess): void {
     const processes = this.#processes;
     if (!suffices(this.#deciders, processes)) this.#reportRefusal(refusals(processes).join('\n'));
-    else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
+    else if (this.#isRunning) this.#say(goesOn(who, this.#deciders, processes));
   }
 
   /** Restarted roles would create a moved folder anew, or go on from an older copy that has taken its place (R5). */
@@ -377,7 +393,7 @@ class LocalCluster implements Cluster {
       say: this.#say,
       mayRestart: () => this.#mayRestart(member),
       isLeaving: () =>
-        options.watches === true && this.#isStarted && isLeaving(member, this.#shape.acceptors, this.#deciders.ids),
+        options.watches === true && this.#isRunning && isLeaving(member, this.#shape.acceptors, this.#deciders.ids),
       // Empty acceptors would give slots second values under the same cluster id (R5).
       envNow: () => (member.role === 'acceptor' && this.#hasRun ? { SYNOD_BOOTSTRAP: 'false' } : {}),
       onRefused: (who) => {

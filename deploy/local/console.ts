@@ -64,8 +64,13 @@ export class LocalConsole {
   /** Its address, with the token. Undefined if it has failed, or is slow: its address is then said when it is there. */
   async address(): Promise<string | undefined> {
     if (await within(realClock, START_MS, this.#url)) return this.#url;
-    void this.#url.then((url) => url === undefined || this.#options.say(`The console is at ${url}`));
+    this.sayAddress();
     return undefined;
+  }
+
+  /** Says its address as soon as it has one. */
+  sayAddress(): void {
+    void this.#url.then((url) => url === undefined || this.#options.say(`The console is at ${url}`));
   }
 
   /** Also lets paused members go on, which could not stop otherwise. Never fails. */

@@ -7,6 +7,9 @@ import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { duration, durationText, integer, optional, text, yesNo } from '../../shared/platform/config/values.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
 import { standardError, standardOutput } from '../../shared/platform/telemetry/output.ts';
+import { Endpoints } from '../../shared/view/endpoints.ts';
+import { gather } from '../../shared/view/gather.ts';
+import { KEEP_FOLDERS, missingValues } from '../../shared/view/missing-values.ts';
 import { table } from '../../shared/view/table.ts';
 import { exportLine } from './certificates.ts';
 import { startCluster } from './cluster.ts';
@@ -19,6 +22,8 @@ import { outliveErrors, stopRequest } from './signals.ts';
 
 /** A learner that has much to catch up with does not delay proposals. */
 const LAGGARDS_MS = 5_000;
+/** How long a learner may take to say what it lacks. */
+const ASK_MS = 5_000;
 
 /** Prints, runs until it is told to stop, and exits. */
 export async function main(argv: readonly string[]): Promise<void> {
@@ -42,9 +47,17 @@ export async function main(argv: readonly string[]): Promise<void> {
     }
     served = options.noConsole === true ? undefined : new LocalConsole({ ...options, say });
     const own = { laggardsMsMax: LAGGARDS_MS, watches: true, say, signal: abort.signal };
-    cluster = await startCluster({ ...options, ...own, onStarting: (starting) => served?.start(starting) });
-    outliveErrors();
-    for (const line of readyLines(cluster, options, await served?.address())) say(line);
+    cluster = await startCluster({
+      ...options,
+      ...own,
+      onStarting: (starting) => {
+        outliveErrors();
+        served?.start(starting);
+      },
+      onLate: () => served?.sayAddress(),
+    });
+    const [consoleUrl, missing] = await Promise.all([served?.address(), missingValuesOf(cluster)]);
+    for (const line of readyLines(cluster, options, consoleUrl, missing)) say(line);
   } catch (error) {
     await served?.stop();
     standardError().write(`${messageOf(error)}\n`);
@@ -125,7 +138,21 @@ export function readOptions(
   };
 }
 
-function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {
+/** Learners are ready without the logs that none of them has, and a missing folder is made anew. */
+async function missingValuesOf(cluster: Cluster): Promise<string | undefined> {
+  const places = cluster.members.flatMap(({ role, id, grpc }) =>
+    role === 'learner' ? { role, id, address: grpc, listening: true } : [],
+  );
+  const reach = { endpoints: new Endpoints(places, 'the local cluster'), timeoutMs: ASK_MS, tls: cluster.tls };
+  return missingValues(await gather(reach, { all: false, logsMax: 0 }));
+}
+
+function readyLines(
+  cluster: Cluster,
+  { data, faults, tls }: StartOptions,
+  consoleUrl: string | undefined,
+  missing: string | undefined,
+): string[] {
   const scheme = tls ? 'https' : 'http';
   const rows = cluster.members.map((member) => [
     `${member.role} ${String(member.id)}`,
@@ -161,6 +188,7 @@ function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, conso
     ...exportLine(cluster.tls),
     ...commands.map(([command, what]) => `  ${command.padEnd(width)}    ${what}`),
     '',
+    ...(missing === undefined ? [] : [`VALUES ARE MISSING: ${missing}. ${KEEP_FOLDERS}.`, '']),
     'Press Ctrl-C to stop the cluster.',
   ];
 }

@@ -71,16 +71,18 @@ export function goesOn(who: RoleProcess, { ids, elsewhere = [] }: Deciders, proc
 interface Patience {
   readonly readyMsMax: number;
   readonly laggardsMsMax: number;
-  /**
-   * How long a start waits for a first ready learner once the other roles are enough. Default: to the end. With this limit, the start is not
-   * given up after `readyMsMax` either: members that are not ready may still serve reads, and an operator needs them to mend the cause.
-   */
+  /** How long a start waits for a first ready learner once the other roles are enough. Default: to the end. */
   readonly learnersMsMax?: number;
+  /** Called once, after `readyMsMax`, with what is missing. If it returns, the wait goes on. Default: throws UNAVAILABLE. */
+  readonly onLate?: (text: string) => void;
   readonly say: (line: string) => void;
   readonly signal: AbortSignal | undefined;
   /** Why waiting is in vain, if it is. */
   readonly inVain?: () => string | undefined;
 }
+
+/** The members as they are now: an operator may change the acceptors during a long wait. */
+type Present = () => { readonly quorum: Deciders; readonly all: readonly RoleProcess[] };
 
 /** A role that ends this often during a start will not stay up. */
 const RESTARTS_MAX = 3;
@@ -92,14 +94,14 @@ const LONG_MS = 10_000;
  * a learner.
  */
 export async function waitReady(
-  quorum: Deciders,
-  all: readonly RoleProcess[],
+  present: Present,
   chosen: readonly RoleProcess[] | undefined,
-  { readyMsMax, laggardsMsMax, learnersMsMax = Infinity, say, signal, inVain }: Patience,
+  { readyMsMax, laggardsMsMax, learnersMsMax = Infinity, onLate = giveUp, say, signal, inVain }: Patience,
 ): Promise<void> {
   const began = performance.now();
   let goesOnAt = Infinity;
   for (let isTold = false, isLate = false; ;) {
+    const { quorum, all } = present();
     const processes = chosen ?? all.filter(({ refusal }) => refusal === undefined);
     const asked = await Promise.all(processes.map(async (each) => ({ each, why: await each.whyNotReady() })));
     const answers = asked.filter(({ each }) => chosen !== undefined || each.spare === undefined);
@@ -136,9 +138,7 @@ export async function waitReady(
       return;
     }
     if (waitedMs > readyMsMax && !isLate) {
-      const late = `the cluster was not ready within ${String(Math.round(readyMsMax / 1000))} s:\n  ${missing.join('\n  ')}`;
-      if (learnersMsMax === Infinity) throw new SynodError('UNAVAILABLE', late);
-      say(`Its members keep running until Ctrl-C, but ${late}`);
+      onLate(`the cluster was not ready within ${String(Math.round(readyMsMax / 1000))} s:\n  ${missing.join('\n  ')}`);
       isLate = true;
     }
     if (waitedMs > LONG_MS && !isTold) {
@@ -150,6 +150,10 @@ export async function waitReady(
     }
     await new Promise((resolve) => setTimeout(resolve, 50));
   }
+}
+
+function giveUp(text: string): never {
+  throw new SynodError('UNAVAILABLE', text);
 }
 
 /** How much longer those that are not ready are waited for. */

@@ -64,7 +64,7 @@ export function noteRun(folder: string, found: Identity): void {
 function requireData(folder: string, { acceptors, learners }: Identity): void {
   const lostOf = (role: string, count: number, isThere: (folder: string) => boolean): string[] =>
     Array.from({ length: count }, (_, at) => `${role}-${String(at + 1)}`).filter(
-      (name) => !isThere(join(folder, name)),
+      (name) => !isThere(notAFile(join(folder, name))),
     );
   const [lostAcceptors, lostLearners] = [
     lostOf('acceptor', acceptors, holdsData),
@@ -78,6 +78,14 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
   throw new SynodError(
     'FAILED_PRECONDITION',
     `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back. ${restore}Deleting the whole folder begins an empty cluster, and loses what the members still hold`,
+  );
+}
+
+function notAFile(path: string): string {
+  if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== false) return path;
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `${path} is not a folder, but a member of the cluster keeps its data under that name. Move it away, and put the member's folder back if you have it`,
   );
 }
 

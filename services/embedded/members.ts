@@ -8,6 +8,7 @@ import { newId } from '../../shared/platform/clock.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
+import { KEEP_FOLDERS } from '../../shared/view/missing-values.ts';
 import { WITHOUT_MODULE } from '../learner/learner.ts';
 import { identityIn, newIdentity, noteRun } from './folder.ts';
 import type { Identity } from './folder.ts';
@@ -141,8 +142,7 @@ export class Members {
     const [first, ...more] = new Set(this.all.flatMap(({ run }) => run?.lost?.() ?? []));
     if (first === undefined) return;
     const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${String(more.length)} more` : ''}`;
-    const way =
-      "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on. See docs/salvage.md";
+    const way = `${KEEP_FOLDERS}. See docs/salvage.md`;
     warn(
       new Error(`The cluster starts, although no learner has all values of ${logs}. Calls that need them fail. ${way}`),
     );

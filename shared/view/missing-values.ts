@@ -4,6 +4,10 @@ import { isProbeLog, LIMITS } from '../base/limits.ts';
 import { isHeard, linkOf } from './hearing.ts';
 import type { Member, Said } from './member.ts';
 
+/** For a start that has made the folders of learners anew. */
+export const KEEP_FOLDERS =
+  "If a learner's folder was moved away, keep it: it may have the only copy. Keep the folder that has taken its place, too: it has what is written from now on";
+
 /** Earlier versions tell only what is lost, not what is lacking. */
 export function unservedBy({ status: { lost, lacking, stopped } }: Extract<Said, { role: 'learner' }>): Set<string> {
   return new Set([...lost, ...lacking, ...stopped.map(({ log }) => log)]);

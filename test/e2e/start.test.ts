@@ -5,7 +5,7 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdirSync, readdirSync, writeFileSync } from 'node:fs';
+import { existsSync, mkdirSync, readdirSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals';
@@ -134,11 +134,33 @@ describe('npm start', () => {
     expect([hello?.value, again?.value, more]).toEqual(['hello', 'again', []]);
     await expect(send(`http://127.0.0.1:${portBase + 701}/`, 'healthz')).rejects.toThrow('ECONNREFUSED');
     // No role died on the way.
-    expect(run.out()).not.toContain('starting it again');
+    expect(run.out()).not.toMatch(/starting it again|VALUES ARE MISSING/);
     expect(again!.slot).toBeGreaterThan(hello!.slot);
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);
     expect(pids.filter(isAlive)).toEqual([]);
+  });
+
+  test('says that values are missing if the folders of all learners are gone, and so does a read', async () => {
+    const first = start('--no-console');
+    await ready(first);
+    expect(await synodctl(portBase, ['kv', 'put', 'colour', 'blue'])).toMatchObject({ code: 0 });
+    await eventually('acceptors have dropped the put', async () => {
+      const { out } = await synodctl(portBase, ['status', '--json', '--all', '--log', 'synod.machine.store.1']);
+      return /"end":([1-9]\d*),.*"floor":\1,/.test(out);
+    });
+    first.child.kill('SIGINT');
+    await first.ended;
+    for (const name of ['learner-1', 'learner-2']) rmSync(join(data, name), { recursive: true });
+    const run = start('--no-console');
+    await ready(run);
+    await eventually('the last line', () => run.out().includes('Press Ctrl-C'));
+    expect(run.out()).toMatch(/VALUES ARE MISSING: no learner .* was moved away, keep it/);
+    await eventually('a read says why it fails', async () =>
+      (await synodctl(portBase, ['kv', 'get', 'colour'])).err.includes('No learner has it'),
+    );
+    run.child.kill('SIGINT');
+    expect((await run.ended).code).toBe(0);
   });
 });
 

@@ -119,6 +119,17 @@ describe('a start', () => {
     await expect(starting).rejects.toMatchObject({ code: 'CANCELLED' });
   });
 
+  test('that waits on starts an acceptor for a new folder meanwhile', async () => {
+    await (await start()).stop();
+    const abort = new AbortController();
+    const onLate = (): void => mkdirSync(join(data(), 'acceptor-4'));
+    const late = { laggardsMsMax: 0, readyMsMax: 0, watches: true, onLate, signal: abort.signal };
+    const starting = start({ ...late, proposers: 1, env: { FAKE_NEVER_READY: 'proposer-1' } });
+    await until(() => journal().some((line) => line.startsWith('acceptor-4 started')));
+    abort.abort();
+    await expect(starting).rejects.toMatchObject({ code: 'CANCELLED' });
+  });
+
   test('that is not ready in time says which role is not and why, and leaves nothing running', async () => {
     const why = /not ready within[^]*proposer 2: quorum: 1 of 3 answer/;
     let said = '';

@@ -19,6 +19,8 @@ export interface BarrierPorts {
   readonly clock: Clock;
   /** What a log waits for, for errors. */
   readonly waitsFor: (log: string) => string;
+  /** Whether the log lacks values here that no other learner has. */
+  readonly isLost: (log: string) => boolean;
 }
 
 /**
@@ -86,7 +88,7 @@ export class Barrier {
   }
 
   async #applied(log: string, next: number, until: number, isKnown: boolean, waiter: WaiterKind): Promise<void> {
-    const { store, waiting, stopped, clock, waitsFor } = this.#ports;
+    const { store, waiting, stopped, clock, waitsFor, isLost } = this.#ports;
     const applied = (): number => store.progress(log)?.next ?? 0;
     stopped.require(log, next);
     const isApplied =
@@ -98,7 +100,9 @@ export class Barrier {
       throw new SynodError(
         'DEADLINE_EXCEEDED',
         `log "${log}" is applied here up to slot ${String(applied())}, and slots below ${String(next)} are needed; the rest did not come in time: ${waitsFor(log)}. ` +
-          'Try again, or at another learner',
+          (isLost(log)
+            ? 'No learner has it, so trying again does not help: see docs/salvage.md'
+            : 'Try again, or at another learner'),
       );
   }
 }

@@ -197,6 +197,7 @@ export class LearnerNode {
       waiting: this.waiting,
       stopped: this.stopped,
       waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
+      isLost: (name) => this.lost(ports.learners()).includes(name),
     });
     const { keptBytesMax } = options;
     this.#keeping = new Keeping(this, {

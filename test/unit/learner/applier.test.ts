@@ -565,6 +565,7 @@ test.each([
     stopped,
     clock,
     waitsFor: () => 'a cause'.repeat(200),
+    isLost: () => false,
   } as unknown as BarrierPorts);
   const node = { applier, store, stopped, barrier } as unknown as LearnerNode;
   const client = { propose: () => Promise.resolve({ slot: 5 }) } as unknown as SynodClient;

@@ -3,6 +3,8 @@ import { afterEach, expect, jest, test } from '@jest/globals';
 import { decidersOf, goesOn, waitReady } from '../../../deploy/local/ready.ts';
 import type { RoleProcess } from '../../../deploy/local/role-process.ts';
 
+const ofThree = (all: readonly RoleProcess[]) => () => ({ quorum: decidersOf([1, 2, 3], 'majority'), all });
+
 afterEach(() => {
   jest.useRealTimers();
 });
@@ -21,7 +23,7 @@ test.each([
   })) as unknown as RoleProcess[];
   const said: string[] = [];
   const patience = { readyMsMax: 60_000, laggardsMsMax: Infinity, signal: undefined, say: said.push.bind(said) };
-  const waiting = waitReady(decidersOf([1, 2, 3], 'majority'), members, members, patience);
+  const waiting = waitReady(ofThree(members), members, patience);
   await jest.advanceTimersByTimeAsync(9_000);
   expect(said).toEqual([]);
   await jest.advanceTimersByTimeAsync(13_000);
@@ -41,7 +43,7 @@ test('a start that waits long says why a member refuses to run', async () => {
   })) as unknown as RoleProcess[];
   const said: string[] = [];
   const patience = { readyMsMax: 12_000, laggardsMsMax: Infinity, signal: undefined, say: said.push.bind(said) };
-  const waiting = waitReady(decidersOf([1, 2, 3], 'majority'), all, undefined, patience).catch(String);
+  const waiting = waitReady(ofThree(all), undefined, patience).catch(String);
   await jest.advanceTimersByTimeAsync(13_000);
   await waiting;
   expect(said).toEqual([expect.stringContaining('Still waiting'), 'acceptor 3: another disk']);
@@ -59,9 +61,10 @@ test.each([
     whyNotReady: async () => (unready.includes(role) ? 'log "bad" is damaged' : undefined),
   })) as unknown as RoleProcess[];
   const said: string[] = [];
-  const limits = { readyMsMax: 70_000, laggardsMsMax: 5_000, learnersMsMax };
+  const waitsOn = learnersMsMax < Infinity ? { onLate: said.push.bind(said) } : {};
+  const limits = { readyMsMax: 70_000, laggardsMsMax: 5_000, learnersMsMax, ...waitsOn };
   const patience = { ...limits, signal: undefined, say: said.push.bind(said) };
-  const waiting = waitReady(decidersOf([1, 2, 3], 'majority'), all, undefined, patience).then(
+  const waiting = waitReady(ofThree(all), undefined, patience).then(
     () => 'goes on',
     (error: unknown) => (error as { code: string }).code,
   );
