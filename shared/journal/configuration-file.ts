@@ -1,5 +1,6 @@
 /** What an acceptor's disk keeps about configurations (R17): a small file with a journal.v1.ConfigurationRecord. */
 import { SynodError } from '../base/errors.ts';
+import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
 import { NO_CHANGE } from '../paxos/membership/successor.ts';
 import type { ConfigurationState } from '../paxos/membership/successor.ts';
 import type { Disk } from '../ports/disk.ts';
@@ -21,7 +22,6 @@ export function writeConfigurations(disk: Disk, state: ConfigurationState): Prom
 export function lostConfigurationsError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data folder has known a later configuration than the first, and its file ${NAME} names none. ` +
-      'Give this acceptor an empty data folder, and replace it (synodctl acceptor replace)',
+    `the data folder has known a later configuration than the first, and its file ${NAME} names none. ${REPLACE_DISK}`,
   );
 }

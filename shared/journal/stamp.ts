@@ -6,6 +6,7 @@ import { crc32 } from 'node:zlib';
 import { SynodError } from '../base/errors.ts';
 import { isNoMatter } from '../base/no-matter.ts';
 import { decodeText } from '../base/text.ts';
+import { REPLACE_DISK } from '../paxos/membership/refusals.ts';
 import { diskErrorCode, isDenied, isProtected, isShortage } from '../ports/disk.ts';
 import type { Disk } from '../ports/disk.ts';
 import { journalOf } from './parts.ts';
@@ -161,7 +162,7 @@ export async function requireUnused(disk: Disk, role: string): Promise<void> {
 export function lostStampError(): SynodError {
   return new SynodError(
     'DATA_LOSS',
-    `the data folder is not empty: it holds a journal, but no whole ${STAMP_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${STAMP_NAMES[0]} back from a copy of this folder; until then the others go on while they hold a quorum. Without such a copy, replace the disk: start the acceptor with an empty folder, and run synodctl acceptor replace`,
+    `the data folder is not empty: it holds a journal, but no whole ${STAMP_NAMES.join(' or ')}. If synodctl cluster restore was interrupted, restore again. Otherwise keep the folder, which has the acceptor's votes, and put only ${STAMP_NAMES[0]} back from a copy of this folder. Without such a copy, the disk must be replaced. ${REPLACE_DISK}`,
   );
 }
 

@@ -401,12 +401,14 @@ describe('what is held', () => {
     expect(err).toEqual([expect.stringContaining('interrupted while it waited for the lock l')]);
   });
 
-  test('a key without a lease that stands in the line of a lock is named', async () => {
+  test('a key without a lease that is first in the line of a lock is named, also to those further back', async () => {
     await kv('put', 'l/last-run', 'today');
+    const [lease = ''] = /[0-9a-f]{8,}/.exec((await kv('lease', 'grant', '600')).out.join()) ?? [];
+    expect((await kv('put', 'l/waiter', '', '--lease', lease)).code).toBe(0);
     // On a busy machine, the time may be over before it has its lease and waits.
     const said = async (seconds: number): Promise<string> => {
       const text = (await kv('lock', 'l', '--timeout', String(seconds), '--', 'true')).err.join();
-      return /in time|no connection within|no answer within|deadline/i.test(text) ? said(2 * seconds) : text;
+      return text.includes('no lease') || seconds >= 16 ? text : said(2 * seconds);
     };
     expect(await said(1)).toContain('the key l/last-run is ahead for the lock l, and has no lease');
   });

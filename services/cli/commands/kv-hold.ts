@@ -2,16 +2,16 @@
 import { messageOf } from '../../../shared/base/errors.ts';
 import { ClientError } from '../../../shared/client/index.ts';
 import { ElectionService } from '../../../shared/wire/gen-store/etcd/election.ts';
-import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
-import { LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
+import { KVService, LeaseService } from '../../../shared/wire/gen-store/etcd/rpc.ts';
 import { OK, parseNumber } from '../context.ts';
 import { EXIT, LostError, PartialError } from '../exit.ts';
 import type { Io } from '../io.ts';
 import { withStore } from '../../../shared/client/store/client.ts';
+import type { StoreClient } from '../../../shared/client/store/client.ts';
 import { renewLeases } from '../../../shared/client/store/renewals.ts';
 import { runCommand } from '../store/command.ts';
 import type { HeldLease } from '../../../shared/client/store/held.ts';
-import { takeTurn } from '../../../shared/client/store/line.ts';
+import { firstOf, takeTurn } from '../../../shared/client/store/line.ts';
 import type { Turn } from '../../../shared/client/store/line.ts';
 import { changeStore } from '../store/place.ts';
 import type { StoreContext } from '../store/place.ts';
@@ -93,6 +93,9 @@ export async function elect(
   });
 }
 
+/** How long after `--timeout` the first key in line is asked for. Milliseconds. */
+const STRAY_MS = 1_000;
+
 interface Wanted {
   readonly name: Uint8Array;
   readonly value: Uint8Array;
@@ -112,22 +115,32 @@ async function holding(
   const { signal } = io;
   const ttl = options.ttl === undefined ? TTL : parseNumber(options.ttl, '--ttl', 1, HELD_TTL_MAX);
   const limits = options.timeout === undefined ? { signal } : { signal, timeoutMs: place.timeoutMs };
-  const taken = ({ key, lease }: KeyValue): ClientError => {
-    const stray = `the key ${showKey(key)} is ahead for ${what}, and has no lease that would end it: keep other keys out of ${showKey(name)}/`;
-    return new ClientError('ABORTED', lease === 0n ? stray : why, 'none');
-  };
+  const taken = (): ClientError => new ClientError('ABORTED', why, 'none');
   const done = io.undoing?.();
   try {
     return await withStore(place, async (client) => {
-      const turn = await takeTurn(client, { name, value, ttl, taken }, limits).catch((error: unknown) => {
+      const turn = await takeTurn(client, { name, value, ttl, taken }, limits).catch(async (error: unknown) => {
         // Not exit code 0: what follows in a script counts on being alone.
-        throw signal.aborted ? new PartialError(`interrupted while it waited for ${what}`, EXIT.interrupted) : error;
+        if (signal.aborted) throw new PartialError(`interrupted while it waited for ${what}`, EXIT.interrupted);
+        const isTaken = error instanceof ClientError && error.message === why;
+        throw (isTaken ? await strayError(client, name, what) : undefined) ?? error;
       });
       return run(turn).finally(() => turn.lease.release());
     });
   } finally {
     done?.();
   }
+}
+
+/** Undefined if the first key in line has a lease, or cannot be read soon. */
+async function strayError(client: StoreClient, name: Uint8Array, what: string): Promise<ClientError | undefined> {
+  const answer = await client
+    .ask(KVService.range, firstOf(name), { effect: 'none', timeoutMs: STRAY_MS })
+    .catch(() => undefined);
+  const first = answer?.kvs[0];
+  if (first?.lease !== 0n) return undefined;
+  const text = `the key ${showKey(first.key)} is ahead for ${what}, and has no lease that would end it: keep other keys out of ${showKey(name)}/`;
+  return new ClientError('ABORTED', text, 'none');
 }
 
 function lostText(what: string, { lost }: Pick<HeldLease, 'lost'>): string {

@@ -39,7 +39,7 @@ export interface LogView extends LogRow {
 }
 
 export interface View {
-  /** Milliseconds that the rates are over; null: nothing is known of before. */
+  /** Milliseconds between the two looks; null: nothing is known of before. */
   readonly overMs: number | null;
   readonly deciding: Deciding;
   readonly proposers: readonly Row[];
@@ -58,7 +58,7 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
       .filter(({ place, said, spare }) => place.role === role && (spare === undefined || typeof said !== 'string'))
       .map((member) => {
         const earlier = before?.members.find((each) => each.place.address === member.place.address);
-        return rowOf(member, earlier, overMs);
+        return rowOf(member, earlier);
       });
   const logsBefore = new Map(logRows(before?.members ?? []).map((row) => [row.log, row.watermark]));
   const logs = logRows(now.members).map((row) => {
@@ -78,7 +78,7 @@ export function viewOf(before: Sample | undefined, now: Sample): View {
   };
 }
 
-function rowOf({ id, said, spare, absent }: Member, before: Member | undefined, overMs: number | null): Row {
+function rowOf({ id, said, spare, absent }: Member, before: Member | undefined): Row {
   if (typeof said === 'string')
     return { id, state: absent === 'not asked' ? absent : 'down', why: said, perSecond: {}, ms: {}, now: {} };
   const why = whyNot(said);
@@ -86,10 +86,12 @@ function rowOf({ id, said, spare, absent }: Member, before: Member | undefined, 
   const { tallies, times } = said.status.activity ?? { tallies: [], times: [] };
   // A member that started since then counts from zero again.
   const then = past === undefined || uptimeOf(past) > uptimeOf(said) ? undefined : past.status.activity;
+  // By the member's own clock, because it may have answered late in only one of the two looks.
+  const overMs = past === undefined ? 0 : uptimeOf(said) - uptimeOf(past);
   const rates = Object.fromEntries(
     tallies.map(({ name, count }) => [
       name,
-      then === undefined || overMs === null ? null : perSecond(count - tallyOf(then, name), overMs),
+      then === undefined ? null : perSecond(count - tallyOf(then, name), overMs),
     ]),
   );
   return {

@@ -39,7 +39,7 @@ export interface Wish {
   /** Of the lease. Seconds. */
   readonly ttl: number;
   /** The error when `timeoutMs` is over while somebody is ahead. */
-  readonly taken: (ahead: KeyValue) => ClientError;
+  readonly taken: () => ClientError;
 }
 
 /** All keys of a lock or an election. */
@@ -80,9 +80,9 @@ async function waitInLine(
   const key = Buffer.concat([lineOf(name).key, Buffer.from(lease.id.toString(16))]);
   const over = linkedTo(signal, lease.lost);
   const how: Persistence = { effect: 'none', signal: over.signal, timeoutMs: Infinity };
-  let behind: KeyValue | undefined;
+  let isBehind = false;
   const giveUp = (): void => {
-    over.abort(behind === undefined ? new ClientError('DEADLINE_EXCEEDED', SILENT, 'none') : taken(behind));
+    over.abort(isBehind ? taken() : new ClientError('DEADLINE_EXCEEDED', SILENT, 'none'));
   };
   const cancel = timeoutMs === Infinity ? undefined : realClock.after(timeoutMs, giveUp);
   try {
@@ -93,7 +93,7 @@ async function waitInLine(
       const { isInLine, ahead, revision } = await lookAhead(client, name, { key, token }, how);
       if (!isInLine || lease.isLost) return undefined;
       if (ahead === undefined) return { lease, key, token, revision: Number(revision) };
-      behind = ahead;
+      isBehind = true;
       await nextChange(client, spanOf(ahead.key, false), revision, over.signal);
     }
   } catch (error) {
@@ -120,8 +120,7 @@ async function lookAhead(
   { key, token }: Pick<Turn, 'key' | 'token'>,
   how: Persistence,
 ): Promise<{ readonly isInLine: boolean; readonly ahead: KeyValue | undefined; readonly revision: bigint }> {
-  // Not `keysOnly`: that leaves out the lease, which `taken` looks at.
-  const before = { ...firstOf(name), sortOrder: Order.DESCEND, maxCreateRevision: BigInt(token - 1) };
+  const before = { ...firstOf(name), sortOrder: Order.DESCEND, maxCreateRevision: BigInt(token - 1), keysOnly: true };
   const request = { compare: [compareOf({ key, createRevision: token })], success: [readOf(before)], failure: [] };
   const answer = await client.ask(KVService.txn, request, how);
   return { isInLine: answer.succeeded, ahead: foundBy(answer), revision: answer.header?.revision ?? 0n };

@@ -423,8 +423,8 @@ describe('top', () => {
       { id: 2, state: 'ready' },
     ]);
     const { chosen } = view['proposers']![0]!['perSecond'] as { chosen: number };
-    // Ten in the time that it says that it took.
-    expect(chosen * Number(view['overMs'])).toBeCloseTo(10_000);
+    // Ten in ten milliseconds of its own clock.
+    expect(chosen).toBe(1_000);
   });
 
   test('draws until q, and leaves the terminal as it was', async () => {
@@ -545,7 +545,7 @@ describe('a screen', () => {
     expect(shown(false)).not.toContain('\u001b');
   });
 
-  test('shows no rates of a member that started meanwhile, whose counts began anew', () => {
+  test('takes rates by a member’s own clock, and shows none if it started meanwhile', () => {
     const at = (now: number, count: number, uptimeMs: number): Sample => {
       const process = { version: '', uptimeMs, address: '', notReady: [], faultsOn: false, faults: [] };
       const activity = { tallies: [{ name: 'votes', count }], times: [] };
@@ -558,6 +558,7 @@ describe('a screen', () => {
     const rate = (before: Sample, now: Sample): unknown => viewOf(before, now).acceptors[0]!.perSecond['votes'];
     expect(rate(at(0, 100, 5_000), at(2_000, 300, 7_000))).toBe(100);
     expect(rate(at(0, 100, 5_000), at(2_000, 300, 1_000))).toBeNull();
+    expect(rate(at(0, 100, 5_000), at(2_000, 300, 9_000))).toBe(50);
   });
 
   test('takes quantiles from the bucket in which they lie', () => {
