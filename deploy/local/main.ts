@@ -1,4 +1,7 @@
 /** `npm start`: its flags, what it prints, and when it ends. */
+import { existsSync } from 'node:fs';
+import { join } from 'node:path';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { z } from 'zod';
 import { messageOf } from '../../shared/base/errors.ts';
 import { IS_INSTALLED, START_WITH } from '../../shared/client/local-ports.ts';
@@ -7,6 +10,7 @@ import { quorumSystem } from '../../shared/paxos/quorum/setting.ts';
 import { duration, durationText, integer, optional, text, yesNo } from '../../shared/platform/config/values.ts';
 import { EXIT } from '../../shared/platform/lifecycle.ts';
 import { standardError, standardOutput } from '../../shared/platform/telemetry/output.ts';
+import { isReady } from '../../shared/view/away.ts';
 import { Endpoints } from '../../shared/view/endpoints.ts';
 import { gather } from '../../shared/view/gather.ts';
 import { KEEP_FOLDERS, missingValues } from '../../shared/view/missing-values.ts';
@@ -22,8 +26,10 @@ import { outliveErrors, stopRequest } from './signals.ts';
 
 /** A learner that has much to catch up with does not delay proposals. */
 const LAGGARDS_MS = 5_000;
-/** How long a learner may take to say what it lacks. */
+/** How long a learner may take to say what it lacks, and the pause until it is asked again. */
 const ASK_MS = 5_000;
+/** An eleventh would serve the default store at the port that the first has for another store. */
+const LEARNERS_MAX = 10;
 
 /** Prints, runs until it is told to stop, and exits. */
 export async function main(argv: readonly string[]): Promise<void> {
@@ -56,8 +62,8 @@ export async function main(argv: readonly string[]): Promise<void> {
       },
       onLate: () => served?.sayAddress(),
     });
-    const [consoleUrl, missing] = await Promise.all([served?.address(), missingValuesOf(cluster)]);
-    for (const line of readyLines(cluster, options, consoleUrl, missing)) say(line);
+    for (const line of readyLines(cluster, options, await served?.address())) say(line);
+    void sayMissingValues(cluster, whereToLook(options.data, options.learners), say, abort.signal);
   } catch (error) {
     await served?.stop();
     standardError().write(`${messageOf(error)}\n`);
@@ -85,8 +91,7 @@ const startFlags = z
       ...{ default: MAJORITY, form: 'SYSTEM' },
     }),
     proposers: integer({ describe: 'how many proposers', default: '2', min: 1, max: 99 }),
-    // An eleventh would serve the default store at the port that the first has for another store.
-    learners: integer({ describe: 'how many learners', default: '2', min: 1, max: 10 }),
+    learners: integer({ describe: 'how many learners', default: '2', min: 1, max: LEARNERS_MAX }),
     data: text({ describe: 'the folder for all data', default: 'data', form: 'DIR' }),
     faults: yesNo({ describe: 'allow faults between members, see synodctl fault --help', default: 'false' }),
     tls: yesNo({
@@ -138,21 +143,39 @@ export function readOptions(
   };
 }
 
-/** Learners are ready without the logs that none of them has, and a missing folder is made anew. */
-async function missingValuesOf(cluster: Cluster): Promise<string | undefined> {
-  const places = cluster.members.flatMap(({ role, id, grpc }) =>
-    role === 'learner' ? { role, id, address: grpc, listening: true } : [],
-  );
-  const reach = { endpoints: new Endpoints(places, 'the local cluster'), timeoutMs: ASK_MS, tls: cluster.tls };
-  return missingValues(await gather(reach, { all: false, logsMax: 0 }));
+/**
+ * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew. It asks until all
+ * learners are ready, because only then do they know what they lack.
+ */
+async function sayMissingValues(
+  cluster: Cluster,
+  advice: string,
+  say: (line: string) => void,
+  signal: AbortSignal,
+): Promise<void> {
+  while (!signal.aborted) {
+    const places = cluster.members.flatMap(({ role, id, grpc }) =>
+      role === 'learner' ? { role, id, address: grpc, listening: true } : [],
+    );
+    const reach = { endpoints: new Endpoints(places, 'the local cluster'), timeoutMs: ASK_MS, tls: cluster.tls };
+    const learners = (await gather(reach, { all: false, logsMax: 0 })).filter(({ place }) => place.role === 'learner');
+    const missing = missingValues(learners);
+    if (missing !== undefined) say(`\nVALUES ARE MISSING: ${missing}. ${advice}.`);
+    if (missing !== undefined || learners.every(({ said }) => typeof said !== 'string' && isReady(said))) return;
+    await sleep(ASK_MS, undefined, { ref: false });
+  }
 }
 
-function readyLines(
-  cluster: Cluster,
-  { data, faults, tls }: StartOptions,
-  consoleUrl: string | undefined,
-  missing: string | undefined,
-): string[] {
+/** A start with fewer learners leaves the folders of the others where they are. */
+function whereToLook(data: string, learners: number): string {
+  const folderOf = (id: number): string => join(data, `learner-${String(id)}`);
+  const last = idsUpTo(LEARNERS_MAX).findLast((id) => id > learners && existsSync(folderOf(id)));
+  return last === undefined
+    ? KEEP_FOLDERS
+    : `First start again with --learners ${String(last)}: ${folderOf(last)} is not in use, and may have them`;
+}
+
+function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {
   const scheme = tls ? 'https' : 'http';
   const rows = cluster.members.map((member) => [
     `${member.role} ${String(member.id)}`,
@@ -188,7 +211,6 @@ function readyLines(
     ...exportLine(cluster.tls),
     ...commands.map(([command, what]) => `  ${command.padEnd(width)}    ${what}`),
     '',
-    ...(missing === undefined ? [] : [`VALUES ARE MISSING: ${missing}. ${KEEP_FOLDERS}.`, '']),
     'Press Ctrl-C to stop the cluster.',
   ];
 }

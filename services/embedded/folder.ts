@@ -75,9 +75,15 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
     lostLearners.length < learners
       ? 'If they are gone, a learner\'s folder can make a new cluster: see "Losing a majority" in docs/operations.md. '
       : '';
+  // A restore keeps the id of the learner that it was made from.
+  const unused = readdirSync(folder).find((name) => Number(/^learner-(\d+)$/.exec(name)?.[1]) > learners);
+  const further =
+    unused === undefined
+      ? ''
+      : `The folder ${unused} is not in use, because "learners" in ${FILE} is ${String(learners)}. `;
   throw new SynodError(
     'FAILED_PRECONDITION',
-    `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back. ${restore}Deleting the whole folder begins an empty cluster, and loses what the members still hold`,
+    `the cluster in ${folder} has lost the data of ${[...lostAcceptors, ...lostLearners].join(', ')}: it needs the folders of more than half of its acceptors and of one learner. Put them back. ${further}${restore}Deleting the whole folder begins an empty cluster, and loses what the members still hold`,
   );
 }
 

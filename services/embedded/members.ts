@@ -5,6 +5,7 @@ import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
 import { REPLACE_DISK, spareKind } from '../../shared/paxos/membership/refusals.ts';
 import { newId } from '../../shared/platform/clock.ts';
+import { folderError } from '../../shared/platform/disk-error.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { USUAL } from '../../shared/client/local-ports.ts';
@@ -52,7 +53,7 @@ export class Members {
       return members;
     } catch (error) {
       await members.close().catch(() => undefined);
-      throw withWayOut(error, options.data);
+      throw withWayOut(inWords(error, options.data), options.data);
     }
   }
 
@@ -194,6 +195,13 @@ export class Members {
   }
 }
 
+/** An error of the system, for a file in the cluster's folder, becomes a SynodError. */
+function inWords(error: unknown, data: string | undefined): unknown {
+  const path = error instanceof SynodError ? undefined : (error as NodeJS.ErrnoException | undefined)?.path;
+  if (data === undefined || path === undefined) return error;
+  return folderError(`the cluster cannot use its folder ${resolve(data)}`, error, data);
+}
+
 const MOVE_FOLDER = "To replace the disk, move that acceptor's folder away, and keep it until the cluster runs again.";
 
 /** An acceptor's advice is for an operator. Here the others do not run, and "the data folder" would be taken for that of the whole cluster. */
@@ -219,13 +227,15 @@ function isReady(member: Member): boolean {
 }
 
 /** Whatever is not named here has the default of production. */
-function settingsOf({ cluster, learners }: Identity, places: readonly Place[]): Common['settings'] {
+function settingsOf({ cluster, learners, hasRun }: Identity, places: readonly Place[]): Common['settings'] {
   const list = (of: Role): string =>
     places.flatMap(({ role, id, grpc }) => (role === of ? `${String(id)}=${grpc}` : [])).join(',');
   return {
     cluster,
     // Nobody outside this process needs to act as a member.
     secret: newId(),
+    // Empty acceptors would give slots second values under the same cluster id (R5).
+    bootstrap: String(hasRun !== true),
     acceptors: list('acceptor'),
     proposers: list('proposer'),
     learners: list('learner'),

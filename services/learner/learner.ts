@@ -375,9 +375,11 @@ class LearnerProcess implements RunningLearner {
           const logs = this.#node.toCopy(others);
           const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
           const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;
-          const first = logs === 0 ? '' : `, such as log ${JSON.stringify(this.#node.firstToCopy(others))}`;
+          const first = `, such as log ${JSON.stringify(logs[0])}`;
           const copying =
-            logs === 0 ? [] : [`copying logs from other learners: ${String(logs)} to go${first}${alone}${absent}`];
+            logs.length === 0
+              ? []
+              : [`copying logs from other learners: ${String(logs.length)} to go${first}${alone}${absent}`];
           // The module comes last: see `WITHOUT_MODULE`.
           return [...copying, ...module].join('; ') || true;
         },

@@ -172,7 +172,8 @@ export class StatusPages {
   }
 
   #has(log: string): boolean {
-    return this.#options.node.store.progress(log) !== undefined || this.#neverApplied().includes(log);
+    const { node } = this.#options;
+    return node.store.progress(log) !== undefined || node.stopped.has(log) || node.lacks(log);
   }
 
   #queues(): Queue[] {

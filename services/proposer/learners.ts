@@ -38,7 +38,8 @@ const SLOW_LOGS_MAX = 1_000;
 /** What a learner has instead of the session table of a log that was ended. */
 const ENDED = 'ended';
 /** No learner can apply anything more of such a log, so it is as good as stopped. */
-const LOST = 'acceptors have dropped values that no learner has any more. Continue in another log';
+const LOST =
+  'acceptors have dropped values that no learner has any more. Put back the data folder of a learner that had them, or see docs/salvage.md';
 /** Session tables that are loaded at once. Logs whose table did not come in time get only half of the places: it may never come. */
 const LOADS_MAX = 64;
 /** Slots that are read at once, half of them for one caller. Learners do not limit a member, and a request of one byte may ask for a large value (R14). */

@@ -187,7 +187,7 @@ function readEntry(log: string, slot: number, bytes: Uint8Array): Entry | string
     if (entry.kind !== 'unknown') return entry;
     return `${where} holds an entry of kind ${String(entry.number)}, which this version of Synod does not know. Start the learners with a newer version that does, or continue in another log`;
   } catch (error) {
-    return `${where} holds ${String(bytes.length)} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. Continue in another log`;
+    return `${where} holds ${String(bytes.length)} bytes that are no entry (${messageOf(error)}). No version of Synod can apply them. See docs/runbooks/log-stopped.md`;
   }
 }
 

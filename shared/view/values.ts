@@ -1,6 +1,8 @@
 /** Values: read from arguments, files and standard input, and shown so that a person can read them. */
 import { isUtf8 } from 'node:buffer';
-import { readFileSync } from 'node:fs';
+import { constants, openSync, readFileSync, statSync } from 'node:fs';
+import { Socket } from 'node:net';
+import { buffer } from 'node:stream/consumers';
 import { messageOf } from '../base/errors.ts';
 import { UsageError } from './usage.ts';
 import { showText } from './text.ts';
@@ -49,15 +51,20 @@ function parseBase64(given: string): Uint8Array {
   return bytes;
 }
 
-/** The lines of a file, as bytes. A line ends at LF or CR LF, which are not part of it; behind the last one is no further line. */
-export function linesOfFile(path: string): Uint8Array[] {
-  let bytes: Buffer;
+/** The bytes of the file of `--file`, which may be a pipe. Rejects with UsageError. */
+export async function bytesOfFile(path: string): Promise<Buffer> {
   try {
-    bytes = readFileSync(path);
+    if (process.platform !== 'linux' || !statSync(path).isFIFO()) return readFileSync(path);
+    // A read that waits for a pipe keeps the process from ending, also in another thread.
+    return await buffer(new Socket({ fd: openSync(path, constants.O_RDONLY | constants.O_NONBLOCK), writable: false }));
   } catch (error) {
     throw new UsageError(`the file ${path} (--file) cannot be read: ${messageOf(error)}`);
   }
-  const { lines, rest } = split(bytes);
+}
+
+/** The lines of a file, as bytes. A line ends at LF or CR LF, which are not part of it; behind the last one is no further line. */
+export async function linesOfFile(path: string): Promise<Uint8Array[]> {
+  const { lines, rest } = split(await bytesOfFile(path));
   return rest.length === 0 ? lines : [...lines, rest];
 }
 

@@ -154,13 +154,18 @@ describe('npm start', () => {
     for (const name of ['learner-1', 'learner-2']) rmSync(join(data, name), { recursive: true });
     const run = start('--no-console');
     await ready(run);
-    await eventually('the last line', () => run.out().includes('Press Ctrl-C'));
+    await eventually('the last line', () => run.out().includes('VALUES ARE MISSING'));
     expect(run.out()).toMatch(/VALUES ARE MISSING: no learner .* was moved away, keep it/);
     await eventually('a read says why it fails', async () =>
       (await synodctl(portBase, ['kv', 'get', 'colour'])).err.includes('No learner has it'),
     );
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);
+    const fewer = start('--no-console', '--learners', '1');
+    await eventually('the last line', () => fewer.out().includes('VALUES ARE MISSING'));
+    expect(fewer.out()).toMatch(/VALUES ARE MISSING: .* start again with --learners 2: \S+learner-2 is not in use/);
+    fewer.child.kill('SIGINT');
+    await fewer.ended;
   });
 });
 

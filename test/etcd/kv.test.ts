@@ -240,6 +240,9 @@ test('a look at the alarms that fails has changed nothing', async () => {
 });
 
 describe('what is held', () => {
+  /** For a holder in a process of its own: no stall of the machine ends it. */
+  const PATIENT = ['--ttl', '600', '--timeout', '600'];
+
   /** Gives up at the first line that is printed. */
   const untilSaid = async (...args: string[]): Promise<Result> => {
     const abort = new AbortController();
@@ -341,7 +344,7 @@ describe('what is held', () => {
   test('the processes of a command do not outlive a holder of the lock that is killed', async () => {
     const program = fileURLToPath(new URL('../../bin/synodctl.mjs', import.meta.url));
     const script = ['sh', '-c', 'trap "echo asked" TERM; (trap "" TERM; echo started; exec sleep 600) & wait; wait'];
-    const args = [program, 'kv', 'lock', 'l', '--endpoint', store.address, '--ttl', '600', '--', ...script];
+    const args = [program, 'kv', 'lock', 'l', '--endpoint', store.address, ...PATIENT, '--', ...script];
     const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'inherit'] });
     await once(holder.stdout, 'data');
     holder.kill('SIGTERM');
@@ -355,7 +358,7 @@ describe('what is held', () => {
     const program = fileURLToPath(new URL('../../bin/synodctl.mjs', import.meta.url));
     // The start of Node gives a holder that takes the signal the time to end the script.
     const script = ['sh', '-c', 'echo started; read line; "$0" -e ""', process.execPath];
-    const args = [program, 'kv', 'lock', 'l', '--endpoint', store.address, '--ttl', '600', '--', ...script];
+    const args = [program, 'kv', 'lock', 'l', '--endpoint', store.address, ...PATIENT, '--', ...script];
     const holder = spawn(process.execPath, args);
     let errors = '';
     holder.stderr.on('data', (bytes) => (errors += String(bytes)));

@@ -8,6 +8,8 @@ import {
   readlinkSync,
   renameSync,
   rmSync,
+  symlinkSync,
+  truncateSync,
   writeFileSync,
 } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -283,6 +285,30 @@ describe('on disk', () => {
     );
   });
 
+  test('a cluster that has run does not begin anew on the empty folders that failed starts have made', async () => {
+    const data = newFolder();
+    const options = { data, proposers: 1 };
+    await (await start(options)).close();
+    const names = ['acceptor-1', 'acceptor-2', 'acceptor-3', 'learner-1', 'learner-2'];
+    for (const name of names)
+      truncateSync(join(data, name, name.startsWith('learner') ? 'data.mdb' : '0000000000.seg'), 4_096);
+    // Each start names one member, and says to move its folder away.
+    for (const left = new Set(names); left.size > 0;) {
+      const [name = ''] = /\w+-\d(?= cannot start)/.exec(await start(options).then(() => '', String)) ?? [];
+      expect(left.delete(name)).toBe(true);
+      rmSync(join(data, name), { recursive: true });
+    }
+    await expect(start(options)).rejects.toThrow(/lost the data of acceptor-.*Losing a majority/);
+  });
+
+  test('an error of the system for a file in the folder is a SynodError', async () => {
+    const data = newFolder();
+    await (await start({ data, ...SMALL })).close();
+    rmSync(join(data, 'acceptor-1'), { recursive: true });
+    symlinkSync('acceptor-1', join(data, 'acceptor-1'));
+    await expect(start({ data, ...SMALL })).rejects.toMatchObject({ code: 'FAILED_PRECONDITION' });
+  });
+
   test('a learner that never gets a log does not keep the cluster from starting, and a warning names both', async () => {
     const data = newFolder();
     const first = await start({ data, proposers: 1 });
@@ -290,8 +316,7 @@ describe('on disk', () => {
     await first.close();
     const warned = jest.spyOn(process, 'emitWarning').mockReturnValue();
     // As if the log were disputed. Only learner 2 has learner 1 among the others.
-    jest.spyOn(LearnerNode.prototype, 'toCopy').mockImplementation((others) => Number(others.includes(1)));
-    jest.spyOn(LearnerNode.prototype, 'firstToCopy').mockReturnValue('bad');
+    jest.spyOn(LearnerNode.prototype, 'toCopy').mockImplementation((others) => (others.includes(1) ? ['bad'] : []));
     const later = await start({ data, proposers: 1 });
     expect((await later.connect(PATIENT).store.get('colour'))?.text).toBe('blue');
     expect(warned.mock.calls).toContainEqual([

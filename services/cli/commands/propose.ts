@@ -29,7 +29,7 @@ export async function propose(values: readonly string[], options: ProposeOptions
   if (options.decree === true && protocol === 'multi')
     throw new UsageError('a decree is decided by Basic or Fast Paxos: give --protocol basic or fast with --decree');
   const isDecree = protocol === 'basic' || options.decree === true;
-  const given = source(values, options, context);
+  const given = await source(values, options, context);
   const { signal } = context.io;
   // The file may be a pipe.
   if (options.file !== undefined) await signalsHeard();
@@ -73,11 +73,11 @@ const ONE_VALUE = 'with --protocol basic or fast one value is proposed at a time
 const LOAD_MS = 60_000;
 
 /** The values of the command line, of the file or of standard input, in this order. */
-function source(
+async function source(
   values: readonly string[],
   options: ProposeOptions,
   { io }: Context,
-): readonly Given[] | AsyncIterable<Uint8Array> {
+): Promise<readonly Given[] | AsyncIterable<Uint8Array>> {
   if (options.file !== undefined) {
     if (values.length > 0) throw new UsageError('give values or --file, not both');
     return options.file === '-' ? linesOf(io.input) : linesOfFile(options.file);

@@ -1,10 +1,8 @@
 /** Keys and values of a store: as they are given on a command line, and as they are printed. */
-import { readFileSync } from 'node:fs';
-import { messageOf } from '../../../shared/base/errors.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { signalsHeard } from '../io.ts';
 import type { Io } from '../io.ts';
-import { jsonValue, parseValue, showValue, textOf } from '../../../shared/view/values.ts';
+import { bytesOfFile, jsonValue, parseValue, showValue, textOf } from '../../../shared/view/values.ts';
 import type { KeyValue } from '../../../shared/wire/gen-store/etcd/kv.ts';
 import { leaseText } from '../../../shared/view/store/lease.ts';
 import { showLine, showName } from '../../../shared/view/text.ts';
@@ -48,7 +46,7 @@ export async function givenValue(
   if (value !== undefined && file !== undefined) throw new UsageError('give a VALUE or --file, not both');
   if (value !== undefined) return readBytes(value, formOf(form));
   if (file !== undefined && file !== '-') {
-    const bytes = readFile(file);
+    const bytes = await bytesOfFile(file);
     // The file may be a pipe.
     await signalsHeard();
     return readBytes(bytes, formOf(form));
@@ -58,14 +56,6 @@ export async function givenValue(
   const parts: Uint8Array[] = [];
   for await (const part of io.input) parts.push(Buffer.from(part));
   return readBytes(Buffer.concat(parts), formOf(form));
-}
-
-function readFile(path: string): Uint8Array {
-  try {
-    return readFileSync(path);
-  } catch (error) {
-    throw new UsageError(`the file ${path} (--file) cannot be read: ${messageOf(error)}`);
-  }
 }
 
 /** A key on one line. Like other names, it is in quotes if it has a space at either end. */

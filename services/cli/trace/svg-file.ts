@@ -1,5 +1,5 @@
 /** The file of `--svg`. */
-import { appendFileSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { isThere } from '../../../shared/platform/whole-file.ts';
 import { showName } from '../../../shared/view/text.ts';
@@ -22,9 +22,16 @@ export function requireSvgFile(file: string): void {
 /** `done`: what the command has changed by now, if anything. Throws PartialError. */
 export function writeSvgFile(file: string, svg: string, done?: string): void {
   try {
-    writeFileSync(file, svg);
+    // Without O_NONBLOCK, the opening of a pipe waits for a reader, and no signal is handled meanwhile.
+    const held = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_NONBLOCK);
+    try {
+      writeFileSync(file, svg);
+    } finally {
+      closeSync(held);
+    }
   } catch (error) {
-    const trouble = troubleText(file, error);
+    const isUnread = (error as NodeJS.ErrnoException).code === 'ENXIO';
+    const trouble = troubleText(file, isUnread ? 'nobody reads it' : error);
     throw done === undefined
       ? new PartialError(trouble, EXIT.refused)
       : new PartialError(`${done}, but ${trouble}`, EXIT.unknown);

@@ -103,7 +103,11 @@ export class Changes {
    */
   async change(planned: Configuration, by: string, ifReached = false): Promise<Configuration> {
     const objection = ifReached ? await this.#objectionTo(planned) : undefined;
-    if (objection !== undefined) throw objection;
+    if (objection !== undefined) {
+      // Members that are down or have lost their disks are not heard either, and an open network would not help.
+      await this.#reserve(planned, () => false, [false]);
+      throw objection;
+    }
     const chosen = this.#chosenAfter(planned.previous) ?? (await this.#propose(planned, by));
     if (isSameChange(chosen, planned)) return chosen;
     throw new SynodError(
@@ -231,17 +235,24 @@ export class Changes {
 
   /**
    * Has the members of a successor make their journals. Rejects unless both of its quorums run, on the disks that it names: once it is
-   * chosen, there is no way back. `isNeeded`: members that must be among them.
+   * chosen, there is no way back. `isNeeded`: members that must be among them. `calls`: whether each call to a member
+   * has it make its journal. The first is short, so that a host that is gone does not cost the time of the second.
    */
-  async #reserve(successor: Configuration, isNeeded: (member: ConfigurationMember) => boolean): Promise<void> {
+  async #reserve(
+    successor: Configuration,
+    isNeeded: (member: ConfigurationMember) => boolean,
+    calls = [false, true],
+  ): Promise<void> {
     const reserve = async (member: ConfigurationMember, position: number): Promise<number> => {
-      // The first call is short, so that a host that is gone does not cost the time of the second.
-      for (const reserves of [false, true]) {
+      for (const reserves of calls) {
         // Members would make their journals for the configuration after that one.
         if (this.#chosenAfter(successor.previous) !== undefined) break;
         const { disk } = await this.#contacts.exchange(member, reserves);
         if (disk !== member.disk)
-          throw new SynodError('FAILED_PRECONDITION', `it has disk ${disk}, not ${member.disk}`);
+          throw new SynodError(
+            'FAILED_PRECONDITION',
+            `it has disk ${disk}, not ${member.disk}, and must be replaced first`,
+          );
       }
       return position;
     };

@@ -101,7 +101,7 @@ export class Barrier {
         'DEADLINE_EXCEEDED',
         `log "${log}" is applied here up to slot ${String(applied())}, and slots below ${String(next)} are needed; the rest did not come in time: ${waitsFor(log)}. ` +
           (isLost(log)
-            ? 'No learner has it, so trying again does not help: see docs/salvage.md'
+            ? 'No learner has it, so trying again does not help. Bring back a learner that had it, or see docs/salvage.md'
             : 'Try again, or at another learner'),
       );
   }

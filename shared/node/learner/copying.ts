@@ -281,7 +281,7 @@ export class Copying {
 
   #questionAbout(log: string): Question {
     const { store, stopped } = this.#ports;
-    return { next: store.progress(log)?.next ?? 0, isWhole: stopped.of(log)?.isDamaged === true };
+    return { next: store.progress(log)?.next ?? 0, isWhole: stopped.isDamaged(log) };
   }
 
   #lacks(log: string, learner: number, copy: Copy, question: Question): void {
@@ -292,10 +292,12 @@ export class Copying {
 
   /** Whether none of these learners can give what is missing of a log: nobody has it any more. */
   isLost(log: string, learners: readonly number[]): boolean {
+    const answers = this.#lacking.get(log);
+    if (answers === undefined) return learners.length === 0;
     const { next, isWhole } = this.#questionAbout(log);
     // An answer to another question says nothing: a learner that once had no more may have gone on, and may have what is damaged here.
     return learners.every((learner) => {
-      const asked = this.#lacking.get(log)?.get(learner);
+      const asked = answers.get(learner);
       return asked?.next === next && asked.isWhole === isWhole;
     });
   }

@@ -174,7 +174,7 @@ export class LearnerNode {
       onDamage: () => {
         this.#check();
       },
-      isLost: (name) => this.lost(ports.learners()).includes(name),
+      isLost: (name) => this.isLost(name, ports.learners()),
     });
     this.#copying = new Copying({
       store,
@@ -197,7 +197,7 @@ export class LearnerNode {
       waiting: this.waiting,
       stopped: this.stopped,
       waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
-      isLost: (name) => this.lost(ports.learners()).includes(name),
+      isLost: (name) => this.isLost(name, ports.learners()),
     });
     const { keptBytesMax } = options;
     this.#keeping = new Keeping(this, {
@@ -272,17 +272,11 @@ export class LearnerNode {
   }
 
   /**
-   * Number of logs that must be copied from other learners, and saved: acceptors have dropped what is missing, or the data here is damaged. `others`: all
+   * The logs that must be copied from other learners, and saved: acceptors have dropped what is missing, or the data here is damaged. `others`: all
    * other learners. Logs that none of them can give do not count: there is nothing to wait for.
    */
-  toCopy(others: readonly number[]): number {
-    return this.lacking().length - this.lost(others).length;
-  }
-
-  /** One of the logs that `toCopy` counts, for people. */
-  firstToCopy(others: readonly number[]): string | undefined {
-    const lost = new Set(this.lost(others));
-    return this.lacking().find((log) => !lost.has(log));
+  toCopy(others: readonly number[]): string[] {
+    return this.lacking().filter((log) => !this.#isNowhere(log, others));
   }
 
   /**
@@ -311,7 +305,16 @@ export class LearnerNode {
 
   /** Logs of which this learner lacks values that no other one has. */
   lost(others: readonly number[]): string[] {
-    return this.lackedByAll(others).filter((log) => this.#ports.absentMayHave?.(log) !== true);
+    return this.lacking().filter((log) => this.#isNowhere(log, others));
+  }
+
+  /** Whether `lost` has the log, without a look at all the others. */
+  isLost(log: string, others: readonly number[]): boolean {
+    return this.lacks(log) && this.#isNowhere(log, others);
+  }
+
+  #isNowhere(log: string, others: readonly number[]): boolean {
+    return this.#isLackedByAll(log, others) && this.#ports.absentMayHave?.(log) !== true;
   }
 
   /** Logs of which this learner lacks values that none of these has. */
@@ -329,17 +332,25 @@ export class LearnerNode {
     return (others.length > 0 || this.agreement.isAlone) && this.#copying.isLost(log, others);
   }
 
-  /** Logs that are damaged here, or lack values that acceptors have dropped, until a copy is on disk. */
+  /** The logs that this learner `lacks`. Every check of readiness asks, and there may be 100,000: keep the work for each one small. */
   lacking(): string[] {
-    const lacking = this.stopped.list().flatMap(({ log, isDamaged }) => (isDamaged === true ? [log] : []));
-    // What is not on disk yet is gone if this process dies, and then nobody may have it.
-    for (const [log, floor] of this.#copied)
-      if ((this.store.progress(log)?.held ?? 0) >= Math.min(floor, this.machine.floor(log))) this.#copied.delete(log);
-      else if (this.stopped.of(log) === undefined) lacking.push(log);
+    const known = new Set([...this.stopped.list().map(({ log }) => log), ...this.#copied.keys()]);
+    const lacking = [...known].filter((log) => this.lacks(log));
     if (this.machine.behind > 0)
       for (const { log, next, floor } of this.machine.unsettled())
-        if (next < floor && !this.#copied.has(log)) lacking.push(log);
+        if (next < floor && !known.has(log)) lacking.push(log);
     return lacking;
+  }
+
+  /** Whether a log is damaged here, or lacks values that acceptors have dropped, until a copy is on disk. */
+  lacks(log: string): boolean {
+    const copied = this.#copied.get(log);
+    const isSaved = (this.store.progress(log)?.held ?? 0) >= Math.min(copied ?? 0, this.machine.floor(log));
+    if (isSaved) this.#copied.delete(log);
+    if (this.stopped.isDamaged(log)) return true;
+    // What is not on disk yet is gone if this process dies, and then nobody may have it.
+    if (!isSaved) return !this.stopped.has(log);
+    return [...this.machine.status([log])].some(({ next, floor }) => next < floor);
   }
 
   start(): void {

@@ -31,6 +31,10 @@ export class StoppedLogs {
    */
   of(log: string): Stopped | undefined {
     if (this.#isEnded(log)) return { log, slot: 0, reason: `it ${ENDED}`, isEnded: true };
+    return this.#stopOf(log);
+  }
+
+  #stopOf(log: string): Stopped | undefined {
     const [halted, differing] = [this.#halted.get(log), this.#differing.get(log)];
     if (halted === undefined || differing === undefined || halted.slot <= differing.slot) return halted ?? differing;
     // Damage explains the difference, and must stay visible so that a copy mends it.
@@ -51,7 +55,7 @@ export class StoppedLogs {
   /** Sorted by name. */
   list(): Stopped[] {
     const names = new Set([...this.#differing.keys(), ...this.#halted.keys()]);
-    return [...names].sort().flatMap((log) => this.of(log) ?? []);
+    return [...names].sort().flatMap((log) => this.#stopOf(log) ?? []);
   }
 
   /** Returns true if this is a change: the log was not stopped before, or this reason `supersedes` the other. */
@@ -75,6 +79,16 @@ export class StoppedLogs {
   mayResume(log: string): boolean {
     const halted = this.#halted.get(log);
     return halted === undefined || halted.isDamaged === true;
+  }
+
+  /** As `of` says. Cheap enough to be asked of all logs: only the name of a damaged one is hashed to look for its tombstone. */
+  isDamaged(log: string): boolean {
+    return this.#halted.get(log)?.isDamaged === true && !this.#isEnded(log);
+  }
+
+  /** Whether `list` has the log. */
+  has(log: string): boolean {
+    return this.#halted.has(log) || this.#differing.has(log);
   }
 
   /** Whether `halt` has stopped the log. */
@@ -128,7 +142,7 @@ export class StoppedLogs {
 
   /** The messages about a log break a rule. */
   breaks(log: string, slot: number, why: string): void {
-    const reason = `${why}. A slot has two different values, which cannot happen while all members follow the protocol. Continue in another log`;
+    const reason = `${why}. A slot has two different values, which cannot happen while all members follow the protocol. See docs/runbooks/log-stopped.md`;
     if (this.halt({ log, slot, reason })) this.#broken.set(log, { log, slot, reason });
   }
 

@@ -48,7 +48,8 @@ const SLOTS_MAX = 64;
 export class ProposalMatch {
   readonly #id: ProposalId;
   #log: string | undefined;
-  readonly #slots: number[] = [];
+  /** An id is unique only within one log. */
+  readonly #slots: { readonly log: string; readonly slot: number }[] = [];
 
   constructor(id: ProposalId, log: string | undefined) {
     this.#id = id;
@@ -61,17 +62,19 @@ export class ProposalMatch {
       return true;
     }
     if (proposals !== undefined) this.#search(event.log, proposals);
-    if (event.log === '' || event.log !== this.#log) return false;
+    const slots = this.#slots.filter(({ log }) => log === event.log);
+    if (event.log === '' || (event.log !== this.#log && slots.length === 0)) return false;
     const { first, count } = event;
     if (isWholeLog(event)) return true;
-    return first !== undefined && this.#slots.some((slot) => first <= slot && slot < first + count);
+    return first !== undefined && slots.some(({ slot }) => first <= slot && slot < first + count);
   }
 
   #search(log: string, proposals: TracedProposals): void {
     for (const { slot, id } of proposals()) {
       if (!sameProposal(id, this.#id)) continue;
       this.#log ??= log;
-      if (this.#slots.length < SLOTS_MAX && !this.#slots.includes(slot)) this.#slots.push(slot);
+      const isKnown = this.#slots.some((each) => each.log === log && each.slot === slot);
+      if (this.#slots.length < SLOTS_MAX && !isKnown) this.#slots.push({ log, slot });
     }
   }
 }

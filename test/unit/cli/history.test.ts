@@ -401,16 +401,18 @@ test('trace refuses a picture that cannot be written before it proposes', async 
   expect([code, err]).toEqual([2, [expect.stringContaining('cannot be written')]]);
 });
 
-test('the trial of a picture does not open a pipe', () => {
+test('a pipe without a reader holds up neither the trial of a picture nor its writing', () => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-svg-'));
   cleanups.push(() => rmSync(folder, { recursive: true }));
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
   // Without a reader, opening it would never return.
   const module = new URL('../../../dist/services/cli/trace/svg-file.js', import.meta.url).href;
-  const script = `(await import(${JSON.stringify(module)})).requireSvgFile(process.argv[1])`;
+  const calls = `m.requireSvgFile(process.argv[1]); m.writeSvgFile(process.argv[1], '')`;
+  const script = `const m = await import(${JSON.stringify(module)}); ${calls}`;
   const flags = ['--input-type=module', '-e', script, pipe];
-  expect(spawnSync(process.execPath, flags, { timeout: 120_000, killSignal: 'SIGKILL' }).status).toBe(0);
+  const { stderr } = spawnSync(process.execPath, flags, { timeout: 120_000, killSignal: 'SIGKILL' });
+  expect(String(stderr)).toContain('cannot be written: nobody reads it');
 });
 
 describe('top', () => {

@@ -2,9 +2,12 @@
  * Goal: a reader that goes away, such as head, ends no command that changes something, and output that is cut off by a full disk is a
  * failure; a change that is interrupted is not called undone. Method: the real synodctl against a fake proposer.
  */
-import { spawn, spawnSync } from 'node:child_process';
+import { execFileSync, spawn, spawnSync } from 'node:child_process';
 import { once } from 'node:events';
-import { closeSync, existsSync, openSync } from 'node:fs';
+import { open } from 'node:fs/promises';
+import { tmpdir } from 'node:os';
+import { join } from 'node:path';
+import { closeSync, existsSync, mkdtempSync, openSync, rmSync } from 'node:fs';
 import { createServer } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { fileURLToPath } from 'node:url';
@@ -39,6 +42,21 @@ test('all values are proposed, whoever reads what became of them', async () => {
   child.stdout.destroy();
   const [code] = (await once(child, 'exit')) as [number | null];
   expect([code, log.values.length]).toEqual([0, VALUES]);
+});
+
+(process.platform === 'linux' ? test : test.skip)('SIGTERM ends a command that waits for a pipe', async () => {
+  const folder = mkdtempSync(join(tmpdir(), 'synod-pipe-'));
+  const pipe = join(folder, 'pipe');
+  execFileSync('mkfifo', [pipe]);
+  const args = ['propose', '--file', pipe, '--endpoints', `proposer=${proposer.address}`];
+  const child = spawn(process.execPath, [SYNODCTL, ...args], { stdio: 'ignore' });
+  // It opens once the command has opened the other end.
+  const writer = await open(pipe, 'w');
+  child.kill('SIGTERM');
+  const [code] = (await once(child, 'exit')) as [number | null];
+  await writer.close();
+  rmSync(folder, { recursive: true });
+  expect(code).toBe(143);
 });
 
 test('a proposal that Ctrl-C comes into may have taken effect, and the command says so', async () => {

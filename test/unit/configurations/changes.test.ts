@@ -199,6 +199,19 @@ describe('a successor', () => {
     expect(cluster.newest(1)).toMatchObject({ number: 3, change: 'replace 5' });
   });
 
+  test('that has lost its disk is named to the scaler, and the network is not blamed', async () => {
+    const cluster = await Cluster.formed();
+    const grown = await cluster.plan({ add: await cluster.newcomers(4, 5) });
+    await cluster.wait(cluster.own(1).changes.change(grown, 'a test'));
+    await cluster.until(() => [1, 2, 3, 4, 5].every((id) => cluster.own(id).standing.isComplete));
+    const shrunk = await cluster.plan({ remove: [4, 5] });
+    await Promise.all([cluster.wipe(1), cluster.wipe(2)]);
+    cluster.unreached = () => ['proposer 1 hears only acceptors 3, 4, 5'];
+    await expect(cluster.wait(cluster.own(3).changes.change(shrunk, 'a test', true))).rejects.toThrow(
+      /acceptor 1: it has disk .* must be replaced first/,
+    );
+  });
+
   test('that is not reached is refused to the scaler, and not to an operator', async () => {
     const cluster = await Cluster.formed();
     cluster.unreached = ({ acceptor }) => [`proposer 2 does not reach acceptor ${acceptor}`];

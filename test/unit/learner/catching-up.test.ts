@@ -173,6 +173,17 @@ async function withOne(bad?: number, disk?: MemoryDisk) {
 }
 
 describe('a replaced learner', () => {
+  test('says which logs it lacks without a look for their tombstones, which would cost a hash for each', async () => {
+    const { learners } = await withOne();
+    await learners.start(1);
+    const second = await learners.start(2);
+    for (let copies = 0; copies < 6; copies++) await learners.copy(second, 100);
+    const isEnded = jest.spyOn(second.store, 'isEnded');
+    expect([second.lacking(), second.lost([1]), second.toCopy([1])]).toEqual([[LOG], [LOG], []]);
+    expect([second.isLost(LOG, [1]), second.isLost('another', [1])]).toEqual([true, false]);
+    expect(isEnded).not.toHaveBeenCalled();
+  });
+
   test('asks a learner again as soon as it connects, because its data folder may be back, and is not ready meanwhile', async () => {
     const disk = new MemoryDisk();
     const { learners } = await withOne(undefined, disk);
@@ -180,15 +191,15 @@ describe('a replaced learner', () => {
     await learners.start(3);
     const second = await learners.start(2);
     for (let copies = 0; copies < 6; copies++) await learners.copy(second, 100);
-    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([0, [LOG]]);
+    expect([second.toCopy([1, 3]).length, second.lost([1, 3])]).toEqual([0, [LOG]]);
     second.onLearnerUp(3);
     await learners.pass(100);
-    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([0, [LOG]]);
+    expect([second.toCopy([1, 3]).length, second.lost([1, 3])]).toEqual([0, [LOG]]);
     await learners.start(1, disk);
     second.onLearnerUp(1);
-    expect([second.toCopy([1, 3]), second.lost([1, 3]), second.firstToCopy([1, 3])]).toEqual([1, [], LOG]);
+    expect([second.toCopy([1, 3]), second.lost([1, 3])]).toEqual([[LOG], []]);
     await learners.pass(300);
-    expect([nextOf(second), second.toCopy([1, 3])]).toEqual([100, 0]);
+    expect([nextOf(second), second.toCopy([1, 3]).length]).toEqual([100, 0]);
   });
 
   test('takes the rows of a state machine that a command stopped, and stops at the same command', async () => {
@@ -196,7 +207,7 @@ describe('a replaced learner', () => {
     await learners.choose([first], 101);
     const second = await learners.start(2);
     await learners.copy(second, 100);
-    expect([nextOf(second), rowsOf(second), second.toCopy([1]), second.lost([1])]).toEqual([100, 99, 0, []]);
+    expect([nextOf(second), rowsOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([100, 99, 0, []]);
     await learners.choose([second], 101);
     expect(second.stopped.list()).toEqual(first.stopped.list());
     // The command that failed has left no trace in the sessions.
@@ -271,10 +282,10 @@ describe('a replaced learner', () => {
       first.stopped.differ([{ log: LOG, slot, reason: 'digests differ' }]);
       const second = await learners.start(2);
       await learners.copy(second, 100);
-      expect([nextOf(second), second.toCopy([1]), second.lost([1])]).toEqual([undefined, 1, []]);
+      expect([nextOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([undefined, 1, []]);
       first.stopped.differ([]);
       await learners.copy(second, 100);
-      expect([rowsOf(second), second.toCopy([1])]).toEqual([99, 0]);
+      expect([rowsOf(second), second.toCopy([1]).length]).toEqual([99, 0]);
     },
   );
 });
@@ -529,11 +540,11 @@ test('a log whose copy has a damaged row is not lost while the other learner ser
   disk.damage((key, value) => (key[0] === KINDS.machine ? new Uint8Array(0) : value));
   const second = await learners.start(2);
   await learners.copy(second, 100);
-  expect([first.stopped.length, second.toCopy([1]), second.lost([1])]).toEqual([0, 1, []]);
+  expect([first.stopped.length, second.toCopy([1]).length, second.lost([1])]).toEqual([0, 1, []]);
   await learners.start(1, disk);
   await learners.pass(1_000);
   await learners.copy(second, 100);
-  expect([second.toCopy([1]), second.lost([1])]).toEqual([0, [LOG]]);
+  expect([second.toCopy([1]).length, second.lost([1])]).toEqual([0, [LOG]]);
 });
 
 test('a learner that once had no more of a log does not count as lacking it once that log is damaged here', async () => {
@@ -546,7 +557,7 @@ test('a learner that once had no more of a log does not count as lacking it once
   learners.beforePart = () => new Promise(() => undefined);
   second.store.onStopped({ log: 'plain', slot: 3, reason: 'a wrong checksum', isDamaged: true });
   await learners.pass(1_200);
-  expect([second.lost([1]), second.toCopy([1])]).toEqual([[], 1]);
+  expect([second.lost([1]), second.toCopy([1]).length]).toEqual([[], 1]);
 });
 
 test.each([
@@ -576,7 +587,7 @@ test('a learner that meets a damaged row while it gives a plain log stops that l
   dropped(second, 100, 'plain');
   await learners.pass(10_000);
   expect(first.stopped.of('plain')?.isDamaged).toBe(true);
-  expect([nextOf(second, 'plain'), second.toCopy([1]), second.lost([1])]).toEqual([50, 0, ['plain']]);
+  expect([nextOf(second, 'plain'), second.toCopy([1]).length, second.lost([1])]).toEqual([50, 0, ['plain']]);
 });
 
 test('a learner that once had no more of a log does not count as lacking it after the log has gone on', async () => {
@@ -590,7 +601,7 @@ test('a learner that once had no more of a log does not count as lacking it afte
   learners.beforePart = () => new Promise(() => undefined);
   dropped(second, 20, 'plain');
   await learners.pass(200);
-  expect([second.lost([1]), second.toCopy([1])]).toEqual([[], 1]);
+  expect([second.lost([1]), second.toCopy([1]).length]).toEqual([[], 1]);
 });
 
 test('a log with a gap at both learners counts as lost, so that they serve the others', async () => {
@@ -602,7 +613,7 @@ test('a log with a gap at both learners counts as lost, so that they serve the o
   await learners.start(1, disks[0]);
   const second = await learners.start(2, disks[1]);
   await learners.pass(10_000);
-  expect([second.toCopy([1]), second.lost([1])]).toEqual([0, ['plain']]);
+  expect([second.toCopy([1]).length, second.lost([1])]).toEqual([0, ['plain']]);
 });
 
 test.each([
@@ -977,7 +988,7 @@ test('a log with the same damage at both learners stays lost while they ask one 
   const { learners, nodes } = await damagedAtBoth(50);
   await learners.pass(3_000);
   const toCopy = new Set<number>();
-  learners.beforePart = () => void toCopy.add(nodes[0].toCopy([2]));
+  learners.beforePart = () => void toCopy.add(nodes[0].toCopy([2]).length);
   await learners.pass(30_000);
   expect([...toCopy]).toEqual([0]);
 });
@@ -1114,7 +1125,7 @@ describe('under load', () => {
       return part === 0 && learners.copies.length > 0 ? new Promise(() => undefined) : undefined;
     };
     await learners.copy(second, 100, 'plain');
-    expect([learners.copies, second.toCopy([1]), second.lost([1])]).toEqual([['failed'], 1, []]);
+    expect([learners.copies, second.toCopy([1]).length, second.lost([1])]).toEqual([['failed'], 1, []]);
   });
 });
 
@@ -1137,7 +1148,7 @@ describe('a learner that is far behind', () => {
     const space = { left: 110, margin: 100 };
     Object.defineProperty(second.store, 'space', { value: space });
     await learners.copy(second, 200);
-    expect([rowsOf(second), second.toCopy([1]), second.lost([1])]).toEqual([99, 1, []]);
+    expect([rowsOf(second), second.toCopy([1]).length, second.lost([1])]).toEqual([99, 1, []]);
     expect(learners.warnings[0]).toMatchObject({ error: expect.stringContaining('does not fit beside') as unknown });
     space.left = 200;
     await learners.copy(second, 200);

@@ -22,7 +22,7 @@ test('logs that are asked for once are all copied, a few at a time, although som
   let failed = 0;
   const copying = new Copying({
     store: { progress: () => undefined },
-    stopped: { of: () => undefined },
+    stopped: { of: () => undefined, isDamaged: () => false },
     newHash: () => createHash('sha256'),
     log: silentLog,
     learners: () => [2],
@@ -53,7 +53,7 @@ test('a log is lost once every other learner said that it has no more of it, not
   let done = 0;
   const copying = new Copying({
     store: { progress: () => undefined },
-    stopped: { of: () => undefined },
+    stopped: { of: () => undefined, isDamaged: () => false },
     newHash: () => createHash('sha256'),
     log: silentLog,
     learners: () => [2 + (asked++ % 2)],
@@ -85,7 +85,7 @@ test('a learner that sends rows up to the same slot may mend a damaged log, so t
   let done = 0;
   const copying = new Copying({
     store: { progress: () => ({ next: 5 }) },
-    stopped: { of: () => ({ isDamaged: true }) },
+    stopped: { of: () => ({ isDamaged: true }), isDamaged: () => true },
     applier: { exclusively: () => Promise.reject(new Error('the disk is slow')) },
     newHash: () => createHash('sha256'),
     log: silentLog,
@@ -110,7 +110,7 @@ test.each([1, 2, 3, 4])('each of %i logs whose copies fail in step is asked of e
   let failed = 0;
   const copying = new Copying({
     store: { progress: () => undefined },
-    stopped: { of: () => undefined },
+    stopped: { of: () => undefined, isDamaged: () => false },
     newHash: () => createHash('sha256'),
     log: silentLog,
     learners: () => [2, 3],

@@ -170,6 +170,19 @@ describe('a tracer', () => {
     ]);
   });
 
+  test('the slot of a proposal in one log is not followed in another log that has the same id', () => {
+    const each = tracer();
+    const id = { client: CLIENT, session: 0, sequence: 1 };
+    const queue = each.follow({ ...EVERYTHING, proposal: id });
+    const values = [encodeEntry({ kind: 'command', ...id, acknowledged: 0, payload: new Uint8Array(1) })];
+    const accept = { kind: 'sent', message: 'accept', ballot, count: 1 } as const;
+    each.record({ ...accept, log: 'a', first: 1, batches: () => [{ first: 1, values }] });
+    each.record({ ...accept, log: 'b', first: 5, batches: () => [{ first: 5, values }] });
+    each.record(voted('a', 5));
+    each.record(voted('b', 5));
+    expect(queue.take(10).map(({ kind, log }) => `${kind} ${log}`)).toEqual(['sent a', 'sent b', 'voted b']);
+  });
+
   test.each([
     ['values are decoded once, however many followers look for a proposal', 8, 1],
     ['control: they are not decoded if none does', 0, 0],
