@@ -156,8 +156,8 @@ class LocalCluster implements Cluster {
   #processes: readonly RoleProcess[];
   #deciders: Deciders;
   #reportRefusal: (why: string) => void = () => undefined;
-  /** Also while a start waits on after its time limit. */
-  #isRunning = false;
+  #isStarted = false;
+  #isWatching = false;
   #hasRun = false;
   /** Of the data folder at the start. */
   #inode: string | undefined;
@@ -210,25 +210,20 @@ class LocalCluster implements Cluster {
     for (const each of this.#processes) each.start();
     this.#options.onStarting?.(this);
     await this.#waitReady(undefined, this.#options.laggardsMsMax);
+    this.#isStarted = true;
     this.#hasRun = true;
     noteRun(this.#options.data, this.#say);
-    this.#run();
+    // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
+    for (const each of this.#processes)
+      if (each.refusal !== undefined) this.#say(goesOn(each, this.#deciders, this.#processes));
+    void this.#watch();
   }
 
   /** Members that are not ready may still serve reads, and an operator needs them, and perhaps new acceptors, to mend the cause. */
   #waitOn(text: string): void {
     this.#say(`Its members keep running until Ctrl-C, but ${text}`);
-    this.#run();
+    void this.#watch();
     this.#options.onLate?.();
-  }
-
-  #run(): void {
-    if (this.#isRunning) return;
-    this.#isRunning = true;
-    // Reported only once the others are known to be enough: a wrong setting of all members is reported as that.
-    for (const each of this.#processes)
-      if (each.refusal !== undefined) this.#say(goesOn(each, this.#deciders, this.#processes));
-    if (this.#options.watches === true) void this.#watch();
   }
 
   async wipe(role: 'acceptor' | 'learner', id: number): Promise<void> {
@@ -303,6 +298,8 @@ class LocalCluster implements Cluster {
   }
 
   async #watch(): Promise<void> {
+    if (this.#options.watches !== true || this.#isWatching) return;
+    this.#isWatching = true;
     // An acceptor becomes a spare when it starts, or when the configuration changes.
     const asked = new Map<number, string>();
     let trouble = '';
@@ -361,7 +358,7 @@ class LocalCluster implements Cluster {
   #onRefused(who: RoleProcess): void {
     const processes = this.#processes;
     if (!suffices(this.#deciders, processes)) this.#reportRefusal(refusals(processes).join('\n'));
-    else if (this.#isRunning) this.#say(goesOn(who, this.#deciders, processes));
+    else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
   }
 
   /** Restarted roles would create a moved folder anew, or go on from an older copy that has taken its place (R5). */
@@ -392,8 +389,7 @@ class LocalCluster implements Cluster {
       logFolder: this.#place.folder.logs,
       say: this.#say,
       mayRestart: () => this.#mayRestart(member),
-      isLeaving: () =>
-        options.watches === true && this.#isRunning && isLeaving(member, this.#shape.acceptors, this.#deciders.ids),
+      isLeaving: () => this.#isWatching && isLeaving(member, this.#shape.acceptors, this.#deciders.ids),
       // Empty acceptors would give slots second values under the same cluster id (R5).
       envNow: () => (member.role === 'acceptor' && this.#hasRun ? { SYNOD_BOOTSTRAP: 'false' } : {}),
       onRefused: (who) => {

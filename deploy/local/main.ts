@@ -144,8 +144,8 @@ export function readOptions(
 }
 
 /**
- * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew. It asks until all
- * learners are ready, because only then do they know what they lack.
+ * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew. It asks until they
+ * are ready, because only then do they know all that they lack. While one is silent it says nothing, because that one may have the values.
  */
 async function sayMissingValues(
   cluster: Cluster,
@@ -159,9 +159,13 @@ async function sayMissingValues(
     );
     const reach = { endpoints: new Endpoints(places, 'the local cluster'), timeoutMs: ASK_MS, tls: cluster.tls };
     const learners = (await gather(reach, { all: false, logsMax: 0 })).filter(({ place }) => place.role === 'learner');
-    const missing = missingValues(learners);
+    const running = learners
+      .filter(({ place }) => cluster.refusal('learner', place.id) === undefined)
+      .map(({ said }) => said);
+    const isHeard = running.every((said) => typeof said !== 'string');
+    const missing = isHeard ? missingValues(learners) : undefined;
     if (missing !== undefined) say(`\nVALUES ARE MISSING: ${missing}. ${advice}.`);
-    if (missing !== undefined || learners.every(({ said }) => typeof said !== 'string' && isReady(said))) return;
+    if (missing !== undefined || (isHeard && running.every(isReady))) return;
     await sleep(ASK_MS, undefined, { ref: false });
   }
 }
@@ -170,9 +174,8 @@ async function sayMissingValues(
 function whereToLook(data: string, learners: number): string {
   const folderOf = (id: number): string => join(data, `learner-${String(id)}`);
   const last = idsUpTo(LEARNERS_MAX).findLast((id) => id > learners && existsSync(folderOf(id)));
-  return last === undefined
-    ? KEEP_FOLDERS
-    : `First start again with --learners ${String(last)}: ${folderOf(last)} is not in use, and may have them`;
+  if (last === undefined) return KEEP_FOLDERS;
+  return `${folderOf(last)} is not in use, and may have them: start again with --learners ${String(last)}. ${KEEP_FOLDERS}`;
 }
 
 function readyLines(cluster: Cluster, { data, faults, tls }: StartOptions, consoleUrl: string | undefined): string[] {

@@ -72,6 +72,8 @@ export class Members {
     const places = layout({ ...identity, proposers }, claim.base, data ?? 'memory');
     const settings = {
       ...settingsOf(identity, places),
+      // Once the cluster has run, empty acceptors would give slots second values under the same cluster id (R5).
+      bootstrap: String(identity.hasRun !== true),
       faults: String(hasFaults),
       'store.keep.revisions': String(keepRevisions),
       machines: machines && resolve(machines),
@@ -90,6 +92,7 @@ export class Members {
     await (identity.hasRun === true ? this.#readyButForLaggards() : this.ready());
     this.#warnOfLostLogs();
     if (data !== undefined) noteRun(data, identity);
+    if (data !== undefined) settings.bootstrap = 'false';
     this.#isStarted = true;
   }
 
@@ -198,7 +201,7 @@ export class Members {
 /** An error of the system, for a file in the cluster's folder, becomes a SynodError. */
 function inWords(error: unknown, data: string | undefined): unknown {
   const path = error instanceof SynodError ? undefined : (error as NodeJS.ErrnoException | undefined)?.path;
-  if (data === undefined || path === undefined) return error;
+  if (data === undefined || path?.startsWith(resolve(data)) !== true) return error;
   return folderError(`the cluster cannot use its folder ${resolve(data)}`, error, data);
 }
 
@@ -227,15 +230,13 @@ function isReady(member: Member): boolean {
 }
 
 /** Whatever is not named here has the default of production. */
-function settingsOf({ cluster, learners, hasRun }: Identity, places: readonly Place[]): Common['settings'] {
+function settingsOf({ cluster, learners }: Identity, places: readonly Place[]): Common['settings'] {
   const list = (of: Role): string =>
     places.flatMap(({ role, id, grpc }) => (role === of ? `${String(id)}=${grpc}` : [])).join(',');
   return {
     cluster,
     // Nobody outside this process needs to act as a member.
     secret: newId(),
-    // Empty acceptors would give slots second values under the same cluster id (R5).
-    bootstrap: String(hasRun !== true),
     acceptors: list('acceptor'),
     proposers: list('proposer'),
     learners: list('learner'),

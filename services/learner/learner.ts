@@ -543,6 +543,7 @@ class LearnerProcess implements RunningLearner {
           this.#peers.send(learner, comparisons);
         },
         learners: () => this.#peers.reachable(),
+        others: () => this.#peers.links.map(({ id }) => id),
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
         absentMayHave: (log) => this.#absent?.mayHave(log) === true,
         copy: (learner, question) => ({

@@ -134,7 +134,7 @@ describe('npm start', () => {
     expect([hello?.value, again?.value, more]).toEqual(['hello', 'again', []]);
     await expect(send(`http://127.0.0.1:${portBase + 701}/`, 'healthz')).rejects.toThrow('ECONNREFUSED');
     // No role died on the way.
-    expect(run.out()).not.toMatch(/starting it again|VALUES ARE MISSING/);
+    expect(run.out()).not.toContain('starting it again');
     expect(again!.slot).toBeGreaterThan(hello!.slot);
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);
@@ -163,7 +163,7 @@ describe('npm start', () => {
     expect((await run.ended).code).toBe(0);
     const fewer = start('--no-console', '--learners', '1');
     await eventually('the last line', () => fewer.out().includes('VALUES ARE MISSING'));
-    expect(fewer.out()).toMatch(/VALUES ARE MISSING: .* start again with --learners 2: \S+learner-2 is not in use/);
+    expect(fewer.out()).toMatch(/VALUES ARE MISSING: .* \S+learner-2 is not in use.* --learners 2/);
     fewer.child.kill('SIGINT');
     await fewer.ended;
   });

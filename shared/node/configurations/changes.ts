@@ -105,7 +105,7 @@ export class Changes {
     const objection = ifReached ? await this.#objectionTo(planned) : undefined;
     if (objection !== undefined) {
       // Members that are down or have lost their disks are not heard either, and an open network would not help.
-      await this.#reserve(planned, () => false, [false]);
+      await this.#reserve(planned, () => false, { probeOnly: true });
       throw objection;
     }
     const chosen = this.#chosenAfter(planned.previous) ?? (await this.#propose(planned, by));
@@ -235,23 +235,24 @@ export class Changes {
 
   /**
    * Has the members of a successor make their journals. Rejects unless both of its quorums run, on the disks that it names: once it is
-   * chosen, there is no way back. `isNeeded`: members that must be among them. `calls`: whether each call to a member
-   * has it make its journal. The first is short, so that a host that is gone does not cost the time of the second.
+   * chosen, there is no way back. `isNeeded`: members that must be among them. `probeOnly`: no journals are made.
    */
   async #reserve(
     successor: Configuration,
     isNeeded: (member: ConfigurationMember) => boolean,
-    calls = [false, true],
+    { probeOnly = false } = {},
   ): Promise<void> {
+    const isMember = (member: ConfigurationMember): boolean => probeOnly && positionIn(this.#present(), member) >= 0;
     const reserve = async (member: ConfigurationMember, position: number): Promise<number> => {
-      for (const reserves of calls) {
+      // The first call is short, so that a host that is gone does not cost the time of the second.
+      for (const reserves of probeOnly ? [false] : [false, true]) {
         // Members would make their journals for the configuration after that one.
         if (this.#chosenAfter(successor.previous) !== undefined) break;
         const { disk } = await this.#contacts.exchange(member, reserves);
         if (disk !== member.disk)
           throw new SynodError(
             'FAILED_PRECONDITION',
-            `it has disk ${disk}, not ${member.disk}, and must be replaced first`,
+            `it has disk ${disk}, not ${member.disk}${isMember(member) ? ': replace it first' : ''}`,
           );
       }
       return position;

@@ -72,6 +72,8 @@ export interface LearnerNodePorts {
   readonly toLearner: (learner: number, comparisons: Comparisons) => void;
   /** Learners from which a log can be copied. */
   readonly learners: () => readonly number[];
+  /** All other learners, also those that are not connected. Default: `learners`. */
+  readonly others?: () => readonly number[];
   /** Whether a learner that is not known here may have more of a log. Default: all learners are known. */
   readonly absentMayHave?: (log: string) => boolean;
   /** Whether a quorum of acceptors has named its logs since this start. Default: once it is connected. */
@@ -197,7 +199,7 @@ export class LearnerNode {
       waiting: this.waiting,
       stopped: this.stopped,
       waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
-      isLost: (name) => this.isLost(name, ports.learners()),
+      isLost: (name) => this.isLost(name, (ports.others ?? ports.learners)()),
     });
     const { keptBytesMax } = options;
     this.#keeping = new Keeping(this, {
@@ -342,7 +344,7 @@ export class LearnerNode {
     return lacking;
   }
 
-  /** Whether a log is damaged here, or lacks values that acceptors have dropped, until a copy is on disk. */
+  /** Whether a log is damaged here, or lacks values that acceptors have dropped, until a copy is on disk. Forgets a copy that is. */
   lacks(log: string): boolean {
     const copied = this.#copied.get(log);
     const isSaved = (this.store.progress(log)?.held ?? 0) >= Math.min(copied ?? 0, this.machine.floor(log));

@@ -206,9 +206,9 @@ describe('a successor', () => {
     await cluster.until(() => [1, 2, 3, 4, 5].every((id) => cluster.own(id).standing.isComplete));
     const shrunk = await cluster.plan({ remove: [4, 5] });
     await Promise.all([cluster.wipe(1), cluster.wipe(2)]);
-    cluster.unreached = () => ['proposer 1 hears only acceptors 3, 4, 5'];
+    cluster.objections = ['proposer 1 hears only acceptors 3, 4, 5'];
     await expect(cluster.wait(cluster.own(3).changes.change(shrunk, 'a test', true))).rejects.toThrow(
-      /acceptor 1: it has disk .* must be replaced first/,
+      /acceptor 1: it has disk .*: replace it first/,
     );
   });
 

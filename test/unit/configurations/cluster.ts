@@ -70,6 +70,8 @@ export class Cluster {
   learners: (asker: number) => Promise<LearnersSay> = () => Promise.resolve('first');
   /** For people: the proposers and learners that say that they do not reach a new acceptor. */
   unreached: (newcomer: ConfigurationMember) => string[] = () => [];
+  /** What they say against any change. */
+  objections: string[] = [];
   /** The fields of all acceptors' warnings. */
   readonly warnings: object[] = [];
   readonly #settings: Settings;
@@ -272,7 +274,7 @@ export class Cluster {
       peer: (to) => this.#peer(id, to, disk),
       askLearners: () => this.learners(id),
       unreached: ({ present, planned }) =>
-        Promise.resolve(newcomersOf(present, planned).flatMap((each) => this.unreached(each))),
+        Promise.resolve([...this.objections, ...newcomersOf(present, planned).flatMap((each) => this.unreached(each))]),
       proposers: { reply: NOTHING, has: () => false },
       learners: { reply: NOTHING, publish: NOTHING, flush: NOTHING },
       note: NOTHING,
