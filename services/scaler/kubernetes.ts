@@ -160,6 +160,8 @@ export function apiOf(env: NodeJS.ProcessEnv): Api {
         'content-length': Buffer.byteLength(sent),
       },
       ca,
+      // As for Go's clients: the cluster's authority may be signed by a root that is not in the file.
+      allowPartialTrustChain: true,
       signal: AbortSignal.timeout(ANSWER_MS),
     };
     const response = await new Promise<IncomingMessage>((resolve, reject) => {

@@ -29,6 +29,8 @@ const TOKEN = 'of-the-scaler';
 (lacking === undefined ? describe : describe.skip)('the scaler', () => {
   let cluster: PodCluster;
   let authority: Pair;
+  /** Not self-signed, like a cluster's authority that a company's root has signed. */
+  let anchor: string;
   let api: Server | undefined;
   let scaler: Pod;
   let replicas = 3;
@@ -43,7 +45,7 @@ const TOKEN = 'of-the-scaler';
 
   async function startScaler(): Promise<Pod> {
     const set = cluster.objects.find((each) => nameOf(each) === 'Deployment/synod-scaler') as IStatefulSet;
-    const account = { token: TOKEN, namespace: 'synod', 'ca.crt': authority.certificate };
+    const account = { token: TOKEN, namespace: 'synod', 'ca.crt': anchor };
     const ip = `${cluster.prefix}.0.4`;
     cluster.dns.hosts.set(`synod-scaler.${DOMAIN}`, [ip]);
     return cluster.run({
@@ -70,6 +72,7 @@ const TOKEN = 'of-the-scaler';
     authority = await makeAuthority({ cluster: CLUSTER });
     const host = `${cluster.prefix}.0.2`;
     const { certificate: cert, key } = await issue(authority, { cluster: CLUSTER, name: 'learner/9', hosts: [host] });
+    anchor = cert;
     const set = statefulSet(cluster.objects, 'acceptor');
     api = createServer({ cert, key }, ({ url, headers }, response) => {
       const path = '/apis/apps/v1/namespaces/synod/statefulsets/synod-acceptor';
