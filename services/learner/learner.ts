@@ -2,6 +2,7 @@
 import { createHash } from 'node:crypto';
 import { InvariantError } from '../../shared/base/assert.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { isProbeLog } from '../../shared/base/limits.ts';
 import { connectMember } from '../../shared/client/client.ts';
 import type { SynodClient } from '../../shared/client/client.ts';
 import { machinesByLog } from '../../shared/machine/machines.ts';
@@ -372,7 +373,8 @@ class LearnerProcess implements RunningLearner {
           const others = this.#peers.links.map(({ id }) => id);
           const withoutModule = this.#node.withoutModule(others);
           const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];
-          const logs = this.#node.toCopy(others);
+          // Probes are no values.
+          const logs = this.#node.toCopy(others).filter((log) => !isProbeLog(log));
           const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
           const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;
           const first = `, such as log ${JSON.stringify(logs[0])}`;

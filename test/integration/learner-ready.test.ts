@@ -66,6 +66,19 @@ test('a learner that DNS has not listed yet is told so, and not to check its set
   expect(await refusal(1)).toContain('DNS may be late');
 });
 
+test('a learner whose peer is away waits for the logs that it lacks, but not for those of probes', async () => {
+  await startCluster();
+  const logs = ['synod.probe.1', 'x'];
+  const learner = await cluster.startLearner(1);
+  for (const acceptor of cluster.acceptors) for (const log of logs) acceptor.floorFor(log, 2);
+  for (const log of logs) cluster.vote(log, 2, [noOp()]);
+  const client = cluster.client(learner);
+  while ((await client.unary(service.status, { header: undefined }, CALL)).lacking.length < 2) clock.advance(100);
+  const ask = asking(learner, 'copies');
+  while (!(await ask()).why.includes('to go')) clock.advance(100);
+  expect((await ask()).why).toContain('1 to go, such as log "x"');
+});
+
 test('an empty learner is not ready while acceptors know the disk of a learner that DNS does not list, until that disk is forgotten', async () => {
   await startCluster();
   const { disk } = (await cluster.startLearner(2)).store.identity;
