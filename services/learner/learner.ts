@@ -420,7 +420,7 @@ class LearnerProcess implements RunningLearner {
       },
       listed: this.#config.acceptors,
       ports: this.#host,
-      reads: new Reads(this.#node),
+      reads: new Reads(this.#node, () => this.#peers.links.map(({ id }) => id)),
       machines: this.#machines,
       sessionTables: new SessionTables(this.#node, this.#config['call.deadline']),
       forgetting: new Forgetting({

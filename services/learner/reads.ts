@@ -27,11 +27,14 @@ const SCAN_SLOTS = 10_000;
 
 export class Reads {
   readonly #node: LearnerNode;
+  readonly #others: () => readonly number[];
   /** Readers that waited for the same answer of a quorum go on in the same turn. */
   readonly #slices = new Slices();
 
-  constructor(node: LearnerNode) {
+  /** `others`: the ids of all other learners. */
+  constructor(node: LearnerNode, others: () => readonly number[]) {
     this.#node = node;
+    this.#others = others;
   }
 
   async read(
@@ -42,6 +45,8 @@ export class Reads {
     const { from, to } = readRange(request.from, request.to);
     const { barrier } = this.#node;
     if (!request.linearizable) return this.#answer(request, log, from, to, undefined);
+    // A proposer has only a few turns for its reads, and one that waits in vain takes a turn from other logs.
+    if (this.#needsDropped(log, to) && this.#node.isLost(log, this.#others())) throw lostError(log);
     const end = await barrier.linearizable(log, to ?? Infinity, timeoutMs);
     return this.#slices.get(source, () => this.#answer(request, log, from, to, end));
   }
@@ -64,10 +69,15 @@ export class Reads {
     // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
     if (page.entries.length > 0 || page.next < page.applied) return page;
     stopped.require(log, to);
-    const [status] = this.#node.machine.status([log]);
-    if (status !== undefined && status.next < status.floor && (to ?? Infinity) > page.applied)
-      throw lackingError(log, this.#node);
+    if (this.#needsDropped(log, to)) throw lackingError(log, this.#node);
     return page;
+  }
+
+  /** Whether a read up to `to` goes beyond what is applied here, in a log whose next slot acceptors have dropped. */
+  #needsDropped(log: string, to: number | undefined): boolean {
+    const [status] = this.#node.machine.status([log]);
+    const applied = this.#node.store.progress(log)?.next ?? 0;
+    return status !== undefined && status.next < status.floor && (to ?? Infinity) > applied;
   }
 
   /** Does not wait until the slots are applied. */
@@ -107,6 +117,13 @@ function notFound(log: string, nowhere: boolean): SynodError {
     nowhere
       ? `there is no log "${log}": a quorum of acceptors knows no vote in it; a log is made by its first proposal`
       : `log "${log}" is not known at this learner: a log is made by its first proposal, and a learner may be behind the others; a linearizable read asks a quorum of acceptors`,
+  );
+}
+
+function lostError(log: string): SynodError {
+  return new SynodError(
+    'UNAVAILABLE',
+    `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/salvage.md`,
   );
 }
 

@@ -108,6 +108,9 @@ test('an empty learner is not ready while acceptors know the disk of a learner t
   const request = { header: undefined, learnerDisk: Buffer.from(disk, 'hex'), learner: 0, force: true };
   await cluster.client(empty).unary(service.forgetLearner, request, CALL);
   expect(await saidOnce(({ why }) => why === '')).toEqual({ lost: ['x'], why: '' });
+  // The clock stands still, so a read that waited would never end.
+  const read = { header: undefined, log: 'x', from: 0, to: 1, limit: 1, linearizable: true, all: true };
+  await expect(cluster.client(empty).unary(service.read, read, CALL)).rejects.toThrow('that no learner has');
   const page = { header: undefined, log: 'x', after: '', limit: 0, all: false };
   expect((await cluster.client(empty).unary(service.logs, page, CALL)).logs).toMatchObject([
     { log: 'x', waitsFor: expect.stringContaining('slot 0 is below the floor 2') },

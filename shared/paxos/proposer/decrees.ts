@@ -33,6 +33,15 @@ export class Decrees {
     return this.#decrees.has(log);
   }
 
+  /** Why the decree of a log has no answer yet; undefined if there is none. */
+  whyLate(log: string): string | undefined {
+    if (this.#decrees.has(log))
+      return 'no quorum of acceptors answered, or other proposers kept asking with higher ballots';
+    return this.#awaitingSlot.has(log)
+      ? 'slot 0 is chosen, and no learner has sent its value; see synodctl status'
+      : undefined;
+  }
+
   propose(proposal: Proposal, protocol: 'basic' | 'fast'): void {
     const { log, entry } = proposal;
     const known = this.#decrees.get(log);
@@ -166,7 +175,7 @@ export class Decrees {
           this.#ctx,
           proposal,
           'UNAVAILABLE',
-          `slot 0 of log "${log}" is chosen, and no learner could be reached that has its value; try again`,
+          `slot 0 of log "${log}" is chosen, and no learner could be reached that has its value; try again, and see synodctl status if this lasts`,
         );
     }
   }

@@ -348,9 +348,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
   }
 
   #whyLate(proposal: Proposal): string {
-    return this.#decrees.has(proposal.log)
-      ? 'no quorum of acceptors answered, or other proposers kept asking with higher ballots'
-      : this.#routing.whyLate(proposal);
+    return this.#decrees.whyLate(proposal.log) ?? this.#routing.whyLate(proposal);
   }
 
   /** Until it is confirmed, such an answer is like none: the other acceptors go on with the log. */

@@ -126,6 +126,16 @@ describe('a decree', () => {
     expect(answer?.kind === 'chosen' ? text(answer.entry ?? NO_OP) : answer).toBe('first');
   });
 
+  test('below the floor says that it waits for a learner when its time is up', () => {
+    const rig = new ProposerRig();
+    const token = decree(rig, 'x');
+    const { ballot } = only(rig.take('prepare'));
+    rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
+    rig.now = 5_000;
+    rig.step({ kind: 'tick' });
+    expect(rig.answerTo(token)).toMatchObject({ message: expect.stringContaining('no learner has sent its value') });
+  });
+
   test('below the floor, as a promise tells, is read from a learner too', () => {
     const rig = new ProposerRig();
     decree(rig, 'x');
