@@ -131,8 +131,7 @@ describe('a decree', () => {
     const token = decree(rig, 'x');
     const { ballot } = only(rig.take('prepare'));
     rig.from(0, rejected(ballot, classic(1), { reason: 'floor', floor: 1, watermark: 1 }));
-    rig.now = 5_000;
-    rig.step({ kind: 'tick' });
+    rig.tick(6_000);
     expect(rig.answerTo(token)).toMatchObject({ message: expect.stringContaining('no learner has sent its value') });
   });
 
