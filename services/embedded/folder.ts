@@ -11,6 +11,7 @@ import { USUAL } from '../../shared/client/local-ports.ts';
 import type { ClusterOptions } from './types.ts';
 
 const FILE = 'embedded.json';
+const WRITE_ANEW = `write it anew: {"cluster": "ID", "acceptors": N, "learners": M, "hasRun": true}, with the ID in an acceptor's identity.json`;
 const COUNTED = ['acceptors', 'learners'] as const;
 
 const identity = z.object({
@@ -37,8 +38,7 @@ export function identityIn(folder: string, options: ClusterOptions): Identity {
     if (foreign !== undefined)
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `the folder ${folder} has ${foreign} but no ${FILE}. If it is that of an embedded cluster, put the file back, or write it anew: ` +
-          '{"cluster": "ID", "acceptors": N, "learners": M, "hasRun": true}, with the ID in an acceptor\'s identity.json. If not, choose another folder (data)',
+        `the folder ${folder} has ${foreign} but no ${FILE}. If it is that of an embedded cluster, put the file back, or ${WRITE_ANEW}. If not, choose another folder (data)`,
       );
     const made = newIdentity(options);
     write(folder, made);
@@ -112,6 +112,11 @@ function read(file: string): Identity {
       error instanceof z.ZodError
         ? error.issues.map(({ path, message }) => [...path, message].join(': ')).join('; ')
         : messageOf(error);
-    throw new SynodError('FAILED_PRECONDITION', `${file} cannot be read: ${why}`, 'none', error);
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${file} cannot be read: ${why}. If it is damaged, ${WRITE_ANEW}`,
+      'none',
+      error,
+    );
   }
 }

@@ -210,12 +210,12 @@ const MOVE_FOLDER = "To replace the disk, move that acceptor's folder away, and 
 /** An acceptor's advice is for an operator. Here the others do not run, and "the data folder" would be taken for that of the whole cluster. */
 function withWayOut(error: unknown, data: string | undefined): unknown {
   if (data === undefined || !(error instanceof SynodError)) return error;
-  if (!error.message.includes('synodctl acceptor replace')) return error;
+  if (!/synodctl acceptor replace|Replace the disk/.test(error.message)) return error;
   const cause = error.message.replaceAll(REPLACE_DISK, MOVE_FOLDER).replace(/\.$/, '');
   const way =
     `In an embedded cluster, each acceptor has its own folder in ${resolve(data)}, and nothing runs now. The next start replaces an acceptor ` +
     'whose folder was moved away, without synodctl, if more than half of the acceptors still have their data. Otherwise put the folders ' +
-    'back, and see "Losing a majority" in docs/operations.md';
+    'back, and see "Losing a majority" in docs/operations.md. A folder that an earlier start has replaced cannot come back: move it away';
   return new SynodError(error.code, `${cause}. ${way}`, error.outcome, error);
 }
 

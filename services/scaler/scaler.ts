@@ -72,7 +72,7 @@ export class Scaler {
         return;
       }
       // Pods get their answers also while a change takes long.
-      void this.#change(pods, view);
+      if (!wasChanging) void this.#change(pods, view);
       await gone?.round(pods, view, wasChanging || this.#stopping().length > 0);
     } catch (error) {
       gone?.forget();
