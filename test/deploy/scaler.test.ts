@@ -1,4 +1,5 @@
 /** What the scaler decides, without a cluster. */
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { describe, expect, test } from '@jest/globals';
 import { Acceptors } from '../../services/scaler/acceptors.ts';
 import { GoneNodes } from '../../services/scaler/gone.ts';
@@ -143,6 +144,23 @@ describe('a round', () => {
     choose();
     expect(await late).toEqual(['stay']);
     expect(await ask(scaler, 4)).toEqual(['go']);
+  });
+
+  test('does not repeat a step that ends during the round', async () => {
+    let [steps, choose] = [0, (): void => undefined];
+    const chosen = new Promise<Configuration>((resolve) => (choose = () => resolve(configuration('12345'))));
+    const scaler = scalerOf(
+      async () => {
+        if (steps > 0) choose();
+        await nextTurn();
+        return pods(5);
+      },
+      undefined,
+      () => (steps++, chosen),
+    );
+    await scaler.round();
+    await scaler.round();
+    expect(steps).toBe(1);
   });
 
   test('does not answer a pod that has asked after it began', async () => {

@@ -131,6 +131,9 @@ async function linksOf(role: 'proposer' | 'learner', id: number): Promise<Link[]
   }
 }
 
+const answerOf = (role: 'proposer' | 'learner', id: number): Promise<Link[]> =>
+  eventually(`${role} ${id} answers`, () => linksOf(role, id));
+
 /** Waits until a member reports these numbers of a role, all of them connected. */
 async function knows(role: 'proposer' | 'learner', id: number, of: WireRole, ids: readonly number[]): Promise<void> {
   let last: unknown;
@@ -176,9 +179,9 @@ describe('a cluster whose proposers and learners are named by DNS', () => {
     // Started before DNS names them: nobody knows them, and they do what they can.
     start('learner', 3);
     start('proposer', 3);
-    await eventually('proposer 3 serves', () => linksOf('proposer', 3));
+    await answerOf('proposer', 3);
     await answersPass();
-    expect((await linksOf('proposer', 1))?.some(({ id, role }) => id === 3 && role !== WireRole.ROLE_ACCEPTOR)).toBe(
+    expect((await answerOf('proposer', 1)).some(({ id, role }) => id === 3 && role !== WireRole.ROLE_ACCEPTOR)).toBe(
       false,
     );
     name('learner', [1, 2, 3]);
@@ -226,7 +229,7 @@ describe('a cluster whose proposers and learners are named by DNS', () => {
     await end(processes.get('proposer-3'));
     await answersPass();
     // Named by DNS, it is known, and known to be down.
-    const down = (await linksOf('learner', 1))?.find(({ id, role }) => id === 3 && role === WireRole.ROLE_LEARNER);
+    const down = (await answerOf('learner', 1)).find(({ id, role }) => id === 3 && role === WireRole.ROLE_LEARNER);
     expect(down?.connected).toBe(false);
     name('learner', [1, 2]);
     name('proposer', [1, 2]);
@@ -254,8 +257,8 @@ test('a learner that comes back at another address is found there', async () => 
   );
   await knows('learner', 1, WireRole.ROLE_LEARNER, [2]);
   await knows('proposer', 1, WireRole.ROLE_LEARNER, [1, 2]);
-  const links = await linksOf('proposer', 1);
-  expect(links?.find(({ role, id }) => role === WireRole.ROLE_LEARNER && id === 2)?.address).toBe(`127.0.0.2:${port}`);
+  const links = await answerOf('proposer', 1);
+  expect(links.find(({ role, id }) => role === WireRole.ROLE_LEARNER && id === 2)?.address).toBe(`127.0.0.2:${port}`);
 });
 
 test('an acceptor that comes back at another address is found there, though its old address takes connections', async () => {
