@@ -359,6 +359,7 @@ class LocalCluster implements Cluster {
     const processes = this.#processes;
     if (!suffices(this.#deciders, processes)) this.#reportRefusal(refusals(processes).join('\n'));
     else if (this.#isStarted) this.#say(goesOn(who, this.#deciders, processes));
+    else if (this.#isWatching) this.#say(`${who.refusal ?? ''} (log ${who.logFile})`);
   }
 
   /** Restarted roles would create a moved folder anew, or go on from an older copy that has taken its place (R5). */

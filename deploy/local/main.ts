@@ -145,7 +145,7 @@ export function readOptions(
 
 /**
  * Says if no learner has the values of a log: learners are ready without such logs, and a missing folder is made anew. It asks until they
- * are ready, because only then do they know all that they lack. While one is silent it says nothing, because that one may have the values.
+ * are ready, because only then do they know all that they lack. While one that runs is silent, it says nothing, because that one may have the values.
  */
 async function sayMissingValues(
   cluster: Cluster,

@@ -46,7 +46,8 @@ export class Reads {
     const { barrier } = this.#node;
     if (!request.linearizable) return this.#answer(request, log, from, to, undefined);
     // A proposer has only a few turns for its reads, and one that waits in vain takes a turn from other logs.
-    if (this.#needsDropped(log, to) && this.#node.isLost(log, this.#others())) throw lostError(log);
+    if ((to ?? Infinity) > (this.#gapOf(log) ?? Infinity) && this.#node.isLost(log, this.#others()))
+      throw lostError(log);
     const end = await barrier.linearizable(log, to ?? Infinity, timeoutMs);
     return this.#slices.get(source, () => this.#answer(request, log, from, to, end));
   }
@@ -69,15 +70,14 @@ export class Reads {
     // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
     if (page.entries.length > 0 || page.next < page.applied) return page;
     stopped.require(log, to);
-    if (this.#needsDropped(log, to)) throw lackingError(log, this.#node);
+    if ((to ?? Infinity) > page.applied && this.#gapOf(log) !== undefined) throw lackingError(log, this.#node);
     return page;
   }
 
-  /** Whether a read up to `to` goes beyond what is applied here, in a log whose next slot acceptors have dropped. */
-  #needsDropped(log: string, to: number | undefined): boolean {
+  /** The first slot that is not learned here, if acceptors have dropped it. */
+  #gapOf(log: string): number | undefined {
     const [status] = this.#node.machine.status([log]);
-    const applied = this.#node.store.progress(log)?.next ?? 0;
-    return status !== undefined && status.next < status.floor && (to ?? Infinity) > applied;
+    return status !== undefined && status.next < status.floor ? status.next : undefined;
   }
 
   /** Does not wait until the slots are applied. */
@@ -122,7 +122,7 @@ function notFound(log: string, nowhere: boolean): SynodError {
 
 function lostError(log: string): SynodError {
   return new SynodError(
-    'UNAVAILABLE',
+    'FAILED_PRECONDITION',
     `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/salvage.md`,
   );
 }

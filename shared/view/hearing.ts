@@ -79,6 +79,6 @@ export function lacksHolders({ said }: Member): boolean {
 function isDue(hearer: Said, { role, roundTripUs }: Link): boolean {
   // Acceptors of earlier versions send no pulses, and say nothing while there is nothing to answer.
   if (role === Role.ROLE_ACCEPTOR) return roundTripUs !== undefined;
-  // Learners talk of their logs only, and not of those that they lack.
-  return hearer.role !== 'learner' || hearer.status.logs > hearer.status.lacking.length;
+  // Learners talk of their logs only.
+  return hearer.role !== 'learner' || hearer.status.logs > 0;
 }

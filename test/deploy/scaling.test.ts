@@ -29,7 +29,7 @@ const TOKEN = 'of-the-scaler';
 (lacking === undefined ? describe : describe.skip)('the scaler', () => {
   let cluster: PodCluster;
   let authority: Pair;
-  /** Not self-signed, like a cluster's authority that a company's root has signed. */
+  /** The API server's own certificate. Like an intermediate authority, it is trusted only if partial chains are. */
   let anchor: string;
   let api: Server | undefined;
   let scaler: Pod;

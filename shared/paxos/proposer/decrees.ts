@@ -38,7 +38,7 @@ export class Decrees {
     if (this.#decrees.has(log))
       return 'no quorum of acceptors answered, or other proposers kept asking with higher ballots';
     return this.#awaitingSlot.has(log)
-      ? 'slot 0 is chosen, and no learner has sent its value; see synodctl status'
+      ? 'the decree was decided before, and no learner has sent its value; see synodctl status'
       : undefined;
   }
 
