@@ -103,7 +103,7 @@ test('a store that is half full is compacted by its known limits, but only if no
   };
   expect(await isSpared()).toBe(true);
   quota.mockReturnValue(1_000_000);
-  jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue([STORES_LOG]);
+  jest.spyOn(LearnerNode.prototype, 'isLost').mockImplementation((log) => log === STORES_LOG);
   expect(await isSpared()).toBe(true);
   quota.mockReturnValue(2_000);
   await until(() => node.head.compacted >= 3);
