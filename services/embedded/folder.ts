@@ -64,7 +64,7 @@ export function noteRun(folder: string, found: Identity): void {
 function requireData(folder: string, { acceptors, learners }: Identity): void {
   const lostOf = (role: string, count: number, isThere: (folder: string) => boolean): string[] =>
     Array.from({ length: count }, (_, at) => `${role}-${String(at + 1)}`).filter(
-      (name) => !isThere(notAFile(join(folder, name))),
+      (name) => !isThere(asFolder(join(folder, name))),
     );
   const [lostAcceptors, lostLearners] = [
     lostOf('acceptor', acceptors, holdsData),
@@ -87,7 +87,8 @@ function requireData(folder: string, { acceptors, learners }: Identity): void {
   );
 }
 
-function notAFile(path: string): string {
+/** Returns the path. Throws if something other than a folder has that name. */
+function asFolder(path: string): string {
   if (statSync(path, { throwIfNoEntry: false })?.isDirectory() !== false) return path;
   throw new SynodError(
     'FAILED_PRECONDITION',

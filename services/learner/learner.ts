@@ -224,7 +224,7 @@ class LearnerProcess implements RunningLearner {
     this.#counts = this.#makeCounts();
   }
 
-  readonly lost = (): string[] => this.#node.lost(this.#peers.links.map(({ id }) => id));
+  readonly lost = (): string[] => this.#node.lost(this.#others());
 
   get host(): Host {
     return this.#host;
@@ -338,6 +338,11 @@ class LearnerProcess implements RunningLearner {
     return new Map(logs.map((log) => [log, this.#node.soundSlots(log)]));
   }
 
+  /** The ids of all other learners, connected or not. */
+  #others(): number[] {
+    return this.#peers.links.map(({ id }) => id);
+  }
+
   #hears(): true | string {
     return this.#node.acceptors.hears(this.#node.quorum, (acceptor) => this.#acceptors.trouble(acceptor));
   }
@@ -358,7 +363,7 @@ class LearnerProcess implements RunningLearner {
         },
         lag: () => {
           // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
-          const others = this.#peers.links.map(({ id }) => id);
+          const others = this.#others();
           const connected = others.filter((id) => this.#peers.isUp(id));
           const heldUp = this.#node.heldUpEverywhere(connected);
           const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
@@ -370,7 +375,7 @@ class LearnerProcess implements RunningLearner {
         copies: () => {
           if (!this.#acceptors.knowsAllLogs(this.#node.quorum))
             return 'no phase-1 quorum of acceptors has named its logs since this start';
-          const others = this.#peers.links.map(({ id }) => id);
+          const others = this.#others();
           const withoutModule = this.#node.withoutModule(others);
           const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];
           // Probes are no values.
@@ -420,7 +425,7 @@ class LearnerProcess implements RunningLearner {
       },
       listed: this.#config.acceptors,
       ports: this.#host,
-      reads: new Reads(this.#node, () => this.#peers.links.map(({ id }) => id)),
+      reads: new Reads(this.#node, () => this.#others()),
       machines: this.#machines,
       sessionTables: new SessionTables(this.#node, this.#config['call.deadline']),
       forgetting: new Forgetting({
@@ -545,7 +550,7 @@ class LearnerProcess implements RunningLearner {
           this.#peers.send(learner, comparisons);
         },
         learners: () => this.#peers.reachable(),
-        others: () => this.#peers.links.map(({ id }) => id),
+        others: () => this.#others(),
         knowsAllLogs: () => this.#acceptors.knowsAllLogs(this.#node.quorum),
         absentMayHave: (log) => this.#absent?.mayHave(log) === true,
         copy: (learner, question) => ({

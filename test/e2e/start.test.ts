@@ -154,7 +154,7 @@ describe('npm start', () => {
     for (const name of ['learner-1', 'learner-2']) rmSync(join(data, name), { recursive: true });
     const run = start('--no-console');
     await ready(run);
-    await eventually('the last line', () => run.out().includes('VALUES ARE MISSING'));
+    await eventually('the warning', () => run.out().includes('VALUES ARE MISSING'));
     expect(run.out()).toMatch(/VALUES ARE MISSING: no learner .* was moved away, keep it/);
     await eventually('a read says why it fails', async () =>
       (await synodctl(portBase, ['kv', 'get', 'colour'])).err.includes('No learner has it'),
@@ -162,7 +162,7 @@ describe('npm start', () => {
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);
     const fewer = start('--no-console', '--learners', '1');
-    await eventually('the last line', () => fewer.out().includes('VALUES ARE MISSING'));
+    await eventually('the warning', () => fewer.out().includes('VALUES ARE MISSING'));
     expect(fewer.out()).toMatch(/VALUES ARE MISSING: .* \S+learner-2 is not in use.* --learners 2/);
     fewer.child.kill('SIGINT');
     await fewer.ended;
