@@ -3,7 +3,7 @@ import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
-import { REPLACE_DISK, spareKind } from '../../shared/paxos/membership/refusals.ts';
+import { REPLACE_DISK, spareKind, WAS_REPLACED } from '../../shared/paxos/membership/refusals.ts';
 import { newId } from '../../shared/platform/clock.ts';
 import { folderError } from '../../shared/platform/disk-error.ts';
 import { openFolder } from '../../shared/platform/disk.ts';
@@ -118,6 +118,7 @@ export class Members {
     const areOthersReady = (): boolean => this.all.every((member) => learners.includes(member) || isReady(member));
     const isEnough = await this.#until(() => {
       this.#requireQuorum();
+      if (learners.some(isReady)) this.#requireNoneReplaced();
       return areOthersReady() && learners.some(isReady);
     }, WAIT_MS);
     if (!isEnough && !areOthersReady()) throw this.#tooLate(WAIT_MS);
@@ -138,6 +139,18 @@ export class Members {
     throw new SynodError(
       'FAILED_PRECONDITION',
       `the cluster has lost the data of ${lost.join(', ')}, and needs that of more than half of its acceptors. Put their folders back, in place of the ones that a start has made. If they are gone or damaged, a learner's folder can make a new cluster: see "Losing a majority" in docs/operations.md`,
+    );
+  }
+
+  /** Acceptors replace an empty folder by themselves, but never take back one that they have replaced: no wait helps. */
+  #requireNoneReplaced(): void {
+    const replaced = this.all.find(
+      (member) => member.place.role === 'acceptor' && whyNotReady(member).join().includes(WAS_REPLACED),
+    );
+    if (replaced === undefined) return;
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `the folder of ${replaced.name} cannot come back, because an earlier start has replaced it. Move it away. Put back the folder that took its place if you have it; otherwise the next start makes a new one`,
     );
   }
 

@@ -425,7 +425,7 @@ class LearnerProcess implements RunningLearner {
       },
       listed: this.#config.acceptors,
       ports: this.#host,
-      reads: new Reads(this.#node, () => this.#others()),
+      reads: new Reads(this.#node),
       machines: this.#machines,
       sessionTables: new SessionTables(this.#node, this.#config['call.deadline']),
       forgetting: new Forgetting({

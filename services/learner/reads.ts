@@ -27,14 +27,11 @@ const SCAN_SLOTS = 10_000;
 
 export class Reads {
   readonly #node: LearnerNode;
-  readonly #others: () => readonly number[];
   /** Readers that waited for the same answer of a quorum go on in the same turn. */
   readonly #slices = new Slices();
 
-  /** `others`: the ids of all other learners. */
-  constructor(node: LearnerNode, others: () => readonly number[]) {
+  constructor(node: LearnerNode) {
     this.#node = node;
-    this.#others = others;
   }
 
   async read(
@@ -46,8 +43,7 @@ export class Reads {
     const { barrier } = this.#node;
     if (!request.linearizable) return this.#answer(request, log, from, to, undefined);
     // A proposer has only a few turns for its reads, and one that waits in vain takes a turn from other logs.
-    if ((to ?? Infinity) > (this.#gapOf(log) ?? Infinity) && this.#node.isLost(log, this.#others()))
-      throw lostError(log);
+    if ((to ?? Infinity) > (this.#node.gapOf(log) ?? Infinity) && this.#node.isLost(log)) throw lostError(log);
     const end = await barrier.linearizable(log, to ?? Infinity, timeoutMs);
     return this.#slices.get(source, () => this.#answer(request, log, from, to, end));
   }
@@ -70,14 +66,8 @@ export class Reads {
     // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
     if (page.entries.length > 0 || page.next < page.applied) return page;
     stopped.require(log, to);
-    if ((to ?? Infinity) > page.applied && this.#gapOf(log) !== undefined) throw lackingError(log, this.#node);
+    if ((to ?? Infinity) > page.applied && this.#node.gapOf(log) !== undefined) throw lackingError(log, this.#node);
     return page;
-  }
-
-  /** The first slot that is not learned here, if acceptors have dropped it. */
-  #gapOf(log: string): number | undefined {
-    const [status] = this.#node.machine.status([log]);
-    return status !== undefined && status.next < status.floor ? status.next : undefined;
   }
 
   /** Does not wait until the slots are applied. */

@@ -62,12 +62,14 @@ export class StatusPages {
   status(): LearnerServiceStatusResponse {
     const { host, node, peers, subscriptions, storeBytes, stores } = this.#options;
     const { store, stopped } = node;
+    const unappliedLogs = this.#neverApplied().length;
     return {
       process: host.process(),
       header: writeHeader({ ...host.header, origin: this.#options.origin() }),
       disk: bytesOf(store.identity.disk, ID_BYTES, 'disk'),
       trusted: stopped.agrees,
-      logs: store.logCount + this.#neverApplied().length,
+      logs: store.logCount + unappliedLogs,
+      unappliedLogs,
       subscribers: subscriptions.length,
       storeBytes: storeBytes(),
       queues: this.#queues(),

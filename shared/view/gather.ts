@@ -46,7 +46,8 @@ export async function gather(reach: Reach, wanted: Wanted, ask = askPlace): Prom
   // One process can have two addresses, such as a name and its IP address. The one in the configuration counts.
   const disks = new Set(answered.flatMap((member) => diskOf(member) ?? []));
   const all = [...asked.filter((member) => !disks.has(diskOf(member) ?? '')), ...answered];
-  const believed = named ?? laterOf(all);
+  // Those that were asked later may know a newer one, and `withConfigured` goes by that.
+  const believed = laterOf(all) ?? named;
   return withConfigured(
     all.map((member) => marked(member, believed)),
     endpoints,

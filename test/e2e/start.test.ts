@@ -135,6 +135,7 @@ describe('npm start', () => {
     await expect(send(`http://127.0.0.1:${portBase + 701}/`, 'healthz')).rejects.toThrow('ECONNREFUSED');
     // No role died on the way.
     expect(run.out()).not.toContain('starting it again');
+    expect(run.out()).not.toContain('VALUES ARE MISSING');
     expect(again!.slot).toBeGreaterThan(hello!.slot);
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);

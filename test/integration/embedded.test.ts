@@ -198,6 +198,22 @@ describe('on disk', () => {
     expect(openFiles().filter((path) => path.startsWith(data))).toEqual([]);
   });
 
+  test('a folder that was replaced is refused without a wait', async () => {
+    const [data, aside] = [newFolder(), newFolder()];
+    const [place, old] = [join(data, 'acceptor-3'), join(aside, 'old')];
+    await (await start({ data, ...SMALL })).close();
+    renameSync(place, old);
+    await (await start({ data, ...SMALL })).close();
+    rmSync(place, { recursive: true });
+    renameSync(old, place);
+    await expect(startCluster({ data, ...SMALL })).rejects.toMatchObject({
+      code: 'FAILED_PRECONDITION',
+      message: expect.stringContaining('the folder of acceptor-3 cannot come back'),
+    });
+    renameSync(place, old);
+    await start({ data, ...SMALL });
+  });
+
   test('a cluster that has lost most acceptors or all learners is refused, and starts once their folders are back', async () => {
     const [data, aside] = [newFolder(), newFolder()];
     // A first start that fails leaves no member's folder, and has lost nothing.

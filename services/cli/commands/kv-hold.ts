@@ -115,15 +115,15 @@ async function holding(
   const { signal } = io;
   const ttl = options.ttl === undefined ? TTL : parseNumber(options.ttl, '--ttl', 1, HELD_TTL_MAX);
   const limits = options.timeout === undefined ? { signal } : { signal, timeoutMs: place.timeoutMs };
-  const taken = (): ClientError => new ClientError('ABORTED', why, 'none');
+  const takenError = new ClientError('ABORTED', why, 'none');
+  const taken = (): ClientError => takenError;
   const done = io.undoing?.();
   try {
     return await withStore(place, async (client) => {
       const turn = await takeTurn(client, { name, value, ttl, taken }, limits).catch(async (error: unknown) => {
         // Not exit code 0: what follows in a script counts on being alone.
         if (signal.aborted) throw new PartialError(`interrupted while it waited for ${what}`, EXIT.interrupted);
-        const isTaken = error instanceof ClientError && error.message === why;
-        throw (isTaken ? await strayError(client, name, what) : undefined) ?? error;
+        throw (error === takenError ? await strayError(client, name, what) : undefined) ?? error;
       });
       return run(turn).finally(() => turn.lease.release());
     });

@@ -1,10 +1,14 @@
 /** The file of `--svg`. */
-import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, closeSync, constants, openSync, rmSync, statSync, writeSync } from 'node:fs';
 import { messageOf } from '../../../shared/base/errors.ts';
 import { isThere } from '../../../shared/platform/whole-file.ts';
 import { showName } from '../../../shared/view/text.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';
+
+/** How long the reader of a pipe may take nothing, and how often that is tried. No signal is handled meanwhile. Milliseconds. */
+const READER_MS = 5_000;
+const RETRY_MS = 10;
 
 /** Throws UsageError if the file cannot be written. Call it before anything is changed. */
 export function requireSvgFile(file: string): void {
@@ -23,11 +27,12 @@ export function requireSvgFile(file: string): void {
 export function writeSvgFile(file: string, svg: string, done?: string): void {
   try {
     // Without O_NONBLOCK, the opening of a pipe waits for a reader, and no signal is handled meanwhile.
-    const held = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_NONBLOCK);
+    const fd = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NONBLOCK);
     try {
-      writeFileSync(file, svg);
+      const bytes = Buffer.from(svg);
+      for (let at = 0; at < bytes.length;) at += writeSome(fd, bytes.subarray(at));
     } finally {
-      closeSync(held);
+      closeSync(fd);
     }
   } catch (error) {
     const isUnread = (error as NodeJS.ErrnoException).code === 'ENXIO';
@@ -36,6 +41,19 @@ export function writeSvgFile(file: string, svg: string, done?: string): void {
       ? new PartialError(trouble, EXIT.refused)
       : new PartialError(`${done}, but ${trouble}`, EXIT.unknown);
   }
+}
+
+/** Returns how many bytes were written. Waits while a pipe is full. */
+function writeSome(fd: number, bytes: Buffer): number {
+  for (let waitedMs = 0; waitedMs < READER_MS; waitedMs += RETRY_MS) {
+    try {
+      return writeSync(fd, bytes);
+    } catch (error) {
+      if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+    }
+    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS);
+  }
+  throw new Error(`its reader has taken nothing for ${String(READER_MS / 1_000)} s`);
 }
 
 function troubleText(file: string, error: unknown): string {

@@ -7,6 +7,7 @@ import { ballotIn, CLASSIC, sameBallot } from '../../paxos/ballot.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
 import {
   hasBothQuorums,
+  isNamed,
   isSameChange,
   positionIn,
   quorumOf,
@@ -18,7 +19,6 @@ import { highestVote } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
 import type { Clock, Random } from '../../ports/clock.ts';
 import type { Log } from '../../ports/telemetry.ts';
-import { isNamed } from './contacts.ts';
 import type { Contacts, Own } from './contacts.ts';
 import { earlierAmong, refuseEarlier } from './earlier.ts';
 import type { EarlierPorts } from './earlier.ts';

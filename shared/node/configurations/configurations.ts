@@ -7,11 +7,11 @@
  */
 import { SynodError } from '../../base/errors.ts';
 import type { Ballot } from '../../paxos/ballot.ts';
-import { firstConfiguration, idsOf, originOf, positionIn } from '../../paxos/membership/configuration.ts';
+import { firstConfiguration, idsOf, isNamed, originOf, positionIn } from '../../paxos/membership/configuration.ts';
 import type { Configuration } from '../../paxos/membership/configuration.ts';
 import { disksOf } from '../../paxos/membership/introduction.ts';
 import type { Introduction, IntroductionAnswer } from '../../paxos/membership/introduction.ts';
-import { SPARE_CHANGES_CLUSTER, whySpare } from '../../paxos/membership/refusals.ts';
+import { SPARE_CHANGES_CLUSTER, whyNoMember, whySpare } from '../../paxos/membership/refusals.ts';
 import type { Finding } from '../../paxos/membership/roster.ts';
 import { grant, NO_CHANGE, withNewer } from '../../paxos/membership/successor.ts';
 import type { Register } from '../../paxos/membership/successor.ts';
@@ -30,7 +30,7 @@ import { Core } from '../acceptor/core.ts';
 import type { CoreOptions, CorePorts } from '../acceptor/core.ts';
 import { Changes } from './changes.ts';
 import type { ChangesOptions, ReachPorts } from './changes.ts';
-import { Contacts, isNamed } from './contacts.ts';
+import { Contacts } from './contacts.ts';
 import type { Own, Place } from './contacts.ts';
 import { refuseEarlier } from './earlier.ts';
 import type { EarlierPorts } from './earlier.ts';
@@ -187,7 +187,7 @@ export class Configurations implements Own, Peer {
 
   get #ownReason(): string | undefined {
     if (this.core !== undefined) return this.core.membership.silentBecause ?? this.#overtaken.because(this.#number);
-    if (!this.#isMember) return whySpare(this, this.history.at(-1), this.#refusal);
+    if (!this.#isMember) return whyNoMember(this, this.history, this.#refusal);
     return this.#journals.trouble ?? `it is beginning its journal for configuration ${String(this.#number)}`;
   }
 

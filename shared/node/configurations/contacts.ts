@@ -2,7 +2,7 @@
  * Acceptors tell one another every second where they stand. That is how all hear of a new configuration (R17), and how an empty disk in
  * the place of a member is noticed.
  */
-import { hasBothQuorums, quorumOf } from '../../paxos/membership/configuration.ts';
+import { hasBothQuorums, isNamed, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
 import { namedByRemoved, withoutQuorum } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
@@ -203,11 +203,6 @@ export class Contacts {
   #key(place: Place): string {
     return `${String(place.acceptor)}@${this.#own.addressOf(place)}`;
   }
-}
-
-/** Whether one of the configurations has a member with this disk. */
-export function isNamed(disk: string, history: readonly Configuration[]): boolean {
-  return history.some(({ members }) => members.some((member) => member.disk === disk));
 }
 
 function holdBothQuorums(configuration: Configuration, counts: (member: ConfigurationMember) => boolean): boolean {

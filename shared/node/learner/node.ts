@@ -199,7 +199,7 @@ export class LearnerNode {
       waiting: this.waiting,
       stopped: this.stopped,
       waitsFor: (name) => this.waitsFor(name) || ports.lateBecause(),
-      isLost: (name) => this.isLost(name, (ports.others ?? ports.learners)()),
+      isLost: (name) => this.isLost(name),
     });
     const { keptBytesMax } = options;
     this.#keeping = new Keeping(this, {
@@ -310,8 +310,8 @@ export class LearnerNode {
     return this.lacking().filter((log) => this.#isNowhere(log, others));
   }
 
-  /** Whether `lost` has the log, without a look at all the others. */
-  isLost(log: string, others: readonly number[]): boolean {
+  /** Whether `lost` has the log, without a look at all the others. By default, `others` are all other learners. */
+  isLost(log: string, others = (this.#ports.others ?? this.#ports.learners)()): boolean {
     return this.lacks(log) && this.#isNowhere(log, others);
   }
 
@@ -352,7 +352,13 @@ export class LearnerNode {
     if (this.stopped.isDamaged(log)) return true;
     // What is not on disk yet is gone if this process dies, and then nobody may have it.
     if (!isSaved) return !this.stopped.has(log);
-    return [...this.machine.status([log])].some(({ next, floor }) => next < floor);
+    return this.gapOf(log) !== undefined;
+  }
+
+  /** The first slot that is not learned here, if acceptors have dropped it. */
+  gapOf(log: string): number | undefined {
+    const [status] = this.machine.status([log]);
+    return status !== undefined && status.next < status.floor ? status.next : undefined;
   }
 
   start(): void {

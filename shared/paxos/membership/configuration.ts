@@ -108,6 +108,11 @@ export function idsOf({ members }: Pick<Configuration, 'members'>): number[] {
   return members.map(({ acceptor }) => acceptor);
 }
 
+/** Whether one of the configurations has a member with this disk. */
+export function isNamed(disk: string, history: readonly Configuration[]): boolean {
+  return history.some(({ members }) => members.some((member) => member.disk === disk));
+}
+
 export function rosterOf({ members }: Configuration): Disks {
   return new Map(members.map(({ acceptor, disk }) => [acceptor, disk]));
 }

@@ -1,4 +1,5 @@
 /** Why an acceptor refuses to take part (R5), for operators: what was found, and what to do. It has promised and voted nothing. */
+import { isNamed } from './configuration.ts';
 import type { Configuration } from './configuration.ts';
 import type { Disks, Introduction } from './introduction.ts';
 import { formatDisks } from './introduction.ts';
@@ -95,6 +96,14 @@ export function whySpare(own: Own, newest: Configuration | undefined, refusal?: 
   return known === undefined
     ? `${name(own)}: ${which} has acceptors ${list(newest.members.map(({ acceptor }) => acceptor))}. To make it a member: synodctl acceptor add ${id} --address HOST:PORT`
     : `${name(own)}: ${which} knows acceptor ${id} by disk ${known}. Start it with the data folder that carries that disk. ${replace}`;
+}
+
+export const WAS_REPLACED = 'This disk was replaced, and does not become a member again by itself';
+
+/** `whySpare`, with a remark if another disk has taken the place of this one. */
+export function whyNoMember(own: Own, history: readonly Configuration[], refusal?: string): string {
+  const why = whySpare(own, history.at(-1), refusal);
+  return spareKind(why) === 'lost' && isNamed(own.disk, history) ? `${why}. ${WAS_REPLACED}` : why;
 }
 
 /** Removes the advice of `whySpare` from the error of a change, where it would name the command that has just failed. */

@@ -456,6 +456,27 @@ describe('the first line of status', () => {
     expect(all.filter(({ id }) => id === 3)).toMatchObject([{ place: { address: 'its-name:7000' }, spare: 'lost' }]);
   });
 
+  test('an acceptor that is added between two rounds of questions has one row', async () => {
+    const before = successorOf(firstOf(), { ...firstOf(), members: [1, 2, 3].map((id) => memberOf(id)) });
+    const after = successorOf(before, { ...before, members: [1, 2, 3, 4].map((id) => memberOf(id)) });
+    const ask = (place: Place): Promise<Member> => {
+      const status = {
+        links: [],
+        introduction: { disk: Buffer.from(diskOf(place.id), 'hex') },
+        // Acceptor 3 is not among the endpoints, so it is asked later.
+        process: { notReady: [], configuration: writeConfiguration(place.id === 3 ? after : before) },
+      };
+      return Promise.resolve({ place, id: place.id, said: { role: 'acceptor', status, logs: [] } as unknown as Said });
+    };
+    const places = [1, 2, 4].map((id): Place => ({ role: 'acceptor', id, address: `ip-${id}:1`, listening: true }));
+    const all = await gather(
+      { endpoints: new Endpoints(places, 'DNS'), timeoutMs: 1 },
+      { all: false, logsMax: 0 },
+      ask,
+    );
+    expect(all.filter(({ id }) => id === 4).map(({ spare, absent }) => spare ?? absent)).toEqual([undefined]);
+  });
+
   test('says that it is not known where nobody tells of quorums', () => {
     expect(decidingOf(cluster({ setting: '' }))).toMatchObject({ canDecide: null });
     expect(decidingOf([])).toMatchObject({ canDecide: null, summary: 'UNKNOWN: no member answers' });
@@ -600,7 +621,11 @@ describe('a member that does not answer', () => {
     const members = cluster({ unnamed: ['l2'] }).filter(({ said }) => typeof said !== 'string');
     for (const { said } of members) {
       const { status } = said as Said;
-      Object.assign(status, { logs: 1, links: status.links.map((link) => ({ ...link, heardMsAgo })) });
+      Object.assign(status, {
+        logs: 1,
+        unappliedLogs: 0,
+        links: status.links.map((link) => ({ ...link, heardMsAgo })),
+      });
     }
     expect(withConfigured(members, ALL).at(-1)).toMatchObject({ id: 2, absent });
   });

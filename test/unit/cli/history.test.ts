@@ -401,18 +401,21 @@ test('trace refuses a picture that cannot be written before it proposes', async 
   expect([code, err]).toEqual([2, [expect.stringContaining('cannot be written')]]);
 });
 
-test('a pipe without a reader holds up neither the trial of a picture nor its writing', () => {
+test.each([
+  ['without a reader', '', 'nobody reads it'],
+  ['whose reader takes nothing', "fs.openSync(process.argv[1], 'r+');", 'its reader has taken nothing'],
+])('a pipe %s holds up neither the trial of a picture nor its writing for long', (_, reader, trouble) => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-svg-'));
   cleanups.push(() => rmSync(folder, { recursive: true }));
   const pipe = join(folder, 'pipe');
   execFileSync('mkfifo', [pipe]);
   // Without a reader, opening it would never return.
   const module = new URL('../../../dist/services/cli/trace/svg-file.js', import.meta.url).href;
-  const calls = `m.requireSvgFile(process.argv[1]); m.writeSvgFile(process.argv[1], '')`;
+  const calls = `${reader} m.requireSvgFile(process.argv[1]); m.writeSvgFile(process.argv[1], 'x'.repeat(2 ** 21))`;
   const script = `const m = await import(${JSON.stringify(module)}); ${calls}`;
   const flags = ['--input-type=module', '-e', script, pipe];
   const { stderr } = spawnSync(process.execPath, flags, { timeout: 120_000, killSignal: 'SIGKILL' });
-  expect(String(stderr)).toContain('cannot be written: nobody reads it');
+  expect(String(stderr)).toContain(`cannot be written: ${trouble}`);
 });
 
 describe('top', () => {

@@ -73,6 +73,7 @@ function cluster(world: World): Member[] {
       links: linkless?.test(name) ? [] : links,
       led: 0,
       logs: 1,
+      unappliedLogs: 0,
       speaks: true,
       lost: [],
       lacking: [],
@@ -107,6 +108,11 @@ test('a learner that can call no proposer is a trouble', () => {
 test.each([/l.>l./, /l1>l2/])('learners are apart in the silence %s, although their connections stand', (silent) => {
   expect(decidingOf(cluster({ silent })).summary).toContain('too few learners can call one another');
   expect(decidingOf(cluster({})).summary).toBe('OK: values can be chosen');
+});
+
+test('learners that have only heard of their logs have nothing to say to one another', () => {
+  const says = { l1: { unappliedLogs: 1 }, l2: { unappliedLogs: 1 } };
+  expect(areLearnersApart(cluster({ silent: /l.>l./, says }))).toBe(false);
 });
 
 test('learners are not apart because a second process with the id of one of them hears nobody', () => {

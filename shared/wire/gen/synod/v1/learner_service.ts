@@ -194,6 +194,8 @@ export interface LearnerServiceStatusResponse {
   stalled: string[];
   /** It has reached no proposer for ten seconds or more, so writes to stores and state machines fail here. Reads do not. */
   lacksProposer: boolean;
+  /** How many of `logs` it has only heard of, and applied nothing of. Learners compare only the others. 0 from earlier versions. */
+  unappliedLogs: number;
 }
 
 /** A store at one learner. Until the learner has tried to serve it, `url` and `failure` are both empty. */
@@ -1246,6 +1248,7 @@ function createBaseLearnerServiceStatusResponse(): LearnerServiceStatusResponse 
     lacking: [],
     stalled: [],
     lacksProposer: false,
+    unappliedLogs: 0,
   };
 }
 
@@ -1310,6 +1313,9 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
     }
     if (message.lacksProposer !== false) {
       writer.uint32(160).bool(message.lacksProposer);
+    }
+    if (message.unappliedLogs !== 0) {
+      writer.uint32(168).uint64(message.unappliedLogs);
     }
     return writer;
   },
@@ -1485,6 +1491,14 @@ export const LearnerServiceStatusResponse: MessageFns<LearnerServiceStatusRespon
             }
 
             message.lacksProposer = reader.bool();
+            continue;
+          }
+          case 21: {
+            if (tag !== 168) {
+              break;
+            }
+
+            message.unappliedLogs = longToNumber(reader.uint64());
             continue;
           }
         }
