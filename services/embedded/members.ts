@@ -2,6 +2,7 @@
 import { resolve } from 'node:path';
 import { setTimeout as pause } from 'node:timers/promises';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
+import { isProbeLog } from '../../shared/base/limits.ts';
 import { ACCEPTOR_DEFAULTS } from '../../shared/paxos/acceptor/acceptor.ts';
 import { REPLACE_DISK, spareKind, WAS_REPLACED } from '../../shared/paxos/membership/refusals.ts';
 import { newId } from '../../shared/platform/clock.ts';
@@ -156,7 +157,8 @@ export class Members {
 
   /** Learners are ready without such logs, and an empty folder that an earlier start made passes for one with data. */
   #warnOfLostLogs(): void {
-    const [first, ...more] = new Set(this.all.flatMap(({ run }) => run?.lost?.() ?? []));
+    const lost = this.all.flatMap(({ run }) => run?.lost?.() ?? []);
+    const [first, ...more] = new Set(lost.filter((log) => !isProbeLog(log)));
     if (first === undefined) return;
     const logs = `log ${JSON.stringify(first)}${more.length > 0 ? ` and ${String(more.length)} more` : ''}`;
     const way = `${KEEP_FOLDERS}. See docs/salvage.md`;

@@ -59,6 +59,7 @@ export class Reads {
     const { store, stopped } = this.#node;
     if (store.progress(log) === undefined) {
       stopped.require(log);
+      this.#requireNoGap(log);
       throw notFound(log, end === 0);
     }
     const limit = request.limit === 0 ? ENTRIES_MAX : Math.min(request.limit, ENTRIES_MAX);
@@ -66,8 +67,13 @@ export class Reads {
     // A reader must not mistake the slot where a log stopped, or from which it is missing, for its end.
     if (page.entries.length > 0 || page.next < page.applied) return page;
     stopped.require(log, to);
-    if ((to ?? Infinity) > page.applied && this.#node.gapOf(log) !== undefined) throw lackingError(log, this.#node);
+    if ((to ?? Infinity) > page.applied) this.#requireNoGap(log);
     return page;
+  }
+
+  #requireNoGap(log: string): void {
+    if (this.#node.gapOf(log) === undefined) return;
+    throw this.#node.isLost(log) ? lostError(log) : lackingError(log, this.#node);
   }
 
   /** Does not wait until the slots are applied. */
@@ -111,13 +117,15 @@ function notFound(log: string, nowhere: boolean): SynodError {
 }
 
 function lostError(log: string): SynodError {
-  return new SynodError(
-    'FAILED_PRECONDITION',
-    `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/salvage.md`,
-  );
+  return new SynodError('FAILED_PRECONDITION', lostText(log));
 }
 
-/** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. */
-export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor'>): SynodError {
+function lostText(log: string): string {
+  return `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/salvage.md`;
+}
+
+/** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. UNAVAILABLE also if they are lost, so that a subscriber goes on once they are back. */
+export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'isLost'>): SynodError {
+  if (node.isLost(log)) return new SynodError('UNAVAILABLE', lostText(log));
   return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${node.waitsFor(log)}`);
 }

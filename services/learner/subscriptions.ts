@@ -71,8 +71,7 @@ export class Subscriptions {
   /** Call it now and then. If a log lacks dropped values at two looks in a row, its waiting subscribers are sent to another learner. */
   dismissLacking(): void {
     const before = this.#lacking;
-    const logs = [...this.#node.machine.status(new Set(this.#logs.values()))];
-    this.#lacking = new Set(logs.filter(({ next, floor }) => next < floor).map(({ log }) => log));
+    this.#lacking = new Set([...this.#logs.values()].filter((log) => this.#node.gapOf(log) !== undefined));
     for (const [dismiss, log] of this.#logs)
       if (before.has(log) && this.#lacking.has(log)) dismiss(lackingError(log, this.#node));
   }

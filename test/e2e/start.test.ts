@@ -145,6 +145,11 @@ describe('npm start', () => {
   test('says that values are missing if the folders of all learners are gone, and so does a read', async () => {
     const first = start('--no-console');
     await ready(first);
+    for (const args of [
+      ['propose', '--log', 'ended', 'x'],
+      ['log', 'end', 'ended'],
+    ])
+      expect(await synodctl(portBase, args)).toMatchObject({ code: 0 });
     expect(await synodctl(portBase, ['kv', 'put', 'colour', 'blue'])).toMatchObject({ code: 0 });
     await eventually('acceptors have dropped the put', async () => {
       const { out } = await synodctl(portBase, ['status', '--json', '--all', '--log', 'synod.machine.store.1']);
@@ -160,6 +165,10 @@ describe('npm start', () => {
     await eventually('a read says why it fails', async () =>
       (await synodctl(portBase, ['kv', 'get', 'colour'])).err.includes('No learner has it'),
     );
+    const local = await synodctl(portBase, ['log', '--local', '--log', 'synod.machine.store.1']);
+    expect(local.err).toContain('that no learner has');
+    const subscriber = await synodctl(portBase, ['subscribe', '--log', 'ended', '--from', '0']);
+    expect(subscriber.err).toContain('was ended');
     run.child.kill('SIGINT');
     expect((await run.ended).code).toBe(0);
     const fewer = start('--no-console', '--learners', '1');

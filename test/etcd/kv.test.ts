@@ -4,7 +4,7 @@
  */
 import { spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { existsSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { closeSync, existsSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { fileURLToPath } from 'node:url';
@@ -478,6 +478,15 @@ describe('a whole store', () => {
     await kv('put', 'leased', 'x', '--lease', id);
     return id;
   };
+
+  (process.platform === 'linux' ? test : test.skip)(
+    'is saved without a warning under the name of a descriptor',
+    async () => {
+      const fd = openSync(join(folder, 'redirected'), 'w');
+      const saved = await synodctl(['snapshot', 'save', `/dev/fd/${fd}`]).finally(() => closeSync(fd));
+      expect(saved).toMatchObject({ code: 0, err: [] });
+    },
+  );
 
   test('is saved, and restored into an empty one, with its leases', async () => {
     const lease = await fill();

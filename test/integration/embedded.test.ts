@@ -347,9 +347,9 @@ describe('on disk', () => {
     await (await start({ data, ...SMALL })).close();
     expect(JSON.stringify(warned.mock.calls)).not.toContain('no learner has');
     jest.spyOn(LearnerNode.prototype, 'lacking').mockReturnValue(['gone']);
-    jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue(['gone']);
+    jest.spyOn(LearnerNode.prototype, 'lost').mockReturnValue(['gone', 'synod.probe.1']);
     await start({ data, ...SMALL });
-    expect(warned.mock.calls).toContainEqual([expect.stringContaining('all values of log "gone"'), 'SynodWarning']);
+    expect(warned.mock.calls).toContainEqual([expect.stringContaining('all values of log "gone".'), 'SynodWarning']);
   });
 
   test('a folder of something else is refused', async () => {

@@ -14,7 +14,7 @@ import { parseStore, parseUser } from '../../../shared/view/store/place.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { showKey } from '../store/shown.ts';
-import { checkSnapshot, isRestorable, recordsOfFile, saveSnapshot } from '../store/snapshot-file.ts';
+import { checkSnapshot, isRestorable, placeOf, recordsOfFile, saveSnapshot } from '../store/snapshot-file.ts';
 import { originOf, recordsOf } from '../store/source.ts';
 import { StoreWriter } from '../store/writer.ts';
 import type { Target, Written } from '../store/writer.ts';
@@ -41,12 +41,14 @@ const TRIES_MAX = 10;
 const LINES_MAX = 20;
 
 export async function saveStore(path: string, { io, json, place }: StoreContext): Promise<number> {
+  // Afterwards, a name such as /dev/stdout still leads to the file that was replaced.
+  const saved = await placeOf(path);
   const bytes = await aloud(
     io,
     withStore(place, (client) => saveSnapshot(client, path, io.signal)),
   );
   io.out(json ? JSON.stringify({ file: path, bytes }) : `${path} holds a snapshot of the store: ${bytesText(bytes)}`);
-  if (!(await isRestorable(path)))
+  if (!(await isRestorable(saved)))
     io.err(
       `${path} has a format that this synodctl cannot restore. If the store is an etcd, use etcdutl snapshot restore; to copy it to Synod, use synodctl import`,
     );

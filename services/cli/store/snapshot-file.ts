@@ -103,7 +103,7 @@ async function saveWhole(
 }
 
 /** The file that a name leads to. Throws UsageError for a device or a pipe: a file would take its place, and nobody would find it again. */
-async function placeOf(path: string): Promise<string> {
+export async function placeOf(path: string): Promise<string> {
   if (path === '-') throw new UsageError('a snapshot is saved whole, so it needs a file, not the standard output');
   const there = await stat(path).catch((error: unknown) => (error as NodeJS.ErrnoException).code);
   if (there === 'ENOENT') {

@@ -132,27 +132,31 @@ test('a caller that reads none of its subscriptions has half of the room for wha
 });
 
 test('a subscriber is sent to another learner if this one goes on lacking dropped values of its log', async () => {
-  const floors: Record<string, number> = { lacking: 5, copied: 5, whole: 0 };
+  const gaps: Record<string, number | undefined> = { lacking: 0, lost: 0, copied: 0, whole: undefined };
   const node = {
     waiting: { listen: () => () => undefined },
     stopped: { of: () => undefined, require: () => undefined },
     store: { progress: () => undefined },
-    machine: { status: (logs: Iterable<string>) => [...logs].map((log) => ({ log, next: 0, floor: floors[log] })) },
+    gapOf: (log: string) => gaps[log],
+    isLost: (log: string) => log === 'lost',
     waitsFor: () => 'no other learner is connected',
   } as unknown as LearnerNode;
   const subscriptions = new Subscriptions(node, 10);
   const ended: string[] = [];
-  for (const log of Object.keys(floors)) {
+  for (const log of Object.keys(gaps)) {
     const wire = caller(false).stream as unknown as ServerWritableStream<unknown, SubscribeResponse>;
     subscriptions.serve({ header: undefined, log, from: 0, all: true }, wire, 'a').catch((error: unknown) => {
       ended.push((error as Error).message);
     });
   }
   subscriptions.dismissLacking();
-  floors['copied'] = 0;
+  gaps['copied'] = undefined;
   subscriptions.dismissLacking();
   await new Promise(setImmediate);
-  expect(ended).toEqual([`log "lacking" does not end at this learner's last slot: no other learner is connected`]);
+  expect(ended).toEqual([
+    `log "lacking" does not end at this learner's last slot: no other learner is connected`,
+    expect.stringContaining('log "lost" that no learner has'),
+  ]);
 });
 
 test('a subscriber whose entries were trimmed while it waited for room gives that room back', async () => {
