@@ -126,6 +126,6 @@ function lostText(log: string): string {
 
 /** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. UNAVAILABLE also if they are lost, so that a subscriber goes on once they are back. */
 export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'isLost'>): SynodError {
-  if (node.isLost(log)) return new SynodError('UNAVAILABLE', lostText(log));
-  return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${node.waitsFor(log)}`);
+  const why = node.isLost(log) ? lostText(log) : node.waitsFor(log);
+  return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${why}`);
 }
