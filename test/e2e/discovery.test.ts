@@ -24,7 +24,7 @@ import type { Link } from '../../shared/wire/gen/synod/v1/common.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { ProposerServiceService } from '../../shared/wire/gen/synod/v1/proposer_service.ts';
 import { DnsServer } from '../support/dns-server.ts';
-import { ROOT, built, eventually, main, runToEnd, scratch } from './cluster.ts';
+import { built, eventually, main, runToEnd, scratch } from './cluster.ts';
 
 jest.setTimeout(180_000);
 
@@ -90,7 +90,15 @@ function start(role: Role, id: number, ip = '127.0.0.1'): void {
   const acceptors = [1, 2, 3].map((a) => `${a}=acceptor-${a}.test:${portOf(member('acceptor', a).grpc)}`).join(',');
   const discovery = ['--discovery-server', `127.0.0.1:${dns.at.port}`, '--discovery-interval', '100ms'];
   const args = [
-    ...['--import', join(ROOT, 'test/support/hosts.mjs'), main(role), '--id', String(id), '--cluster', CLUSTER],
+    ...[
+      '--import',
+      new URL('../support/hosts.mjs', import.meta.url).href,
+      main(role),
+      '--id',
+      String(id),
+      '--cluster',
+      CLUSTER,
+    ],
     ...['--listen', `${ip}:${portOf(grpc)}`, '--http', http, '--acceptors', acceptors],
     ...['--proposers', 'dns:synod-proposer.test', '--learners', 'dns:synod-learner.test:grpc'],
     ...(data === undefined ? [] : ['--data', data]),

@@ -4,6 +4,7 @@ import { afterAll, beforeAll, describe, expect, jest, test } from '@jest/globals
 import { spawn } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { makeCopy, ROOT } from './copy.ts';
 import { PLANTED_IN_MODEL } from './planted.ts';
 import type { Comparison } from './known.ts';
@@ -11,7 +12,7 @@ import type { Report } from './run.ts';
 
 /** Runs a line of code in the copy; what it gives is the answer, as JSON. */
 function inCopy(folder: string, code: string): Promise<unknown> {
-  const program = `import * as run from ${JSON.stringify(join(folder, 'test/model/run.js'))};
+  const program = `import * as run from ${JSON.stringify(pathToFileURL(join(folder, 'test/model/run.js')))};
     const options = { statesMax: 300_000, symmetry: true, onProgress: () => undefined };
     const elapsed = () => performance.now() / 1_000;
     process.stdout.write(JSON.stringify(await (${code})));`;

@@ -4,8 +4,10 @@
  *
  *   node load.mjs LOG PROPOSER…       with SYNOD_ROOT, the folder of the image's program (default /synod)
  */
+import { pathToFileURL } from 'node:url';
+
 const root = process.env.SYNOD_ROOT ?? '/synod';
-const { connect } = await import(`file://${root}/dist/shared/client/index.js`);
+const { connect } = await import(pathToFileURL(`${root}/dist/shared/client/index.js`).href);
 
 const [log, ...proposers] = process.argv.slice(2);
 const synod = connect({ proposers, timeoutMs: 60_000 });

@@ -240,8 +240,9 @@ describe('a process killed while it writes', () => {
 
 /** Starts a process that applies the log as fast as it can, and kills it a few batches later. Returns what it had reported. */
 async function writeUntilKilled(folder: string): Promise<number> {
-  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
-  const child = spawn(process.execPath, ['--import', here('typescript.mjs'), here('writer.ts'), folder], {
+  const here = (name: string): URL => new URL(name, import.meta.url);
+  const flags = ['--import', here('typescript.mjs').href, fileURLToPath(here('writer.ts')), folder];
+  const child = spawn(process.execPath, flags, {
     stdio: ['pipe', 'pipe', 'inherit'],
   });
   const ended = once(child, 'exit');

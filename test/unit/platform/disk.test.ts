@@ -139,7 +139,7 @@ test.each([
 
 describe('the check whether a file can be replaced, in a process with other rights', () => {
   const code = new URL('../../../dist/shared/platform/whole-file.js', import.meta.url).href;
-  const script = `import { isIrreplaceable } from '${code}'; console.log(isIrreplaceable(process.argv[1]))`;
+  const script = `import { isIrreplaceable } from ${JSON.stringify(code)}; console.log(isIrreplaceable(process.argv[1]))`;
   const file = join(folder, 'asked for');
   /** What the check says under this command; empty where the system does not allow the command. */
   const under = (command: string, ...rest: string[]): string => {

@@ -5,11 +5,13 @@ import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
-import { fileURLToPath } from 'node:url';
 import { expect, test } from '@jest/globals';
 import { leaveReason } from '../../../shared/platform/last-words.ts';
 import { Output } from '../../../shared/platform/telemetry/output.ts';
 import { until } from '../../support/until.ts';
+
+/** Imports take URLs: a path would be cut at `#`. */
+const urlOf = (name: string): string => new URL(name, import.meta.url).href;
 
 /** Takes `room` bytes, then fails with `code`. */
 class Reader {
@@ -170,9 +172,8 @@ test.each([
 ])(
   'a process whose pipe nobody reads goes on, says later what is missing, and says why it ends%s',
   async (_, meanwhile) => {
-    const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
     const script = `
-    const { createLogger } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/logger.ts'))});
+    const { createLogger } = await import(${JSON.stringify(urlOf('../../../shared/platform/telemetry/logger.ts'))});
     const log = createLogger({ role: 'acceptor', id: 1, level: 'info' });
     ${meanwhile}
     for (let i = 0; i < 20_000; i++) log.info({ i, audit: true }, 'a line of a role');
@@ -184,7 +185,7 @@ test.each([
     writeFileSync(join(folder, 'role.mjs'), script);
     const child = spawn(
       process.execPath,
-      ['--import', here('../learner-store/typescript.mjs'), join(folder, 'role.mjs')],
+      ['--import', urlOf('../learner-store/typescript.mjs'), join(folder, 'role.mjs')],
       {
         stdio: ['ignore', 'pipe', 'pipe'],
       },
@@ -195,7 +196,8 @@ test.each([
     const code = new Promise((resolve) => child.once('close', resolve));
     try {
       // Node reads ahead of who asks: nothing is read until there is a listener.
-      await until(() => said === 'went on');
+      await until(() => said === 'went on' || child.exitCode !== null);
+      expect(said).toBe('went on');
       child.stdout.on('data', (text: Buffer) => (read += text.toString()));
       await until(() => read.includes('this log lacks lines'));
       child.kill('SIGTERM');
@@ -211,9 +213,8 @@ test.each([
 );
 
 test('a file has all lines of both streams and of the console, once and in order, as soon as its process has exited', () => {
-  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const script = `
-    const { queueDirectWrites, standardError, standardOutput } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/output.ts'))});
+    const { queueDirectWrites, standardError, standardOutput } = await import(${JSON.stringify(urlOf('../../../shared/platform/telemetry/output.ts'))});
     queueDirectWrites();
     // A line that went past the queue, and so waited for the disk, would overtake others.
     const ways = [(line) => standardOutput().write(line + '\\n'), console.log, console.error];
@@ -227,7 +228,7 @@ test('a file has all lines of both streams and of the console, once and in order
   const folder = mkdtempSync(join(tmpdir(), 'synod-output-'));
   writeFileSync(join(folder, 'role.mjs'), script);
   const log = openSync(join(folder, 'log'), 'a');
-  const args = ['--no-warnings', '--import', here('../learner-store/typescript.mjs'), join(folder, 'role.mjs')];
+  const args = ['--no-warnings', '--import', urlOf('../learner-store/typescript.mjs'), join(folder, 'role.mjs')];
   const { status } = spawnSync(process.execPath, args, { stdio: ['ignore', log, log] });
   closeSync(log);
   const read = readFileSync(join(folder, 'log'), 'utf8');
@@ -243,22 +244,20 @@ test('an empty write holds up no later line', () => {
 });
 
 test('what the console prints to a pipe that nobody reads is dropped, not kept', async () => {
-  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const script = `
-    const { linesDropped, queueDirectWrites } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/output.ts'))});
+    const { linesDropped, queueDirectWrites } = await import(${JSON.stringify(urlOf('../../../shared/platform/telemetry/output.ts'))});
     queueDirectWrites();
     for (let i = 0; i < 200; i++) console.log('x'.repeat(100_000));
     process.exit(process.stdout.writableLength === 0 && linesDropped() > 0 ? 0 : 1);
   `;
-  const loader = ['--no-warnings', '--import', here('../learner-store/typescript.mjs')];
+  const loader = ['--no-warnings', '--import', urlOf('../learner-store/typescript.mjs')];
   const child = spawn(process.execPath, [...loader, '--input-type=module', '-e', script]);
   expect(await new Promise((resolve) => child.once('exit', resolve))).toBe(0);
 });
 
 test('a start survives a standard error that cannot be written, and does not end with code 0 if it never finishes', async () => {
-  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const script = `
-    const { runMain } = await import(${JSON.stringify(here('../../../shared/platform/main.ts'))});
+    const { runMain } = await import(${JSON.stringify(urlOf('../../../shared/platform/main.ts'))});
     runMain(async () => {
       await new Promise((done) => process.stdin.on('end', done).resume());
       process.stderr.write('a warning', () => console.log('it goes on'));
@@ -268,7 +267,7 @@ test('a start survives a standard error that cannot be written, and does not end
   const args = [
     '--no-warnings',
     '--import',
-    here('../learner-store/typescript.mjs'),
+    urlOf('../learner-store/typescript.mjs'),
     '--input-type=module',
     '-e',
     script,
@@ -285,12 +284,11 @@ test.each([
   ['that is denied a file says so in a sentence', 'EACCES', 78, /^permission was denied at the start: no\. [^\n]*\n$/],
   ['that fails for an unknown reason prints its stack', 'EOTHER', 1, /^Error: no\n +at /],
 ])('a start %s', async (_, code, exit, text) => {
-  const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
   const script = `
-    const { runMain } = await import(${JSON.stringify(here('../../../shared/platform/main.ts'))});
+    const { runMain } = await import(${JSON.stringify(urlOf('../../../shared/platform/main.ts'))});
     runMain(() => Promise.reject(Object.assign(new Error('no'), { code: '${code}' })));
   `;
-  const loader = ['--no-warnings', '--import', here('../learner-store/typescript.mjs')];
+  const loader = ['--no-warnings', '--import', urlOf('../learner-store/typescript.mjs')];
   const child = spawn(process.execPath, [...loader, '--input-type=module', '-e', script]);
   let said = '';
   child.stderr.on('data', (part: Buffer) => (said += part.toString()));
@@ -312,12 +310,11 @@ test('the reason for an end is left as one sentence where somebody asks for it, 
 (process.platform === 'linux' ? test : test.skip)(
   'a datagram socket as standard output does not make a write wait',
   async () => {
-    const here = (name: string): string => fileURLToPath(new URL(name, import.meta.url));
     const socket = createSocket('udp4');
     await once(socket.bind(0, '127.0.0.1'), 'listening');
     const script = `
     import { constants, readFileSync, writeSync } from 'node:fs';
-    const { standardOutput } = await import(${JSON.stringify(here('../../../shared/platform/telemetry/output.ts'))});
+    const { standardOutput } = await import(${JSON.stringify(urlOf('../../../shared/platform/telemetry/output.ts'))});
     const waits = () => (parseInt(/flags:\\s*(\\d+)/.exec(readFileSync('/proc/self/fdinfo/1', 'utf8'))[1], 8) & constants.O_NONBLOCK) === 0;
     const before = waits();
     standardOutput();
@@ -325,7 +322,7 @@ test('the reason for an end is left as one sentence where somebody asks for it, 
   `;
     const state = Object.getOwnPropertySymbols(socket).find(({ description }) => description === 'state symbol')!;
     const { fd } = (Reflect.get(socket, state) as { handle: { fd: number } }).handle;
-    const flags = ['--import', here('../learner-store/typescript.mjs'), '--input-type=module', '-e', script];
+    const flags = ['--import', urlOf('../learner-store/typescript.mjs'), '--input-type=module', '-e', script];
     const { stderr } = spawnSync(process.execPath, flags, { stdio: ['ignore', fd, 'pipe'], encoding: 'utf8' });
     socket.close();
     expect(stderr).toBe('true,false');
