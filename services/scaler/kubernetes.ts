@@ -2,7 +2,7 @@
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
-import { json } from 'node:stream/consumers';
+import { text } from 'node:stream/consumers';
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { Pods } from './order.ts';
@@ -10,6 +10,8 @@ import type { Pods } from './order.ts';
 /** Where a pod finds its token, its namespace and the authority of the API server. */
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
 const ANSWER_MS = 5_000;
+/** Characters of an answer that is no JSON. */
+const QUOTED_MAX = 200;
 /** In a path, it stands for the namespace of this pod. */
 const OWN = '{namespace}';
 const CORE = `/api/v1/namespaces/${OWN}`;
@@ -167,6 +169,16 @@ export function apiOf(env: NodeJS.ProcessEnv): Api {
     const response = await new Promise<IncomingMessage>((resolve, reject) => {
       request(options, resolve).on('error', reject).end(sent);
     });
-    return { status: response.statusCode, body: await json(response) };
+    return answerOf(response.statusCode, await text(response));
   };
+}
+
+/** An overloaded API server, or a balancer before it, answers in plain text or HTML. Throws for those. */
+function answerOf(status: number | undefined, body: string): Answer {
+  try {
+    return { status, body: JSON.parse(body) };
+  } catch {
+    const start = body.replace(/\s+/g, ' ').trim().slice(0, QUOTED_MAX);
+    throw new Error(`the API server answers ${String(status)}: ${start || 'no text'}`);
+  }
 }

@@ -34,6 +34,7 @@ const TOKEN = 'of-the-scaler';
   let api: Server | undefined;
   let scaler: Pod;
   let replicas = 3;
+  let isOverloaded = false;
 
   async function tls(name: string): Promise<Record<string, string>> {
     const { certificate, key } = await issue(authority, { cluster: CLUSTER, name });
@@ -77,6 +78,7 @@ const TOKEN = 'of-the-scaler';
     api = createServer({ cert, key }, ({ url, headers }, response) => {
       const path = '/apis/apps/v1/namespaces/synod/statefulsets/synod-acceptor';
       if (url !== path || headers.authorization !== `Bearer ${TOKEN}`) response.writeHead(403).end('{}');
+      else if (isOverloaded) response.writeHead(429).end('Too many requests\n');
       else response.end(JSON.stringify({ ...set, spec: { ...set.spec, replicas } }));
     });
     await once(api.listen(6443, host), 'listening');
@@ -89,6 +91,11 @@ const TOKEN = 'of-the-scaler';
   afterAll(async () => {
     api?.close().closeAllConnections();
     await (cluster as PodCluster | undefined)?.stop();
+  });
+
+  test('quotes an API server that answers in plain text', async () => {
+    isOverloaded = true;
+    await logs(scaler, 'the API server answers 429: Too many requests').finally(() => (isOverloaded = false));
   });
 
   test('adds new pods in one change, once all of them run', async () => {

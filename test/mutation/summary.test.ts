@@ -16,7 +16,7 @@ interface Summary {
   readonly unnoticed: readonly { readonly path: string; readonly line: number; readonly reached: boolean }[];
 }
 
-const { summaryOf, shown } = (await import(join(import.meta.dirname, 'summary.mjs'))) as {
+const { summaryOf, shown } = (await import(new URL('summary.mjs', import.meta.url).href)) as {
   summaryOf: (report: unknown) => Summary;
   shown: (summary: Summary) => string;
 };

@@ -227,3 +227,11 @@ function pagesOf(head: Buffer): bigint {
   }
   return used > last ? used : last + 1n;
 }
+
+/**
+ * The flags of a Node process that runs `script` as a module, with the URL of lmdb-js in `process.argv[1]`. The CommonJS build of lmdb-js
+ * does not load from a path with `#` or `%`.
+ */
+export function scriptFlags(script: string): string[] {
+  return ['--input-type=module', '-e', script, import.meta.resolve('lmdb')];
+}

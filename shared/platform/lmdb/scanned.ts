@@ -4,14 +4,13 @@
  */
 import { spawnSync } from 'node:child_process';
 import type { SpawnSyncReturns } from 'node:child_process';
-import { createRequire } from 'node:module';
 import { compareBytes } from '../../base/batch.ts';
 import { SynodError } from '../../base/errors.ts';
 import type { Row } from '../../machine/state-machine.ts';
 import { CONTENT_KINDS, keys, KINDS, logInKey, PREFIX_BYTES } from '../../replica/rows.ts';
 import type { RowSnapshot } from '../../replica/rows.ts';
 import { blamesMemory } from '../heap.ts';
-import { requireLmdbFiles } from './files.ts';
+import { requireLmdbFiles, scriptFlags } from './files.ts';
 import { lacksSpaceForHoles, requireSpaceToRead } from './holes.ts';
 import { DAMAGED, LmdbRows } from './rows.ts';
 
@@ -24,11 +23,16 @@ export const WITHOUT_SCAN =
 
 /** The exit code of a scan that has missed rows: lmdb-js takes a key of length 0 for the end. */
 const ENDED_EARLY = 65;
+/** The exit code of a scan that could not load lmdb-js. */
+const NOT_LOADED = 69;
 
 const FROM_OUTSIDE: ReadonlySet<string | null> = new Set(['SIGKILL', 'SIGINT', 'SIGTERM', 'SIGHUP', 'SIGQUIT']);
 
 const SCAN = `
-const { open } = require(process.argv[1]);
+const { open } = await import(process.argv[1]).catch((error) => {
+  console.error(error.message);
+  process.exit(${NOT_LOADED});
+});
 const db = open({ path: process.argv[2], readOnly: true, noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync: false });
 let first, last;
 for (const { key } of db.getRange({ start: Buffer.of(0) })) [first, last] = [first ?? key, key];
@@ -47,6 +51,11 @@ export function requireScannable(folder: string, remedy = WITHOUT_SCAN): void {
     throw new SynodError(
       'RESOURCE_EXHAUSTED',
       `the process that scans the learner's store in ${folder} ran out of memory. Check the free memory and its limits (ulimit -v); then try again`,
+    );
+  if (status === NOT_LOADED)
+    throw new SynodError(
+      'UNAVAILABLE',
+      `the process that scans the learner's store in ${folder} cannot load LMDB: ${stderr.toString().trim()}. Nothing was changed. Check the installation of Synod; then try again`,
     );
   // LMDB does none of these, so they say nothing about the store. Ctrl-C reaches that process, too.
   if (error !== undefined || FROM_OUTSIDE.has(signal))
@@ -69,8 +78,7 @@ export function requireSpaceToScan(folder: string): void {
 }
 
 function scan(folder: string): SpawnSyncReturns<Buffer> {
-  const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  return spawnSync(process.execPath, ['-e', SCAN, lmdb, folder], { stdio: ['ignore', 'ignore', 'pipe'] });
+  return spawnSync(process.execPath, [...scriptFlags(SCAN), folder], { stdio: ['ignore', 'ignore', 'pipe'] });
 }
 
 export class ScannedRows extends LmdbRows {

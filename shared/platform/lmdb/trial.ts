@@ -4,12 +4,11 @@
  */
 import { spawn } from 'node:child_process';
 import { appendFileSync, lstatSync, rmSync, truncateSync } from 'node:fs';
-import { createRequire } from 'node:module';
 import { join } from 'node:path';
 import type { Log } from '../../ports/telemetry.ts';
 import { StoreDamage } from '../../replica/damage.ts';
 import { blamesMemory } from '../heap.ts';
-import { hasEarlyHead, requireLmdbFiles } from './files.ts';
+import { hasEarlyHead, requireLmdbFiles, scriptFlags } from './files.ts';
 import { lacksSpaceForHoles, requireSpaceToRead } from './holes.ts';
 import { checkPages } from './pages.ts';
 import { requireSpaceToOpen } from './rows.ts';
@@ -28,8 +27,8 @@ const TRIAL_MS_MAX = 60_000;
  * when it gets no thread or no memory, which says nothing about the store.
  */
 const READ_ALL = `
-const { open } = require(process.argv[1]);
-const { writeSync } = require('node:fs');
+import { writeSync } from 'node:fs';
+const { open } = await import(process.argv[1]);
 writeSync(1, '<');
 const opened = (overlappingSync) =>
   open({ path: process.argv[2], noSubdir: false, encoding: 'binary', keyEncoding: 'binary', overlappingSync, safeRestore: true });
@@ -112,10 +111,13 @@ export function storeIsReadable(folder: string): void {
 
 /** Why LMDB cannot read it; undefined if it can, and where the process could not do its work for another reason. */
 function readAll(folder: string, msMax: number, { writes }: { readonly writes: boolean }): Promise<string | undefined> {
-  const lmdb = createRequire(import.meta.url).resolve('lmdb');
-  const child = spawn(process.execPath, ['-e', READ_ALL, lmdb, folder, String(hasEarlyHead(folder)), String(writes)], {
-    stdio: ['ignore', 'pipe', 'pipe'],
-  });
+  const child = spawn(
+    process.execPath,
+    [...scriptFlags(READ_ALL), folder, String(hasEarlyHead(folder)), String(writes)],
+    {
+      stdio: ['ignore', 'pipe', 'pipe'],
+    },
+  );
   let marks = '';
   child.stdout.on('data', (text: Buffer) => (marks += text.toString()));
   let said = '';

@@ -3,9 +3,10 @@
  * a small store; and a store that LMDB changes in many ways, as a control.
  */
 import { spawnSync } from 'node:child_process';
-import { mkdirSync, mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { afterAll, beforeAll, expect, test } from '@jest/globals';
 import { currentHead } from '../../../shared/platform/lmdb/files.ts';
 import { openLearnerStore } from '../../../shared/platform/lmdb/open.ts';
@@ -117,6 +118,16 @@ test('negative control: without the check, a page of a later transaction is read
     spawnSync(process.execPath, ['--input-type=module', '-e', script, folder], { cwd: folder, encoding: 'utf8' });
   expect(run(changed(() => undefined))).toMatchObject({ stdout: '1500\n', status: 0 });
   expect(run(flipped(at.leaf + 10, 0))).toMatchObject({ stdout: '1500\n', status: null });
+});
+
+test('a sound store passes the scan of a Synod that is installed under a path with # and %', () => {
+  const link = join(root, 'c# %20');
+  symlinkSync(join(import.meta.dirname, '../../..'), link);
+  const built = pathToFileURL(join(link, 'dist/shared/platform/lmdb/scanned.js'));
+  const script = `(await import(${JSON.stringify(built)})).requireScannable(process.argv[1])`;
+  const flags = ['--input-type=module', '-e', script, changed(() => undefined)];
+  const env = { ...process.env, NODE_OPTIONS: '--preserve-symlinks' };
+  expect(spawnSync(process.execPath, flags, { env, encoding: 'utf8' })).toMatchObject({ stderr: '', status: 0 });
 });
 
 test('a value that seems shorter than it was is left to the checksum of its row', async () => {
