@@ -119,6 +119,7 @@ export class Members {
     const areOthersReady = (): boolean => this.all.every((member) => learners.includes(member) || isReady(member));
     const isEnough = await this.#until(() => {
       this.#requireQuorum();
+      // By then the acceptor has had time to hear of a later configuration, which may name its disk again.
       if (learners.some(isReady)) this.#requireNoneReplaced();
       return areOthersReady() && learners.some(isReady);
     }, WAIT_MS);
@@ -143,7 +144,7 @@ export class Members {
     );
   }
 
-  /** Acceptors replace an empty folder by themselves, but never take back one that they have replaced: no wait helps. */
+  /** Acceptors take an empty folder in place of a lost one by themselves, but never take the lost one back: no wait helps. */
   #requireNoneReplaced(): void {
     const replaced = this.all.find(
       (member) => member.place.role === 'acceptor' && whyNotReady(member).join().includes(WAS_REPLACED),

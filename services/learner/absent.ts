@@ -11,6 +11,8 @@ import type { Header } from '../../shared/wire/codec/header.ts';
 import { AcceptorServiceService } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 
 const TIMEOUT_MS = 2_000;
+/** Each is one call to every acceptor. */
+const LOGS_AT_ONCE = 256;
 
 type Asked = Pick<Member, 'connection'>;
 
@@ -57,23 +59,32 @@ export class AbsentDisks {
     this.#isLooking = false;
   }
 
-  /** One disk is enough to wait for, and there may be very many logs. */
+  /** One disk is enough to wait for, and the first log usually finds it. But there may be very many logs, so the groups grow. */
   async #firstAbsent(logs: ReadonlyMap<string, number>): Promise<string | undefined> {
-    for (const [log, sound] of logs) {
-      if (this.#nowhere.has(log)) continue;
-      const answers = await Promise.all(
-        this.#acceptors.map((acceptor) => disksAbove(acceptor, this.#header, log, sound)),
-      );
-      const disk = answers.flatMap((disks) => disks ?? []).find((each) => !this.#present.has(each));
-      if (disk !== undefined)
-        return (
-          `more of log ${JSON.stringify(log)}${logs.size > 1 ? ', and perhaps of others,' : ''} is on the disk of a learner that DNS does not list: start that learner. ` +
-          `Only if its disk is lost for good, give the values up: synodctl learner forget ${disk} --force`
-        );
-      const answered = answers.reduce((set, disks, at) => (disks === undefined ? set : set | (1 << at)), 0);
-      if (!this.#quorum.isPhase2(answered)) return 'too few acceptors have said which disks hold them';
-      this.#nowhere.set(log, sound);
+    const unknown = [...logs].filter(([log]) => !this.#nowhere.has(log));
+    for (let size = 1; unknown.length > 0; size = Math.min(2 * size, LOGS_AT_ONCE)) {
+      const group = unknown.splice(0, size);
+      const reasons = await Promise.all(group.map(([log, sound]) => this.#ask(log, sound, logs.size > 1)));
+      const why = reasons.find((each) => each !== undefined);
+      if (why !== undefined) return why;
     }
+    return undefined;
+  }
+
+  /** Why the log must be waited for; undefined if no absent disk has more of it. */
+  async #ask(log: string, sound: number, hasOthers: boolean): Promise<string | undefined> {
+    const answers = await Promise.all(
+      this.#acceptors.map((acceptor) => disksAbove(acceptor, this.#header, log, sound)),
+    );
+    const disk = answers.flatMap((disks) => disks ?? []).find((each) => !this.#present.has(each));
+    if (disk !== undefined)
+      return (
+        `more of log ${JSON.stringify(log)}${hasOthers ? ', and perhaps of others,' : ''} is on the disk of a learner that DNS does not list: start that learner. ` +
+        `Only if its disk is lost for good, give the values up: synodctl learner forget ${disk} --force`
+      );
+    const answered = answers.reduce((set, disks, at) => (disks === undefined ? set : set | (1 << at)), 0);
+    if (!this.#quorum.isPhase2(answered)) return 'too few acceptors have said which disks hold them';
+    this.#nowhere.set(log, sound);
     return undefined;
   }
 }

@@ -49,6 +49,7 @@ import { Peers } from './peers.ts';
 import { Reads } from './reads.ts';
 import { learnerService, staysWithoutQuorum } from './service.ts';
 import { SessionTables } from './session-tables.ts';
+import { sparing } from './sparing.ts';
 import { StatusPages } from './status.ts';
 import { StuckLogs } from './stuck.ts';
 import { Subscriptions } from './subscriptions.ts';
@@ -266,16 +267,20 @@ class LearnerProcess implements RunningLearner {
     this.#finishing.start();
     this.#node.start();
     await this.#stores.start(this.#config['etcd.listen']);
+    const askOthers = this.#sparing(() => {
+      this.#askOthers();
+    });
     host.every(COUNT_MS, () => {
       this.#peers.count();
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
-      this.#askOthers();
+      askOthers();
       this.#finishing.look();
       this.#data.lookAtSpace();
       const hears = this.#hears();
       if (hears !== true) this.#subscriptions.dismiss(hears);
       this.#subscriptions.dismissLacking();
+      this.#subscriptions.dismissEnded();
     });
     host.every(PROBE_MS, () => {
       this.#node.acceptors.probe();
@@ -354,42 +359,52 @@ class LearnerProcess implements RunningLearner {
     return `this learner hears too few acceptors: ${hears}`;
   }
 
+  #sparing<T>(pass: () => T): () => T {
+    return sparing(pass, this.#node.machine, this.#host.clock);
+  }
+
+  #checkLag(): true | string {
+    // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
+    const others = this.#others();
+    const connected = others.filter((id) => this.#peers.isUp(id));
+    const heldUp = this.#node.heldUpEverywhere(connected);
+    const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
+    const lag = this.#node.missing([...this.#node.lost(others), ...heldUp, ...noFurther]);
+    if (lag > LAG_SLOTS_MAX) return `catching up: ${String(lag)} slots are missing`;
+    return this.#node.overtaken() ?? true;
+  }
+
+  #checkCopies(): true | string {
+    const others = this.#others();
+    const withoutModule = this.#node.withoutModule(others);
+    const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];
+    // Probes are no values.
+    const logs = this.#node.toCopy(others).filter((log) => !isProbeLog(log));
+    const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
+    const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;
+    const first = `, such as log ${JSON.stringify(logs[0])}`;
+    const copying =
+      logs.length === 0
+        ? []
+        : [`copying logs from other learners: ${String(logs.length)} to go${first}${alone}${absent}`];
+    // The module comes last: see `WITHOUT_MODULE`.
+    return [...copying, ...module].join('; ') || true;
+  }
+
   #readiness(): Omit<RolePages, 'status'> {
+    const copies = this.#sparing(() => this.#checkCopies());
     return {
       checks: {
         acceptors: () => {
           const hears = this.#hears();
           return hears === true ? this.#node.acceptors.isHeard(this.#node.quorum) : hears;
         },
-        lag: () => {
-          // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
-          const others = this.#others();
-          const connected = others.filter((id) => this.#peers.isUp(id));
-          const heldUp = this.#node.heldUpEverywhere(connected);
-          const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
-          const lag = this.#node.missing([...this.#node.lost(others), ...heldUp, ...noFurther]);
-          if (lag > LAG_SLOTS_MAX) return `catching up: ${String(lag)} slots are missing`;
-          return this.#node.overtaken() ?? true;
-        },
+        lag: this.#sparing(() => this.#checkLag()),
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
-        copies: () => {
-          if (!this.#acceptors.knowsAllLogs(this.#node.quorum))
-            return 'no phase-1 quorum of acceptors has named its logs since this start';
-          const others = this.#others();
-          const withoutModule = this.#node.withoutModule(others);
-          const module = withoutModule === undefined ? [] : [`${WITHOUT_MODULE}: ${withoutModule}`];
-          // Probes are no values.
-          const logs = this.#node.toCopy(others).filter((log) => !isProbeLog(log));
-          const alone = others.some((id) => this.#peers.isUp(id)) ? '' : '; no other learner is connected';
-          const absent = this.#absent?.why === undefined ? '' : `; ${this.#absent.why}`;
-          const first = `, such as log ${JSON.stringify(logs[0])}`;
-          const copying =
-            logs.length === 0
-              ? []
-              : [`copying logs from other learners: ${String(logs.length)} to go${first}${alone}${absent}`];
-          // The module comes last: see `WITHOUT_MODULE`.
-          return [...copying, ...module].join('; ') || true;
-        },
+        copies: () =>
+          this.#acceptors.knowsAllLogs(this.#node.quorum)
+            ? copies()
+            : 'no phase-1 quorum of acceptors has named its logs since this start',
         disk: () => {
           const ms = this.#node.savingMs;
           const late = ms >= WRITE_MS_MAX && `its disk has not completed a write for ${(ms / 1_000).toFixed(0)} s`;

@@ -124,7 +124,7 @@ function lostText(log: string): string {
   return `acceptors have dropped values of log "${log}" that no learner has. Bring back a learner that had them, or see docs/salvage.md`;
 }
 
-/** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. UNAVAILABLE also if they are lost, so that a subscriber goes on once they are back. */
+/** For a caller at this learner's last slot of a log, of which acceptors have dropped later ones. A subscriber gets it also if they are lost, so that it goes on once they are back. */
 export function lackingError(log: string, node: Pick<LearnerNode, 'waitsFor' | 'isLost'>): SynodError {
   const why = node.isLost(log) ? lostText(log) : node.waitsFor(log);
   return new SynodError('UNAVAILABLE', `log "${log}" does not end at this learner's last slot: ${why}`);

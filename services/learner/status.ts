@@ -18,6 +18,7 @@ import type {
 import type { AcceptorStreams } from './acceptors.ts';
 import type { Stores } from './etcd/stores.ts';
 import type { Peers } from './peers.ts';
+import { sparing } from './sparing.ts';
 import type { Subscriptions } from './subscriptions.ts';
 
 export interface StatusOptions {
@@ -54,22 +55,32 @@ export function namedInStatus(logs: readonly string[]): string[] {
 export class StatusPages {
   readonly #options: StatusOptions;
   readonly #names = new SortedNames();
+  readonly #missing: () => Pick<LearnerServiceStatusResponse, 'unappliedLogs' | 'lost' | 'lacking' | 'logs'>;
 
   constructor(options: StatusOptions) {
+    const { node, peers, host } = options;
     this.#options = options;
+    const findMissing = () => {
+      const unappliedLogs = this.#neverApplied().length;
+      return {
+        logs: node.store.logCount + unappliedLogs,
+        unappliedLogs,
+        lost: namedInStatus(node.lost(peers.links.map(({ id }) => id))),
+        lacking: namedInStatus(node.lacking()),
+      };
+    };
+    this.#missing = sparing(findMissing, node.machine, host.clock);
   }
 
   status(): LearnerServiceStatusResponse {
-    const { host, node, peers, subscriptions, storeBytes, stores } = this.#options;
+    const { host, node, subscriptions, storeBytes, stores } = this.#options;
     const { store, stopped } = node;
-    const unappliedLogs = this.#neverApplied().length;
     return {
       process: host.process(),
       header: writeHeader({ ...host.header, origin: this.#options.origin() }),
       disk: bytesOf(store.identity.disk, ID_BYTES, 'disk'),
       trusted: stopped.agrees,
-      logs: store.logCount + unappliedLogs,
-      unappliedLogs,
+      ...this.#missing(),
       subscribers: subscriptions.length,
       storeBytes: storeBytes(),
       queues: this.#queues(),
@@ -78,8 +89,6 @@ export class StatusPages {
       activity: undefined,
       stopped: stopped.list().slice(0, STOPPED_MAX),
       stoppedLogs: stopped.length,
-      lost: namedInStatus(node.lost(peers.links.map(({ id }) => id))),
-      lacking: namedInStatus(node.lacking()),
       stalled: this.#options
         .stalled()
         .filter((log) => log.startsWith(MACHINE_LOG_PREFIX) && stopped.of(log) === undefined)

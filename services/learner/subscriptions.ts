@@ -6,6 +6,7 @@
 import type { ServerWritableStream } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
 import { Shares } from '../../shared/base/shares.ts';
+import { RETENTION_LOG } from '../../shared/machine/machines.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { Slices } from '../../shared/platform/shared-work.ts';
 import type { StoredEntry } from '../../shared/replica/types.ts';
@@ -18,6 +19,8 @@ import { writeTo } from './streaming.ts';
 const PAGE = { slots: 1_000, bytes: 256 * 1024 };
 /** Bytes of entries on their way to all subscribers. One caller gets half of them: it may not read. */
 const SENDING_BYTES_MAX = 128 * 1024 * 1024;
+/** How long acceptors may take to say whether a log was ended. Milliseconds. */
+const ASK_MS = 1_000;
 
 /** A message that there was no room for. `go`: there is room now, and it is taken; or the subscriber is gone. */
 interface Held {
@@ -74,6 +77,15 @@ export class Subscriptions {
     this.#lacking = new Set([...this.#logs.values()].filter((log) => this.#node.gapOf(log) !== undefined));
     for (const [dismiss, log] of this.#logs)
       if (before.has(log) && this.#lacking.has(log)) dismiss(lackingError(log, this.#node));
+  }
+
+  /** Call it now and then. While this learner lacks the list of ended logs, only acceptors can tell a subscriber that it waits in vain. */
+  dismissEnded(): void {
+    if (!this.#node.lacks(RETENTION_LOG)) return;
+    for (const [dismiss, log] of this.#logs)
+      this.#node.barrier.end(log, ASK_MS).catch((error: unknown) => {
+        if (error instanceof SynodError && error.code === 'NOT_FOUND') dismiss(error);
+      });
   }
 
   async serve(

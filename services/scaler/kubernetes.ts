@@ -10,7 +10,7 @@ import type { Pods } from './order.ts';
 /** Where a pod finds its token, its namespace and the authority of the API server. */
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
 const ANSWER_MS = 5_000;
-/** Characters of an answer that is no JSON. */
+/** How many characters are quoted of an answer that is not JSON. */
 const QUOTED_MAX = 200;
 /** In a path, it stands for the namespace of this pod. */
 const OWN = '{namespace}';

@@ -79,6 +79,6 @@ export function lacksHolders({ said }: Member): boolean {
 function isDue(hearer: Said, { role, roundTripUs }: Link): boolean {
   // Acceptors of earlier versions send no pulses, and say nothing while there is nothing to answer.
   if (role === Role.ROLE_ACCEPTOR) return roundTripUs !== undefined;
-  // Learners talk only of logs of which they have applied something.
+  // Learners talk regularly only of logs of which they have applied something.
   return hearer.role !== 'learner' || hearer.status.logs > hearer.status.unappliedLogs;
 }

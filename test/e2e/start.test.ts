@@ -151,6 +151,10 @@ describe('npm start', () => {
     ])
       expect(await synodctl(portBase, args)).toMatchObject({ code: 0 });
     expect(await synodctl(portBase, ['kv', 'put', 'colour', 'blue'])).toMatchObject({ code: 0 });
+    await eventually('acceptors have dropped the log that was ended', async () => {
+      const { out } = await synodctl(portBase, ['status', '--json', '--log', 'ended']);
+      return out.includes('"logs":[]');
+    });
     await eventually('acceptors have dropped the put', async () => {
       const { out } = await synodctl(portBase, ['status', '--json', '--all', '--log', 'synod.machine.store.1']);
       return /"end":([1-9]\d*),.*"floor":\1,/.test(out);

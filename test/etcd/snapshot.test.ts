@@ -4,7 +4,17 @@
  */
 import { execFileSync } from 'node:child_process';
 import { createHash } from 'node:crypto';
-import { mkdtempSync, readdirSync, rmSync, statSync, symlinkSync, writeFileSync, writeSync } from 'node:fs';
+import {
+  mkdtempSync,
+  readdirSync,
+  readFileSync,
+  renameSync,
+  rmSync,
+  statSync,
+  symlinkSync,
+  writeFileSync,
+  writeSync,
+} from 'node:fs';
 import { open } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
@@ -13,12 +23,19 @@ import { Readable } from 'node:stream';
 import { afterEach, beforeEach, describe, expect, jest, test } from '@jest/globals';
 import type { StoreClient } from '../../shared/client/store/client.ts';
 import { errorLine, exitCodeOf } from '../../services/cli/exit.ts';
-import { checkSnapshot, saveSnapshot } from '../../services/cli/store/snapshot-file.ts';
+import { saveSnapshot, withSnapshot } from '../../services/cli/store/snapshot-file.ts';
 import { ByteWriter } from '../../shared/machine/bytes.ts';
 import { isWhole, paddingAfter, SNAPSHOT_START, SnapshotReader, writeRecord } from '../../shared/store/snapshot.ts';
 import type { Recorded } from '../../shared/store/snapshot.ts';
 import { KeyValue } from '../../shared/wire/gen-store/etcd/kv.ts';
 import { utf8 } from '../support/store.ts';
+
+function recordsIn(path: string, afterCheck = (): unknown => undefined): Promise<unknown[]> {
+  return withSnapshot(path, async (records) => {
+    await afterCheck();
+    return Readable.from(records).toArray();
+  });
+}
 
 const RECORDS: readonly Recorded[] = [
   { $case: 'origin', value: { revision: 7n, auth: true } },
@@ -116,13 +133,27 @@ describe('a file', () => {
   const save = (store: Pick<StoreClient, 'using'>, path = file): Promise<number> =>
     saveSnapshot(store, path, new AbortController().signal);
 
+  test('is restored as it was checked, although another file takes its name', async () => {
+    await save(storeOf(0));
+    const [records, other] = [await recordsIn(file), join(folder, 'other')];
+    writeFileSync(other, 'something else');
+    expect(await recordsIn(file, () => renameSync(other, file))).toEqual(records);
+  });
+
+  test('that is changed in place after its check ends the restore with an error', async () => {
+    await save(storeOf(0));
+    const changed = readFileSync(file);
+    changed.fill('x', changed.length - 4);
+    await expect(recordsIn(file, () => writeFileSync(file, changed))).rejects.toThrow('cut off or changed');
+  });
+
   test('to which two save at the same time has the snapshot of one of them, whole', async () => {
     let goOn: () => void = () => undefined;
     const slow = save(storeOf(100, new Promise((resolve) => (goOn = resolve))));
     await save(storeOf(1));
     goOn();
     await slow;
-    await checkSnapshot(file);
+    await recordsIn(file);
     expect(readdirSync(folder)).toEqual(['store.snapshot']);
   });
 
@@ -131,7 +162,7 @@ describe('a file', () => {
     for (const prepare of [() => undefined, () => writeFileSync(file, 'yesterday')]) {
       prepare();
       await save(storeOf(0), join(folder, 'latest'));
-      await checkSnapshot(file);
+      await recordsIn(file);
     }
   });
 
@@ -145,7 +176,7 @@ describe('a file', () => {
       synced.mockRestore();
     });
     await handle.close();
-    await checkSnapshot(file);
+    await recordsIn(file);
   });
 
   test('is whole although a single write may take only a part', async () => {
@@ -158,7 +189,7 @@ describe('a file', () => {
       write.mockRestore();
     });
     await handle.close();
-    await checkSnapshot(file);
+    await recordsIn(file);
   });
 
   // As root, that would take /dev/null from all programs of the machine.
@@ -179,7 +210,7 @@ test('a snapshot that breaks off and is asked for again is in the file once', as
   try {
     await saveSnapshot({ using }, path, new AbortController().signal);
     expect(statSync(path).size).toBe(whole.length);
-    await checkSnapshot(path);
+    await recordsIn(path);
   } finally {
     rmSync(folder, { recursive: true });
   }

@@ -11,7 +11,7 @@ import { seeThrough } from '../../services/cli/restore/ended.ts';
 import { open as openLmdb } from 'lmdb';
 import { run } from '../../services/cli/program.ts';
 import { appendCommands } from '../../services/cli/restore/revisions.ts';
-import { checkSnapshot, recordsOfFile } from '../../services/cli/store/snapshot-file.ts';
+import { withSnapshot } from '../../services/cli/store/snapshot-file.ts';
 import { lockFolder } from '../../shared/platform/journal-lock.ts';
 import { sealed } from '../../shared/platform/lmdb/checksums.ts';
 import { openLearnerStore } from '../../shared/platform/lmdb/open.ts';
@@ -89,17 +89,18 @@ async function salvage(...more: string[]): Promise<{ code: number; said: string;
   return { code, said: lines.join('\n'), skipped: lines.flatMap((line) => /^SKIPPED: (.*?):/.exec(line)?.[1] ?? []) };
 }
 
-async function saved(): Promise<string[]> {
-  await checkSnapshot(file);
-  const all: string[] = [];
-  for await (const { $case, value } of recordsOfFile(file)) {
-    if ($case === 'origin') all.push(`auth ${value.auth}`);
-    if ($case === 'lease') all.push(`lease ${value.id}`);
-    if ($case === 'role') all.push(`role ${text(value.name)}`);
-    if ($case === 'user') all.push(`${text(value.name)}: ${value.roles.join()}`);
-    if ($case === 'key') all.push(`${text(value.key)}=${text(value.value)}`);
-  }
-  return all;
+function saved(): Promise<string[]> {
+  return withSnapshot(file, async (records) => {
+    const all: string[] = [];
+    for await (const { $case, value } of records) {
+      if ($case === 'origin') all.push(`auth ${value.auth}`);
+      if ($case === 'lease') all.push(`lease ${value.id}`);
+      if ($case === 'role') all.push(`role ${text(value.name)}`);
+      if ($case === 'user') all.push(`${text(value.name)}: ${value.roles.join()}`);
+      if ($case === 'key') all.push(`${text(value.key)}=${text(value.value)}`);
+    }
+    return all;
+  });
 }
 
 test('a sound store is saved whole, and its folder stays as it was', async () => {

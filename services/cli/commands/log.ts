@@ -86,12 +86,11 @@ export async function subscribe(options: LogOptions, context: Context): Promise<
   const limit = options.limit === undefined ? Infinity : parseNumber(options.limit, '--limit', 1);
   return withClient(context, ['learner'], async (client) => {
     let count = 0;
-    const ended = new AbortController();
-    const signal = AbortSignal.any([context.io.signal, ended.signal]);
+    const { signal } = context.io;
     const from = given ?? (await nextSlot(client, options.log, signal));
     if (given === undefined && from > 0)
       context.io.err(`waiting for values from slot ${String(from)} on; --from 0 shows earlier ones`);
-    else void sayIfNew(client, options.log, context, ended);
+    else void sayIfNew(client, options.log, context);
     const onWaiting = ({ message }: ClientError): void => {
       context.io.err(showLine(`still trying: ${message}`));
     };
@@ -99,7 +98,6 @@ export async function subscribe(options: LogOptions, context: Context): Promise<
       print(entry, options, context);
       if (++count >= limit) break;
     }
-    ended.signal.throwIfAborted();
     return OK;
   });
 }
@@ -114,15 +112,11 @@ async function nextSlot(client: SynodClient, log: string, signal: AbortSignal): 
   }
 }
 
-/** A subscription to a log that nobody has written to waits for its first value, which may be a slip of the pen. Aborts `ended` if the log was ended. */
-async function sayIfNew(client: SynodClient, log: string, { io }: Context, ended: AbortController): Promise<void> {
-  try {
-    const { end } = await client.end(log);
-    if (end === 0) io.err(`there is no log ${JSON.stringify(log)} yet: waiting for its first value`);
-  } catch (error) {
-    // Perhaps only acceptors know of the end. Any other trouble is for the subscription to tell.
-    if (error instanceof ClientError && error.code === 'NOT_FOUND') ended.abort(error);
-  }
+/** A subscription to a log that nobody has written to waits for its first value, which may be a slip of the pen. */
+async function sayIfNew(client: SynodClient, log: string, { io }: Context): Promise<void> {
+  // Any trouble is for the subscription to tell.
+  const { end } = await client.end(log).catch(() => ({ end: undefined }));
+  if (end === 0) io.err(`there is no log ${JSON.stringify(log)} yet: waiting for its first value`);
 }
 
 function print(entry: Entry, options: LogOptions, { io, json }: Context): void {

@@ -14,7 +14,7 @@ import { parseStore, parseUser } from '../../../shared/view/store/place.ts';
 import { storeContextOf } from '../store/place.ts';
 import type { StoreContext, StoreOptions } from '../store/place.ts';
 import { showKey } from '../store/shown.ts';
-import { checkSnapshot, isRestorable, placeOf, recordsOfFile, saveSnapshot } from '../store/snapshot-file.ts';
+import { isRestorable, placeOf, saveSnapshot, withSnapshot } from '../store/snapshot-file.ts';
 import { originOf, recordsOf } from '../store/source.ts';
 import { StoreWriter } from '../store/writer.ts';
 import type { Target, Written } from '../store/writer.ts';
@@ -41,7 +41,7 @@ const TRIES_MAX = 10;
 const LINES_MAX = 20;
 
 export async function saveStore(path: string, { io, json, place }: StoreContext): Promise<number> {
-  // Afterwards, a name such as /dev/stdout still leads to the file that was replaced.
+  // The save renames a new file over the old one, and a name such as /dev/stdout then still leads to the old one.
   const saved = await placeOf(path);
   const bytes = await aloud(
     io,
@@ -65,15 +65,16 @@ async function aloud<T>({ signal }: Io, work: Promise<T>): Promise<T> {
   }
 }
 
-export async function restoreStore(path: string, options: ReplaceOptions, context: StoreContext): Promise<number> {
-  await checkSnapshot(path);
-  const restored = withStore(context.place, async (client) => {
-    const { isEmpty } = await requireRoom(client, options);
-    const writer = new StoreWriter(client, isEmpty, targetOf(options));
-    await copy(recordsOfFile(path), writer, context);
-    return report(writer, context);
+export function restoreStore(path: string, options: ReplaceOptions, context: StoreContext): Promise<number> {
+  return withSnapshot(path, (records) => {
+    const restored = withStore(context.place, async (client) => {
+      const { isEmpty } = await requireRoom(client, options);
+      const writer = new StoreWriter(client, isEmpty, targetOf(options));
+      await copy(records, writer, context);
+      return report(writer, context);
+    });
+    return aloud(context.io, restored);
   });
-  return aloud(context.io, restored);
 }
 
 export async function importStore(options: ImportOptions, io: Io): Promise<number> {

@@ -1,9 +1,10 @@
 /** A snapshot of a store in a file: saved whole or not at all, and read only if nothing in it was changed. */
 import { createHash, randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
-import { access, constants, open, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
+import { open, readlink, realpath, rename, rm, stat } from 'node:fs/promises';
 import type { FileHandle } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
+import { buffer } from 'node:stream/consumers';
 import { messageOf, SynodError } from '../../../shared/base/errors.ts';
 import { messagesOf } from '../../../shared/client/errors.ts';
 import { ByteWriter } from '../../../shared/machine/bytes.ts';
@@ -150,24 +151,40 @@ async function writeAll(file: FileHandle, messages: AsyncIterable<SnapshotRespon
 
 /** Whether the file begins as the snapshots do that this version restores. */
 export async function isRestorable(path: string): Promise<boolean> {
-  const start: Buffer[] = [];
-  for await (const piece of piecesOf(path, 0, SNAPSHOT_START.length)) start.push(piece);
-  return Buffer.concat(start).equals(SNAPSHOT_START);
+  const start = await buffer(createReadStream(path, { end: SNAPSHOT_START.length - 1 }));
+  return start.equals(SNAPSHOT_START);
 }
 
-/** Throws INVALID_ARGUMENT unless the file is a whole snapshot of Synod. */
-export async function checkSnapshot(path: string): Promise<void> {
-  const size = await sizeOf(path);
+/**
+ * Checks a snapshot, and then hands its records to `use`. Throws INVALID_ARGUMENT unless the file is a whole snapshot of Synod. The file is opened
+ * once, because another one may take its name meanwhile. If it is changed in place after the check, the records end with that error.
+ */
+export async function withSnapshot<T>(path: string, use: (records: AsyncIterable<Recorded>) => Promise<T>): Promise<T> {
+  const file = await openToRead(path);
+  try {
+    const { size } = await file.stat();
+    for await (const _records of recordsByPiece(file, size, path));
+    return await use(flat(recordsByPiece(file, size, path)));
+  } finally {
+    await file.close();
+  }
+}
+
+async function* recordsByPiece(
+  file: FileHandle,
+  size: number,
+  path: string,
+): AsyncGenerator<Recorded[], void, undefined> {
   const sum = createHash('sha256');
   const reader = new SnapshotReader();
+  const end = Math.max(0, size - CHECKSUM_BYTES);
   // What the file is comes before whether it is whole.
-  for await (const piece of piecesOf(path, 0, Math.max(0, size - CHECKSUM_BYTES))) {
+  for (let at = 0; at < end; at += PIECE_BYTES) {
+    const piece = await readAt(file, at, Math.min(PIECE_BYTES, end - at));
     sum.update(piece);
-    for (const _record of reader.read(piece));
+    yield [...reader.read(piece)];
   }
-  const kept: Buffer[] = [];
-  for await (const piece of piecesOf(path, Math.max(0, size - CHECKSUM_BYTES), size)) kept.push(piece);
-  if (!isWhole(size) || !sum.digest().equals(Buffer.concat(kept)))
+  if (!isWhole(size) || !sum.digest().equals(await readAt(file, end, CHECKSUM_BYTES)))
     throw new SynodError(
       'INVALID_ARGUMENT',
       `the snapshot ${path} was cut off or changed: its checksum is not that of its content. Use another copy of it`,
@@ -175,14 +192,11 @@ export async function checkSnapshot(path: string): Promise<void> {
   reader.end();
 }
 
-/** The records of a snapshot that was checked. */
-export async function* recordsOfFile(path: string): AsyncGenerator<Recorded, void, undefined> {
-  const reader = new SnapshotReader();
-  for await (const piece of piecesOf(path, 0, (await sizeOf(path)) - CHECKSUM_BYTES)) yield* reader.read(piece);
-  reader.end();
+async function* flat<T>(lists: AsyncIterable<T[]>): AsyncGenerator<T, void, undefined> {
+  for await (const list of lists) yield* list;
 }
 
-async function sizeOf(path: string): Promise<number> {
+async function openToRead(path: string): Promise<FileHandle> {
   const unreadable = (error: unknown): never => {
     throw new UsageError(`the snapshot ${path} cannot be read: ${messageOf(error)}`);
   };
@@ -191,12 +205,17 @@ async function sizeOf(path: string): Promise<number> {
     throw new UsageError(
       `${path} is a folder, a device or a pipe: a snapshot is checked before it is restored, so it must be a file`,
     );
-  await access(path, constants.R_OK).catch(unreadable);
-  return found.size;
+  return open(path).catch(unreadable);
 }
 
-/** The bytes from `from` on, below `below`. */
-async function* piecesOf(path: string, from: number, below: number): AsyncGenerator<Buffer, void, undefined> {
-  if (from >= below) return;
-  yield* createReadStream(path, { start: from, end: below - 1, highWaterMark: PIECE_BYTES }) as AsyncIterable<Buffer>;
+/** Fewer bytes only if the file ends before. */
+async function readAt(file: FileHandle, position: number, length: number): Promise<Buffer> {
+  const bytes = Buffer.allocUnsafe(length);
+  let filled = 0;
+  while (filled < length) {
+    const { bytesRead } = await file.read(bytes, filled, length - filled, position + filled);
+    if (bytesRead === 0) break;
+    filled += bytesRead;
+  }
+  return bytes.subarray(0, filled);
 }

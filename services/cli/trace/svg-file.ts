@@ -6,7 +6,7 @@ import { showName } from '../../../shared/view/text.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { EXIT, PartialError } from '../exit.ts';
 
-/** How long the reader of a pipe may take nothing, and how often that is tried. No signal is handled meanwhile. Milliseconds. */
+/** How long a full pipe is waited for in all, and between two tries. No signal is handled meanwhile. Milliseconds. */
 const READER_MS = 5_000;
 const RETRY_MS = 10;
 
@@ -29,8 +29,7 @@ export function writeSvgFile(file: string, svg: string, done?: string): void {
     // Without O_NONBLOCK, the opening of a pipe waits for a reader, and no signal is handled meanwhile.
     const fd = openSync(file, constants.O_WRONLY | constants.O_CREAT | constants.O_TRUNC | constants.O_NONBLOCK);
     try {
-      const bytes = Buffer.from(svg);
-      for (let at = 0; at < bytes.length;) at += writeSome(fd, bytes.subarray(at));
+      writeAll(fd, Buffer.from(svg));
     } finally {
       closeSync(fd);
     }
@@ -43,17 +42,18 @@ export function writeSvgFile(file: string, svg: string, done?: string): void {
   }
 }
 
-/** Returns how many bytes were written. Waits while a pipe is full. */
-function writeSome(fd: number, bytes: Buffer): number {
-  for (let waitedMs = 0; waitedMs < READER_MS; waitedMs += RETRY_MS) {
+/** Waits while a pipe is full. */
+function writeAll(fd: number, bytes: Buffer): void {
+  for (let at = 0, waitedMs = 0; at < bytes.length;) {
+    if (waitedMs >= READER_MS) throw new Error(`its reader has not taken it within ${String(READER_MS / 1_000)} s`);
     try {
-      return writeSync(fd, bytes);
+      at += writeSync(fd, bytes, at);
     } catch (error) {
       if ((error as NodeJS.ErrnoException).code !== 'EAGAIN') throw error;
+      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS);
+      waitedMs += RETRY_MS;
     }
-    Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, RETRY_MS);
   }
-  throw new Error(`its reader has taken nothing for ${String(READER_MS / 1_000)} s`);
 }
 
 function troubleText(file: string, error: unknown): string {

@@ -16,6 +16,7 @@ import { membersOf } from '../../../shared/store/members.ts';
 import type { StoreAddress } from '../../../shared/wire/gen/synod/v1/learner_service.ts';
 import type { LearnerConfig } from '../config.ts';
 import type { Gauges } from '../metrics.ts';
+import { sparing } from '../sparing.ts';
 import { presentClaims } from './claims.ts';
 import type { Claim } from './claims.ts';
 import { unlessDeleted } from './deleted.ts';
@@ -103,9 +104,14 @@ export class Stores {
     this.#unlisten = node.waiting.listen(STORES_LOG, () => {
       void this.#update(listen);
     });
+    const lacking = sparing(
+      () => node.lacking().filter((log) => storeNumber(log) !== undefined),
+      node.machine,
+      host.clock,
+    );
     host.every(LOOK_MS, () => {
       // A log that no learner has shows only after the acceptors have named it. Its store may be deleted.
-      if (node.lacking().some((log) => storeNumber(log) !== undefined && !this.#servers.has(log))) this.#seen = -1;
+      if (lacking().some((log) => !this.#servers.has(log))) this.#seen = -1;
       void this.#update(listen);
       if (listen !== undefined) for (const server of this.#servers.values()) void server.publish();
     });

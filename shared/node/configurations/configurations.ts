@@ -291,7 +291,7 @@ export class Configurations implements Own, Peer {
     const facts = { number, configuration: id, change, by, acceptors: idsOf(newest) };
     this.#ports.log[this.#isMember ? 'info' : 'warn'](
       facts,
-      this.#isMember ? 'a new configuration' : whySpare(this, newest),
+      this.#isMember ? 'a new configuration' : whyNoMember(this, this.history),
     );
   }
 

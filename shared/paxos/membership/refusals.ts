@@ -98,12 +98,13 @@ export function whySpare(own: Own, newest: Configuration | undefined, refusal?: 
     : `${name(own)}: ${which} knows acceptor ${id} by disk ${known}. Start it with the data folder that carries that disk. ${replace}`;
 }
 
-export const WAS_REPLACED = 'This disk was replaced, and does not become a member again by itself';
+export const WAS_REPLACED = 'which was replaced and does not become a member again by itself';
 
 /** `whySpare`, with a remark if another disk has taken the place of this one. */
 export function whyNoMember(own: Own, history: readonly Configuration[], refusal?: string): string {
   const why = whySpare(own, history.at(-1), refusal);
-  return spareKind(why) === 'lost' && isNamed(own.disk, history) ? `${why}. ${WAS_REPLACED}` : why;
+  const isReplaced = spareKind(why) === 'lost' && isNamed(own.disk, history);
+  return isReplaced ? why.replace(name(own), `${name(own)}, ${WAS_REPLACED}`) : why;
 }
 
 /** Removes the advice of `whySpare` from the error of a change, where it would name the command that has just failed. */

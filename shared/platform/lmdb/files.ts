@@ -3,8 +3,10 @@
  * cut off, a file of another program, or one that cannot be opened would end the process without a word.
  */
 import { accessSync, closeSync, constants, fstatSync, openSync, readSync, writeSync } from 'node:fs';
+import { createRequire } from 'node:module';
 import { endianness } from 'node:os';
 import { join } from 'node:path';
+import { pathToFileURL } from 'node:url';
 import { messageOf, SynodError } from '../../base/errors.ts';
 import { diskErrorCode } from '../../ports/disk.ts';
 import { StoreDamage } from '../../replica/damage.ts';
@@ -233,5 +235,7 @@ function pagesOf(head: Buffer): bigint {
  * does not load from a path with `#` or `%`.
  */
 export function scriptFlags(script: string): string[] {
-  return ['--input-type=module', '-e', script, import.meta.resolve('lmdb')];
+  // Programs that embed Synod may be tested by a Jest that has no `import.meta.resolve`.
+  const commonJs = pathToFileURL(createRequire(import.meta.url).resolve('lmdb'));
+  return ['--input-type=module', '-e', script, new URL('../node-index.js', commonJs).href];
 }

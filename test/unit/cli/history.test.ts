@@ -403,7 +403,7 @@ test('trace refuses a picture that cannot be written before it proposes', async 
 
 test.each([
   ['without a reader', '', 'nobody reads it'],
-  ['whose reader takes nothing', "fs.openSync(process.argv[1], 'r+');", 'its reader has taken nothing'],
+  ['whose reader takes nothing', "fs.openSync(process.argv[1], 'r+');", 'its reader has not taken it'],
 ])('a pipe %s holds up neither the trial of a picture nor its writing for long', (_, reader, trouble) => {
   const folder = mkdtempSync(join(tmpdir(), 'synod-svg-'));
   cleanups.push(() => rmSync(folder, { recursive: true }));

@@ -130,6 +130,15 @@ test('a sound store passes the scan of a Synod that is installed under a path wi
   expect(spawnSync(process.execPath, flags, { env, encoding: 'utf8' })).toMatchObject({ stderr: '', status: 0 });
 });
 
+test('a scan that cannot load LMDB finds no damage', () => {
+  const built = new URL('../../../dist/shared/platform/lmdb/scanned.js', import.meta.url);
+  const script = `const { requireScannable } = await import(${JSON.stringify(built)});
+    process.env.NODE_OPTIONS = '--no-addons';
+    requireScannable(process.argv[1]);`;
+  const flags = ['--input-type=module', '-e', script, changed(() => undefined)];
+  expect(spawnSync(process.execPath, flags, { encoding: 'utf8' }).stderr).toContain("code: 'UNAVAILABLE'");
+});
+
 test('a value that seems shorter than it was is left to the checksum of its row', async () => {
   const folder = changed((bytes) => bytes.writeUInt32LE(40, at.row));
   await expect(checkPages(folder, Infinity)).resolves.toBeUndefined();

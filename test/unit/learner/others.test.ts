@@ -276,6 +276,7 @@ test('after a restart, a learner that lacked a module is waited for while it is 
 test('the list of logs is right when one ends while another begins', () => {
   let logs = ['a', 'b'];
   const pages = new StatusPages({
+    host: {},
     node: {
       store: { names: () => logs, progress: NOTHING, sessionCount: NOTHING },
       stopped: { list: () => [], of: NOTHING },

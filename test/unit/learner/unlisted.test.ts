@@ -6,6 +6,7 @@ import { expect, test } from '@jest/globals';
 import { AbsentDisks } from '../../../services/learner/absent.ts';
 import { keepDisputes, restoreDisputes } from '../../../services/learner/disputes.ts';
 import { Forgetting } from '../../../services/learner/forgetting.ts';
+import { sparing } from '../../../services/learner/sparing.ts';
 import { Agreement } from '../../../shared/node/learner/agreement.ts';
 import type { Dispute } from '../../../shared/node/learner/agreement.ts';
 import type { LearnerNode } from '../../../shared/node/learner/node.ts';
@@ -14,6 +15,7 @@ import type { MemberList } from '../../../shared/platform/config/values.ts';
 import { DISPUTED } from '../../../shared/platform/disputed.ts';
 import { KeptList, readList } from '../../../shared/platform/kept-list.ts';
 import type { Member } from '../../../shared/platform/member.ts';
+import { ManualClock } from '../../support/manual-clock.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
 const [own, other] = ['a'.repeat(32), 'b'.repeat(32)];
@@ -40,6 +42,47 @@ test('an absent disk is waited for only if it holds more than the sound slots he
   };
   expect(await isAwaited(100)).toBe(false);
   expect(await isAwaited(99)).toBe(true);
+});
+
+test.each([
+  ['many lost logs are asked for in few round trips', [], 20_000, 86],
+  [
+    'one question finds an absent disk that holds them all',
+    [{ learnerDisk: Buffer.from(other, 'hex'), held: 1 }],
+    0,
+    1,
+  ],
+])('%s', async (_, holders, lost, tripsMax) => {
+  let trips = 0;
+  let trip: Promise<unknown> | undefined;
+  // Questions that are open together are answered together.
+  const unary = (): Promise<unknown> =>
+    (trip ??= new Promise(setImmediate).then(() => {
+      [trips, trip] = [trips + 1, undefined];
+      return { logs: [{ holders }] };
+    }));
+  const acceptor = { connection: { unary } } as unknown as Member;
+  const absent = new AbsentDisks([acceptor, acceptor, acceptor], majority(3), header);
+  const logs = Array.from({ length: 20_000 }, (_, i) => `log${i}`);
+  await absent.look(new Map(logs.map((log) => [log, 0])), new Set([own]));
+  expect(logs.filter((log) => !absent.mayHave(log))).toHaveLength(lost);
+  expect(trips).toBeLessThanOrEqual(tripsMax);
+});
+
+test('a pass over the logs that are behind is repeated less often while there are many', () => {
+  const [machine, clock] = [{ behind: 999 }, new ManualClock()];
+  let passes = 0;
+  const pass = sparing(() => ++passes, machine, clock);
+  const twice = (behind: number, afterMs = 0): number[] => {
+    machine.behind = behind;
+    clock.advance(afterMs);
+    return [pass(), pass()];
+  };
+  expect(twice(999)).toEqual([1, 2]);
+  expect(twice(100_000)).toEqual([3, 3]);
+  expect(twice(100_000, 9_999)).toEqual([3, 3]);
+  expect(twice(100_000, 1)).toEqual([4, 4]);
+  expect(twice(0)).toEqual([5, 6]);
 });
 
 test('a disk that may hold what a learner lacks is forgotten only by force', async () => {

@@ -1,0 +1,22 @@
+/**
+ * Readiness and status go through all logs that are behind, and are asked several times a second. After the loss of a disk there may be 100,000
+ * such logs, and those passes would leave no time to copy them.
+ */
+import type { Clock } from '../../shared/ports/clock.ts';
+
+/** With fewer logs behind, every answer is fresh. */
+const MANY_LOGS = 1_000;
+/** How long an answer is reused for each log that is behind: 10 s for 100,000. Milliseconds. */
+const REUSE_MS_PER_LOG = 0.1;
+
+/** Wraps a pass over the logs that are behind in `machine`, so that its last answer is reused while there are many. */
+export function sparing<T>(pass: () => T, machine: { readonly behind: number }, clock: Pick<Clock, 'now'>): () => T {
+  let last: { readonly answer: T; readonly logs: number; readonly at: number } | undefined;
+  return () => {
+    // An answer from before the logs fell behind does not last, and none lasts once they have caught up.
+    const logs = Math.min(machine.behind, last?.logs ?? 0);
+    if (last === undefined || logs < MANY_LOGS || clock.now() - last.at >= logs * REUSE_MS_PER_LOG)
+      last = { answer: pass(), logs: machine.behind, at: clock.now() };
+    return last.answer;
+  };
+}
