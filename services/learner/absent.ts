@@ -48,15 +48,19 @@ export class AbsentDisks {
    * the disks of the known learners and of this one.
    */
   async look(logs: ReadonlyMap<string, number>, present: ReadonlySet<string | undefined>): Promise<void> {
-    // What the acceptors said while a disk was present does not hold once it is absent.
-    const isAnyGone = [...this.#present].some((disk) => !present.has(disk));
-    this.#present = present;
-    // Nor does it hold once damage is found in a lower slot.
-    this.#nowhere = new Map([...this.#nowhere].filter(([log, sound]) => !isAnyGone && sound <= (logs.get(log) ?? -1)));
+    this.notePresent(present);
+    // What the acceptors said does not hold once damage is found in a lower slot.
+    this.#nowhere = new Map([...this.#nowhere].filter(([log, sound]) => sound <= (logs.get(log) ?? -1)));
     if (this.#isLooking) return;
     this.#isLooking = true;
     this.#why = await this.#firstAbsent(logs);
     this.#isLooking = false;
+  }
+
+  /** The part of `look` that takes little time. What the acceptors said while a disk was present does not hold once it is absent. */
+  notePresent(present: ReadonlySet<string | undefined>): void {
+    if ([...this.#present].some((disk) => !present.has(disk))) this.#nowhere.clear();
+    this.#present = present;
   }
 
   /** One disk is enough to wait for, and the first log usually finds it. But there may be very many logs, so the groups grow. */

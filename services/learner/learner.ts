@@ -274,6 +274,7 @@ class LearnerProcess implements RunningLearner {
       this.#peers.count();
       this.#peers.keepVersions();
       keepDisputes(this.#node, this.#data.disputed);
+      this.#absent?.notePresent(this.#presentDisks());
       askOthers();
       this.#finishing.look();
       this.#data.lookAtSpace();
@@ -333,10 +334,11 @@ class LearnerProcess implements RunningLearner {
     this.#stalled = this.#stuck.look(this.#node.machine.unsettled(), this.#host.clock.now()).stalled;
     this.#node.comparison.askAbout(this.#stalled);
     const wanted = [...this.#node.lackedByAll(links.map(({ id }) => id)), ...this.#node.stoppedWithoutModule()];
-    void this.#absent?.look(
-      this.#withSoundSlots(wanted),
-      new Set([this.store.identity.disk, ...links.map(({ disk }) => disk)]),
-    );
+    void this.#absent?.look(this.#withSoundSlots(wanted), this.#presentDisks());
+  }
+
+  #presentDisks(): Set<string | undefined> {
+    return new Set([this.store.identity.disk, ...this.#peers.links.map(({ disk }) => disk)]);
   }
 
   #withSoundSlots(logs: readonly string[]): Map<string, number> {
@@ -363,15 +365,13 @@ class LearnerProcess implements RunningLearner {
     return sparing(pass, this.#node.machine, this.#host.clock);
   }
 
-  #checkLag(): true | string {
+  #missingSlots(): number {
     // Nothing more will come of a lost log, one that is held up may stay so, and the other logs must be served.
     const others = this.#others();
     const connected = others.filter((id) => this.#peers.isUp(id));
     const heldUp = this.#node.heldUpEverywhere(connected);
     const noFurther = this.#node.comparison.noFurtherElsewhere(connected);
-    const lag = this.#node.missing([...this.#node.lost(others), ...heldUp, ...noFurther]);
-    if (lag > LAG_SLOTS_MAX) return `catching up: ${String(lag)} slots are missing`;
-    return this.#node.overtaken() ?? true;
+    return this.#node.missing([...this.#node.lost(others), ...heldUp, ...noFurther]);
   }
 
   #checkCopies(): true | string {
@@ -392,6 +392,7 @@ class LearnerProcess implements RunningLearner {
   }
 
   #readiness(): Omit<RolePages, 'status'> {
+    const missingSlots = this.#sparing(() => this.#missingSlots());
     const copies = this.#sparing(() => this.#checkCopies());
     return {
       checks: {
@@ -399,7 +400,11 @@ class LearnerProcess implements RunningLearner {
           const hears = this.#hears();
           return hears === true ? this.#node.acceptors.isHeard(this.#node.quorum) : hears;
         },
-        lag: this.#sparing(() => this.#checkLag()),
+        lag: () => {
+          const lag = missingSlots();
+          if (lag > LAG_SLOTS_MAX) return `catching up: ${String(lag)} slots are missing`;
+          return this.#node.overtaken() ?? true;
+        },
         // Until then the other learners may be the only ones that have these slots, so nobody should replace their disks.
         copies: () =>
           this.#acceptors.knowsAllLogs(this.#node.quorum)

@@ -39,6 +39,8 @@ export class Subscriptions {
   /** Ends the wait of each subscriber that wants a learner with a quorum. */
   readonly #dismissible = new Set<(error: SynodError) => void>();
 
+  /** The subscriptions whose logs acceptors have not called ended. */
+  readonly #notEnded = new WeakSet();
   /** The log of each subscriber, by the function that ends its wait. */
   readonly #logs = new Map<(error: SynodError) => void, string>();
   /** Logs with subscribers, of which values were missing at the last look. */
@@ -82,10 +84,16 @@ export class Subscriptions {
   /** Call it now and then. While this learner lacks the list of ended logs, only acceptors can tell a subscriber that it waits in vain. */
   dismissEnded(): void {
     if (!this.#node.lacks(RETENTION_LOG)) return;
-    for (const [dismiss, log] of this.#logs)
-      this.#node.barrier.end(log, ASK_MS).catch((error: unknown) => {
-        if (error instanceof SynodError && error.code === 'NOT_FOUND') dismiss(error);
-      });
+    for (const [dismiss, log] of this.#logs) {
+      // One answer is enough: a later end comes through that list, so some learner has it.
+      if (this.#notEnded.has(dismiss)) continue;
+      this.#node.barrier.end(log, ASK_MS).then(
+        () => this.#notEnded.add(dismiss),
+        (error: unknown) => {
+          if (error instanceof SynodError && error.code === 'NOT_FOUND') dismiss(error);
+        },
+      );
+    }
   }
 
   async serve(

@@ -143,7 +143,10 @@ describe('a file', () => {
   test('that is changed in place after its check ends the restore with an error', async () => {
     await save(storeOf(0));
     const changed = readFileSync(file);
-    changed.fill('x', changed.length - 4);
+    // Another whole snapshot of the same size, with another user.
+    const content = changed.subarray(0, -32);
+    content.write('bob', content.indexOf('ann'));
+    createHash('sha256').update(content).digest().copy(changed, content.length);
     await expect(recordsIn(file, () => writeFileSync(file, changed))).rejects.toThrow('cut off or changed');
   });
 

@@ -157,14 +157,16 @@ export async function isRestorable(path: string): Promise<boolean> {
 
 /**
  * Checks a snapshot, and then hands its records to `use`. Throws INVALID_ARGUMENT unless the file is a whole snapshot of Synod. The file is opened
- * once, because another one may take its name meanwhile. If it is changed in place after the check, the records end with that error.
+ * once, because another one may take its name meanwhile. If it is changed in place after the check, the records end with an error, after some may have been used.
  */
 export async function withSnapshot<T>(path: string, use: (records: AsyncIterable<Recorded>) => Promise<T>): Promise<T> {
   const file = await openToRead(path);
   try {
     const { size } = await file.stat();
-    for await (const _records of recordsByPiece(file, size, path));
-    return await use(flat(recordsByPiece(file, size, path)));
+    const checksum = await readAt(file, Math.max(0, size - CHECKSUM_BYTES), CHECKSUM_BYTES);
+    const read = (): AsyncIterable<Recorded[]> => recordsByPiece(file, { path, size, checksum });
+    for await (const _records of read());
+    return await use(flat(read()));
   } finally {
     await file.close();
   }
@@ -172,8 +174,7 @@ export async function withSnapshot<T>(path: string, use: (records: AsyncIterable
 
 async function* recordsByPiece(
   file: FileHandle,
-  size: number,
-  path: string,
+  { path, size, checksum }: { readonly path: string; readonly size: number; readonly checksum: Buffer },
 ): AsyncGenerator<Recorded[], void, undefined> {
   const sum = createHash('sha256');
   const reader = new SnapshotReader();
@@ -184,7 +185,7 @@ async function* recordsByPiece(
     sum.update(piece);
     yield [...reader.read(piece)];
   }
-  if (!isWhole(size) || !sum.digest().equals(await readAt(file, end, CHECKSUM_BYTES)))
+  if (!isWhole(size) || !sum.digest().equals(checksum))
     throw new SynodError(
       'INVALID_ARGUMENT',
       `the snapshot ${path} was cut off or changed: its checksum is not that of its content. Use another copy of it`,

@@ -85,6 +85,12 @@ test('a pass over the logs that are behind is repeated less often while there ar
   expect(twice(0)).toEqual([5, 6]);
 });
 
+test('a check that has passed is made again each time, however many logs are behind', () => {
+  const answers: (true | string)[] = [true, 'copying', true];
+  const check = sparing(() => answers.shift(), { behind: 100_000 }, new ManualClock());
+  expect([check(), check(), check()]).toEqual([true, 'copying', 'copying']);
+});
+
 test('a disk that may hold what a learner lacks is forgotten only by force', async () => {
   const forget = (
     sound: number,
