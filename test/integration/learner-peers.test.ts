@@ -339,7 +339,7 @@ test('a local read does not take the slot from which a log is missing for its en
   cluster.vote('x', 40, [command(0, 40, 'v', 39)]);
   const status = () => cluster.client(learner).unary(service.status, { header: undefined }, call);
   while ((await status()).lacking.length === 0);
-  await expect(read()).rejects.toThrow('slot 30 is below the floor 40');
+  await expect(read()).rejects.toThrow('dropped values of log "x" that no learner has');
 });
 
 test('an address that leads to another learner gives nobody a second word (R11)', async () => {

@@ -60,7 +60,7 @@ describe('pages in two languages', () => {
       ['npm test ', 'npm run tests ', 'block 1'],
       ['$ npx synodctl propose hello', '$ npx synodctl put hello', 'block '],
       ['`retry: true`', '`retry`', 'code retry: true'],
-      ['(docs/operations.md)', '(docs/operation.md)', 'link docs/operations.md'],
+      ['(docs/migrating.md)', '(docs/other.md)', 'link docs/migrating.md'],
       ['Apache-2.0', '1997', 'year 1997'],
       ['\n- ', '\n', 'items of lists'],
     ] as const) {
