@@ -49,6 +49,7 @@ export const LONG = {
   'test/e2e/readme.test.ts': 60,
   'test/e2e/replace.test.ts': 60,
   'test/e2e/restore.test.ts': 60,
+  'test/e2e/synodctl-tls.test.ts': 45,
   'test/e2e/synodctl.test.ts': 51,
   'test/e2e/versions.test.ts': 90,
   'test/etcd/clients.test.ts': 300,

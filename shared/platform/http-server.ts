@@ -5,6 +5,8 @@ import type { Socket } from 'node:net';
 
 /** Requests that a connection may send before it has their answers. Clients wait for each, but hear of its end before this side does. */
 const AHEAD_MAX = 10;
+/** A request counts once for every so many header fields: parsed, each takes ten times its bytes. */
+const FIELDS_EACH = 32;
 const unanswered = new WeakMap<Socket, number>();
 
 /** A body may come in so many pieces, which is one for each message of a stream; and in one more for every so many bytes. */
@@ -45,12 +47,13 @@ class BoundedResponse<Request extends IncomingMessage = IncomingMessage> extends
   // Node passes options as well.
   constructor(...given: [Request]) {
     super(...given);
-    const { socket } = this.req;
-    const count = (unanswered.get(socket) ?? 0) + 1;
+    const { socket, rawHeaders } = this.req;
+    const weight = Math.max(1, Math.ceil(rawHeaders.length / 2 / FIELDS_EACH));
+    const count = (unanswered.get(socket) ?? 0) + weight;
     unanswered.set(socket, count);
     if (count > AHEAD_MAX) cutOff(socket);
     this.once('close', () => {
-      unanswered.set(socket, (unanswered.get(socket) ?? 1) - 1);
+      unanswered.set(socket, (unanswered.get(socket) ?? weight) - weight);
     });
   }
 }

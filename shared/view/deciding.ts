@@ -225,7 +225,10 @@ function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName,
 }
 
 function verdictOf(all: readonly Member[]): Deciding {
-  if (all.every((member) => typeof member.said === 'string')) return answer(null, 'UNKNOWN', 'no member answers');
+  if (all.every((member) => typeof member.said === 'string')) {
+    const isDenied = all.some(({ deniesCaller }) => deniesCaller === true);
+    return answer(null, 'UNKNOWN', isDenied ? 'the members refuse this caller' : 'no member answers');
+  }
   const { members, said, settings, acceptors, quorum } = inForce(all);
   if (settings.size > 1)
     return answer(

@@ -113,7 +113,8 @@ export async function askPlace(place: Place, wanted: Wanted, reach: Reach): Prom
   } catch (error) {
     const why = messageOf(error);
     const isOther = isUnimplemented(error);
-    return { place, id, said: why, isOther, ...(why.includes(NO_ADDRESS) ? { absent: 'missing' } : {}) };
+    const deniesCaller = error instanceof ClientError && error.code === 'PERMISSION_DENIED';
+    return { place, id, said: why, isOther, deniesCaller, ...(why.includes(NO_ADDRESS) ? { absent: 'missing' } : {}) };
   } finally {
     connection?.close();
   }

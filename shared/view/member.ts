@@ -27,4 +27,6 @@ export interface Member {
   readonly spare?: 'lost' | 'unlisted';
   /** What answers there is no member of this role. */
   readonly isOther?: boolean;
+  /** It answers, but not to this caller: the certificate or the secret is missing or wrong. */
+  readonly deniesCaller?: boolean;
 }

@@ -162,7 +162,7 @@ function report({ io, json }: Context, made: Made, failed: readonly Reply<unknow
     return;
   }
   const until = forMs === 0 ? `until synodctl fault heal ${id}` : `for ${ageText(forMs)}`;
-  io.out(`fault ${id}: ${actionText(action)}, ${until}; made by ${took.join(', ')}`);
+  io.out(`fault ${id}: ${actionText(action)}, ${until}; in force at ${took.join(', ')}`);
   for (const { member, why } of without) io.err(showLine(`without ${member}: ${why}`));
   if (missing.length > 0)
     io.err(`not in force for ${missing.join(', ')}; what is in force stays so until it is healed`);

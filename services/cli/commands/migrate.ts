@@ -234,7 +234,7 @@ function print(done: Written, { io, json }: StoreContext): number {
     ...refused.slice(0, LINES_MAX),
     ...(refused.length > LINES_MAX ? [`and ${String(refused.length - LINES_MAX)} more (--json lists all)`] : []),
   ];
-  io.out('not taken over:');
+  io.out('not copied:');
   for (const line of left) io.out(showLine(`- ${line}`));
   if (otherUsers.length > 0)
     io.out(

@@ -142,11 +142,12 @@ function hasAnswered(role: Said['role'], members: readonly Member[]): boolean {
   return members.some(({ said }) => typeof said !== 'string' && said.role === role);
 }
 
-/** The end of a command that no member answered. */
+/** The end of a command that got no status from any member. */
 export function nobodyAnswers(context: Context, members: readonly Member[]): number {
   requireSomebody(context);
-  const [why] = members.flatMap(({ said }) => (typeof said === 'string' ? [said] : []));
-  if (members.every(({ isOther }) => isOther === true)) {
+  const denying = members.find(({ deniesCaller }) => deniesCaller === true);
+  const [why] = [denying, ...members].flatMap((each) => (typeof each?.said === 'string' ? [each.said] : []));
+  if (denying !== undefined || members.every(({ isOther }) => isOther === true)) {
     context.io.err(showLine(`synodctl: ${why ?? ''}`));
     return EXIT.refused;
   }

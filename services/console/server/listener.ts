@@ -7,6 +7,7 @@ import { createServer as createTlsServer } from 'node:https';
 import type { TlsOptions } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { boundHandshakes } from '../../../shared/grpc-server/handshakes.ts';
+import { boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { makeRoom } from '../../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
@@ -62,6 +63,7 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
   });
   const server = createTlsServer({ ...BOUNDED, ...TIMEOUTS, handshakeTimeout: 10_000, ...tls() });
   boundHandshakes(server);
+  boundRecords(server);
   return server.once('close', () => certificates.close());
 }
 

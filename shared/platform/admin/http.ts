@@ -18,6 +18,7 @@ import { peerOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import { boundHandshakes } from '../../grpc-server/handshakes.ts';
+import { boundRecords } from '../../grpc-server/pieces.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
@@ -112,7 +113,10 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     secured === undefined
       ? createServer(limits, onRequest)
       : createTlsServer({ ...limits, handshakeTimeout: 5_000, ...secured.tls() }, onRequest);
-  if (server instanceof TlsServer) boundHandshakes(server);
+  if (server instanceof TlsServer) {
+    boundHandshakes(server);
+    boundRecords(server);
+  }
   makeRoom(server, secured);
   const port = await listen(server, options.address);
   return {

@@ -354,19 +354,21 @@ export class Stage {
     const placesOf = (names: readonly string[]): Place[] =>
       this.#places.filter((each) => names.includes(memberShort(each)));
     const peers = placesOf(others).map(({ role, id }) => ({ role, id }));
-    return Promise.all(
-      placesOf(at).map(async (place) => {
-        const id = `demo-${randomBytes(3).toString('hex')}`;
-        this.#faults.set(id, place);
-        await faults.add(
-          place.address,
-          { id, action, peers, direction, forMs: this.faultMs },
-          this.#reach.timeoutMs,
-          this.#reach.tls,
-        );
-        return id;
-      }),
-    );
+    const { timeoutMs, tls } = this.#reach;
+    const made = placesOf(at).map(async (place) => {
+      const id = `demo-${randomBytes(3).toString('hex')}`;
+      this.#faults.set(id, place);
+      try {
+        await faults.add(place.address, { id, action, peers, direction, forMs: this.faultMs }, timeoutMs, tls);
+      } catch (error) {
+        if (error instanceof ClientError && error.outcome === 'none') this.#faults.delete(id);
+        throw error;
+      }
+      return id;
+    });
+    // After a failure, healing must not overtake the faults that are still on their way.
+    await Promise.allSettled(made);
+    return Promise.all(made);
   }
 
   async #follow(merged: MergedTrace): Promise<void> {

@@ -104,7 +104,7 @@ describe('who makes a fault', () => {
       0,
       [
         expect.stringMatching(
-          /^fault \w+: cut, until synodctl fault heal \w+; made by acceptor-1, proposer-1, proposer-2$/,
+          /^fault \w+: cut, until synodctl fault heal \w+; in force at acceptor-1, proposer-1, proposer-2$/,
         ),
       ],
     ]);

@@ -1,22 +1,25 @@
-/** Goal: the certificates of a stranger cost little, and the handshakes of others are as ever. Method: real handshakes on loopback. */
+/** Goal: the certificates and records of a stranger cost little, and the handshakes of others are as ever. Method: real handshakes on loopback. */
 import { createCipheriv, createHmac } from 'node:crypto';
 import { once } from 'node:events';
-import { get } from 'node:https';
+import { createServer as createHttpsServer, get } from 'node:https';
 import { connect as connectPlain } from 'node:net';
-import type { Socket } from 'node:net';
+import type { AddressInfo, Socket } from 'node:net';
 import { Duplex } from 'node:stream';
-import { connect } from 'node:tls';
-import type { ConnectionOptions } from 'node:tls';
-import { afterEach, expect, jest, test } from '@jest/globals';
-import { FRAME } from '../../../shared/grpc-server/frames.ts';
+import { buffer } from 'node:stream/consumers';
+import { setImmediate as nextTurn } from 'node:timers/promises';
+import { connect, createServer } from 'node:tls';
+import type { ConnectionOptions, Server, TLSSocket } from 'node:tls';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { FRAME, PREFACE } from '../../../shared/grpc-server/frames.ts';
 import { CERTIFICATES_BYTES_MAX, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
+import { boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
 import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
 import { makeCertificate, padding } from './certificate.ts';
-import { call, RawClient, request } from './raw-client.ts';
+import { call, frame, RawClient, request } from './raw-client.ts';
 import { ECHO } from './routes.ts';
 
 const [own, friend] = [makeCertificate(), makeCertificate()];
@@ -194,4 +197,102 @@ test('a caller that renews its keys without end is cut off, and one that does so
   await once(open({ socket }).socket, 'secureConnect');
   for (let i = 0; i < 5; i++) expect(await isHeard(open(friend))).toBe(true);
   expect(greeted.filter((address) => address === '127.0.0.2')).toHaveLength(1);
+});
+
+describe('records of one byte', () => {
+  const TEXT = Buffer.from(Array.from({ length: 2_000 }, (_, i) => String(i % 7)).join(''));
+
+  /** Sends each byte as a record, and all records with one write. */
+  async function sendBytewise(port: number, bytes: Buffer): Promise<TLSSocket> {
+    const { socket, raw } = await corked(port, bytes);
+    raw.end();
+    return socket;
+  }
+
+  /** The records wait in `raw`. */
+  async function corked(port: number, bytes: Buffer): Promise<{ socket: TLSSocket; raw: Socket }> {
+    const raw = connectPlain(port, '127.0.0.1').on('error', () => undefined);
+    cleanups.push(() => raw.destroy());
+    const write = (chunk: Buffer, _: unknown, done: () => void): void => {
+      raw.write(chunk);
+      done();
+    };
+    const between = new Duplex({ read: () => undefined, write });
+    raw.on('data', (chunk: Buffer) => between.push(chunk));
+    const socket = connect({ ...towards, socket: between }).on('error', () => undefined);
+    await once(socket, 'session');
+    raw.cork();
+    for (const byte of bytes) await new Promise((resolve) => socket.write(Buffer.of(byte), resolve));
+    return { socket, raw };
+  }
+
+  async function portOf(server: Server): Promise<number> {
+    await once(server.listen(0, '127.0.0.1'), 'listening');
+    cleanups.push(() => server.close());
+    return (server.address() as AddressInfo).port;
+  }
+
+  /** The pieces in which a server gets the text. It reads none before it has a part of the text. */
+  async function piecesAt(server: Server): Promise<Buffer[]> {
+    const accepted = once(server, 'secureConnection') as Promise<[TLSSocket]>;
+    await sendBytewise(await portOf(server), TEXT);
+    const [socket] = await accepted;
+    await until(() => socket.readableLength > 100);
+    const pieces: Buffer[] = [];
+    await once(
+      socket.on('data', (piece: Buffer) => pieces.push(piece)),
+      'end',
+    );
+    expect(Buffer.concat(pieces)).toEqual(TEXT);
+    return pieces;
+  }
+
+  test('are joined, and arrive whole and in order before the end', async () => {
+    const server = createServer(own);
+    boundRecords(server);
+    expect((await piecesAt(server)).length).toBeLessThan(TEXT.length / 4);
+  });
+
+  test('are a buffer each in Node (control)', async () => {
+    expect(await piecesAt(createServer(own))).toHaveLength(TEXT.length);
+  });
+
+  test('of many connections at once are read in several turns, and all of them arrive', async () => {
+    const server = createServer(own);
+    boundRecords(server);
+    const sockets: TLSSocket[] = [];
+    server.on('secureConnection', (socket: TLSSocket) => sockets.push(socket));
+    const port = await portOf(server);
+    const callers = await Promise.all(Array.from({ length: 12 }, () => corked(port, TEXT)));
+    const texts = sockets.map((socket) => buffer(socket));
+    for (const { raw } of callers) raw.end();
+    const begun = (): number => sockets.filter(({ bytesRead }) => bytesRead > 0).length;
+    while (begun() === 0) await nextTurn();
+    expect(begun()).toBeLessThan(12);
+    expect(await Promise.all(texts)).toEqual(callers.map(() => TEXT));
+  });
+
+  test('are joined for the parser of HTTP/1, too', async () => {
+    const pieces: Buffer[] = [];
+    const server = createHttpsServer(own, (incoming) => incoming.on('data', (piece: Buffer) => pieces.push(piece)));
+    boundRecords(server);
+    const head = `POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${TEXT.length}\r\n\r\n`;
+    await sendBytewise(await portOf(server), Buffer.concat([Buffer.from(head), TEXT]));
+    await until(() => Buffer.concat(pieces).equals(TEXT));
+    expect(pieces.length).toBeLessThan(TEXT.length / 4);
+  });
+
+  test('are joined at the port for gRPC, which answers the call in them', async () => {
+    let pieces = 0;
+    const identify = (socket: TLSSocket): unknown => socket.on('data', () => pieces++);
+    const server = new GrpcServer({ routes: new Map([['/t/Echo', ECHO]]), tls, identify });
+    const port = await server.listen('127.0.0.1', 0);
+    cleanups.push(() => server.close(0));
+    const hello = Buffer.concat([PREFACE, frame(FRAME.settings, 0, 0)]);
+    const socket = await sendBytewise(port, Buffer.concat([hello, call(1, '/t/Echo'), request(1, TEXT)]));
+    const answer: Buffer[] = [];
+    socket.on('data', (piece: Buffer) => answer.push(piece));
+    await until(() => Buffer.concat(answer).includes(TEXT));
+    expect(pieces).toBeLessThan(TEXT.length / 4);
+  });
 });

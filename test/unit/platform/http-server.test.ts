@@ -1,4 +1,5 @@
 /** Goal: a caller by HTTP/1 makes Node do little for the bytes that it sends. Method: real sockets; work is counted, never timed. */
+import { once } from 'node:events';
 import { createServer } from 'node:http';
 import type { Server, ServerResponse } from 'node:http';
 import { connect } from 'node:net';
@@ -58,6 +59,22 @@ test.each([
   await until(() => parsed > 10);
   expect(parsed).toBeLessThan(20);
   await until(() => caller.closed);
+});
+
+const withFields = (count: number): string => `GET / HTTP/1.1\r\nhost: x\r\n${'a: b\r\n'.repeat(count - 1)}\r\n`;
+
+test('requests that wait with many header fields end their connection', async () => {
+  caller.write(GET + withFields(200).repeat(2));
+  await until(() => caller.closed);
+});
+
+test('the fields of a request no longer count once it has its answer (control)', async () => {
+  for (let count = 1; count <= 5; count++) {
+    caller.write(withFields(100));
+    await until(() => answers.length === count);
+    await once(answers.at(-1)!.end(), 'close');
+  }
+  expect(caller.closed).toBe(false);
 });
 
 /** A request whose body comes byte by byte, and one behind it. */
