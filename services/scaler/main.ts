@@ -3,12 +3,14 @@ import { createServer } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { z } from 'zod';
 import { securedBy } from '../../shared/client/tls.ts';
+import { boundParsing } from '../../shared/grpc-server/pieces.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
 import { listen } from '../../shared/platform/admin/http.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { commonSettings } from '../../shared/platform/config/common.ts';
 import { duration, hostPort, optional, text } from '../../shared/platform/config/values.ts';
 import type { ConnectOptions } from '../../shared/platform/grpc/connection.ts';
+import { BOUNDED } from '../../shared/platform/http-server.ts';
 import { Lifecycle } from '../../shared/platform/lifecycle.ts';
 import { configure, runMain } from '../../shared/platform/main.ts';
 import { MembershipSecret } from '../../shared/platform/membership-secret.ts';
@@ -52,9 +54,10 @@ runMain(async () => {
     clock: realClock,
     log,
   });
-  const server = createServer((request, response) => {
+  const server = createServer(BOUNDED, (request, response) => {
     void answer(scaler, request).then(([status, body]) => response.writeHead(status).end(`${body}\n`));
   });
+  boundParsing(server);
   await listen(server, config.http);
   for (;;) {
     await scaler.round();

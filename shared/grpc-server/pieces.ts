@@ -4,9 +4,8 @@
  *
  * Sound callers also send many small records, so nobody is refused for them.
  */
-import { Server as HttpsServer } from 'node:https';
-import type { Socket } from 'node:net';
-import type { Server, TLSSocket } from 'node:tls';
+import type { Server, Socket } from 'node:net';
+import { Server as TlsServer, TLSSocket } from 'node:tls';
 
 /** A piece below this size costs more than its bytes. */
 const SMALL_BYTES = 256;
@@ -14,70 +13,103 @@ const SMALL_BYTES = 256;
 const PIECES_MAX = 32;
 /** The connections of a caller together may bring so many more in a turn: about 10 ms of work. */
 const EXCESS_MAX = 2_048;
+/** What TLS 1.3 adds to the content of a record. */
+const RECORD_BYTES = 22;
+
+/** Not documented by Node. */
+interface Inside {
+  readonly _readableState: { highWaterMark: number };
+  /** Null once the socket is closed. */
+  readonly _handle: {
+    /** Node's own note of whether it wants bytes. */
+    readonly reading: boolean;
+    /** The connection below TLS. */
+    readonly _parent?: { readonly bytesRead: number };
+    readStart(): void;
+    readStop(): void;
+  } | null;
+}
 
 /** A paused socket would go on reading until it has 16 KiB or more, in as many pieces. Node's setting for this also changes writes. */
 export function boundReadAhead(socket: Socket): void {
-  (socket as unknown as { readonly _readableState: { highWaterMark: number } })._readableState.highWaterMark =
-    SMALL_BYTES;
+  (socket as unknown as Inside)._readableState.highWaterMark = SMALL_BYTES;
 }
 
 /**
  * A connection with more than `PIECES_MAX` small records in a turn is not read further, and the rest of its read is joined into one piece.
- * Once a caller has brought `EXCESS_MAX` of these further records, none of its connections is read in this turn. A caller is an address with valid
- * certificates, or all who have none.
+ * Once a caller has brought `EXCESS_MAX` of these further records, its other connections wait for the next turn, too. A caller is an address
+ * with valid certificates, or all who have none.
  */
-export function boundRecords(server: Server): void {
+export function boundRecords(server: TlsServer): void {
+  bound(server, (bytes) => (bytes < SMALL_BYTES ? 1 : 0));
+}
+
+/**
+ * The same for a server of Node's HTTP/1, with or without TLS. It would parse megabytes from each connection in one turn, so large pieces
+ * count too: once for every `SMALL_BYTES`.
+ */
+export function boundParsing(server: Server): void {
+  bound(server, (bytes) => Math.ceil(bytes / SMALL_BYTES));
+  // Without a listener, the parser reads past the socket.
+  onSocket(server, (socket) => socket.on('data', () => undefined));
+}
+
+function onSocket(server: Server, listener: (socket: Socket) => void): void {
+  server.on(server instanceof TlsServer ? 'secureConnection' : 'connection', listener);
+}
+
+/** `countOf`: how many small pieces a piece of so many bytes counts for. */
+function bound(server: Server, countOf: (bytes: number) => number): void {
   const callers = new Map<string | undefined, Caller>();
-  server.on('secureConnection', (socket: TLSSocket) => {
-    const name = socket.authorized ? socket.remoteAddress : undefined;
+  onSocket(server, (socket) => {
+    const name = socket instanceof TLSSocket && socket.authorized ? socket.remoteAddress : undefined;
     const caller = callers.get(name) ?? new Caller();
+    const reader = new Reader(socket, caller, countOf);
     callers.set(name, caller);
-    caller.sockets.add(socket);
+    caller.readers.add(reader);
     socket.once('close', () => {
-      caller.sockets.delete(socket);
-      if (caller.sockets.size === 0) callers.delete(name);
+      caller.readers.delete(reader);
+      if (caller.readers.size === 0) callers.delete(name);
     });
     boundReadAhead(socket);
-    joinPieces(socket, caller);
-    // Without a listener, the parser of HTTP/1 reads past the socket.
-    if (server instanceof HttpsServer) socket.on('data', () => undefined);
   });
 }
 
-/** Not documented by Node. `reading` is its own note of whether it wants bytes. */
-interface Handle {
-  readonly reading: boolean;
-  readStart(): void;
-  readStop(): void;
-}
-
-/** Undefined if the socket is closed, or Node has stopped it. */
-function readingHandle(socket: Socket): Handle | undefined {
-  const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
-  return handle?.reading === true ? handle : undefined;
-}
-
 class Caller {
-  readonly sockets = new Set<Socket>();
-  /** The small records of each connection in this turn. */
-  readonly #counts = new Map<Socket, number>();
+  /** In the order in which they go on after a stop. */
+  readonly readers = new Set<Reader>();
+  /** The small pieces of each connection in this turn. */
+  readonly #counts = new Map<Reader, number>();
   #excess = 0;
-  readonly #releases: (() => void)[] = [];
+  #lastRead: Reader | undefined;
+  /** Those that began to hold pieces in this turn, and those that sit it out. */
+  #holding: Reader[] = [];
+  #sittingOut: Reader[] = [];
   #isPlanned = false;
 
-  /** Counts a small record, and says whether it is one too many for its connection. */
-  isExcess(socket: Socket): boolean {
+  /** Counts small pieces, and says whether they are too many for their connection. */
+  isExcess(reader: Reader, pieces: number): boolean {
+    if (pieces === 0) return false;
     this.#plan();
-    const count = (this.#counts.get(socket) ?? 0) + 1;
-    this.#counts.set(socket, count);
+    const count = (this.#counts.get(reader) ?? 0) + pieces;
+    this.#counts.set(reader, count);
     if (count <= PIECES_MAX) return false;
-    if (++this.#excess === EXCESS_MAX) for (const each of this.sockets) readingHandle(each)?.readStop();
+    const wasStopped = this.#excess >= EXCESS_MAX;
+    this.#excess += pieces;
+    if (!wasStopped && this.#excess >= EXCESS_MAX) for (const each of this.readers) each.handle?.readStop();
     return true;
   }
 
-  /** Calls `release` after a turn in which all other connections were read. Otherwise the same one could come first every time. */
-  later(release: () => void): void {
-    this.#releases.push(release);
+  /** Nothing tells of the end of a read but the beginning of the next one. */
+  beginRead(reader: Reader): void {
+    this.#lastRead?.countUnseen();
+    this.#lastRead = reader;
+  }
+
+  hold(reader: Reader): void {
+    this.#holding.push(reader);
+    if (this.readers.delete(reader)) this.readers.add(reader);
+    this.#plan();
   }
 
   #plan(): void {
@@ -85,38 +117,83 @@ class Caller {
     this.#isPlanned = true;
   }
 
+  /** After a stop, those that caused it sit out a turn. Otherwise they could come first every time. */
   readonly #endTurn = (): void => {
     const wasStopped = this.#excess >= EXCESS_MAX;
+    const released = wasStopped ? this.#sittingOut : [...this.#sittingOut, ...this.#holding];
+    this.#sittingOut = wasStopped ? this.#holding : [];
+    this.#holding = [];
     this.#isPlanned = false;
     this.#counts.clear();
     this.#excess = 0;
     if (wasStopped) {
-      for (const each of this.sockets) readingHandle(each)?.readStart();
+      for (const each of this.readers) each.handle?.readStart();
       this.#plan();
-    } else for (const release of this.#releases.splice(0)) release();
+    }
+    for (const each of released) each.release();
   };
 }
 
-/** Node calls `push` with each record, and stops reading from the system if that returns false. The next real `push` lets it go on. */
-function joinPieces(socket: TLSSocket, caller: Caller): void {
-  const push = socket.push.bind(socket);
-  let held: Buffer[] = [];
-  const release = (): void => {
-    const all = held.splice(0);
-    if (all.length > 0 && !socket.destroyed) push(Buffer.concat(all));
-  };
-  socket.push = (piece: Buffer | null): boolean => {
-    if (piece === null) {
-      release();
-      return push(null);
-    }
-    const isExcess = piece.length < SMALL_BYTES && caller.isExcess(socket);
-    if (held.length === 0) {
-      if (!isExcess) return push(piece);
-      caller.later(release);
+/** Node calls `push` with each piece, and stops reading from the system if that returns false. The next real `push` lets it go on. */
+class Reader {
+  readonly #socket: Socket;
+  readonly #caller: Caller;
+  readonly #push: (piece: Buffer | null) => boolean;
+  #held: Buffer[] = [];
+  /** With TLS: the bytes that came from the system, and those among them that are counted. */
+  #wireBytes: number;
+  #countedBytes: number;
+  /** Its last read had too many records without content. */
+  #owes = false;
+
+  constructor(socket: Socket, caller: Caller, countOf: (bytes: number) => number) {
+    this.#socket = socket;
+    this.#caller = caller;
+    this.#push = socket.push.bind(socket);
+    this.#wireBytes = this.#countedBytes = this.#readWireBytes();
+    socket.push = (piece: Buffer | null): boolean => {
+      if (piece !== null) return this.#take(piece, countOf(piece.length));
+      this.release();
+      return this.#push(null);
+    };
+  }
+
+  /** Undefined if the socket is closed, or Node has stopped it. */
+  get handle(): Inside['_handle'] | undefined {
+    const { _handle: handle } = this.#socket as unknown as Inside;
+    return handle?.reading === true ? handle : undefined;
+  }
+
+  /** Empty records never reach `push`. Padding, and the beginning of the next record, count like them. */
+  countUnseen(): void {
+    const records = Math.floor((this.#wireBytes - this.#countedBytes) / RECORD_BYTES);
+    if (records <= 0) return;
+    this.#countedBytes += records * RECORD_BYTES;
+    if (this.#caller.isExcess(this, records)) this.#owes = true;
+  }
+
+  release(): void {
+    const held = this.#held.splice(0);
+    if (held.length > 0 && !this.#socket.destroyed) this.#push(Buffer.concat(held));
+  }
+
+  #take(piece: Buffer, count: number): boolean {
+    const wireBytes = this.#readWireBytes();
+    if (wireBytes !== this.#wireBytes) this.#caller.beginRead(this);
+    this.#wireBytes = wireBytes;
+    this.#countedBytes += piece.length + RECORD_BYTES;
+    const isExcess = this.#caller.isExcess(this, count) || this.#owes;
+    this.#owes = false;
+    if (this.#held.length === 0) {
+      if (!isExcess) return this.#push(piece);
+      this.#caller.hold(this);
     }
     // TLS still hands over the rest of its last read.
-    if (held.push(piece) > PIECES_MAX) held = [Buffer.concat(held)];
+    if (this.#held.push(piece) > PIECES_MAX) this.#held = [Buffer.concat(this.#held)];
     return false;
-  };
+  }
+
+  #readWireBytes(): number {
+    return (this.#socket as unknown as Inside)._handle?._parent?.bytesRead ?? 0;
+  }
 }

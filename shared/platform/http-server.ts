@@ -7,6 +7,8 @@ import type { Socket } from 'node:net';
 const AHEAD_MAX = 10;
 /** A request counts once for every so many header fields: parsed, each takes ten times its bytes. */
 const FIELDS_EACH = 32;
+/** Fields after a body. Nothing here reads them, and they come too late for that count. */
+const TRAILERS_MAX = 8;
 const unanswered = new WeakMap<Socket, number>();
 
 /** A body may come in so many pieces, which is one for each message of a stream; and in one more for every so many bytes. */
@@ -25,13 +27,13 @@ function cutOff(socket: Socket): void {
   socket.destroy();
 }
 
-/** Ends a connection whose body comes in very many tiny pieces: each is a buffer, and a call from the parser. */
+/** Ends a connection whose body comes in very many tiny pieces, each a buffer and a call from the parser; or ends with many fields. */
 class BoundedRequest extends IncomingMessage {
   #piecesLeft = PIECES.free;
 
   override push(piece: Buffer | null): boolean {
     this.#piecesLeft += (piece?.length ?? 0) / PIECES.bytes - 1;
-    if (this.#piecesLeft >= 0) return super.push(piece);
+    if (this.#piecesLeft >= 0 && this.rawTrailers.length <= 2 * TRAILERS_MAX) return super.push(piece);
     cutOff(this.socket);
     return false;
   }

@@ -227,7 +227,7 @@ function withoutRole(members: readonly Member[], notFound: ReadonlyMap<RoleName,
 function verdictOf(all: readonly Member[]): Deciding {
   if (all.every((member) => typeof member.said === 'string')) {
     const isDenied = all.some(({ deniesCaller }) => deniesCaller === true);
-    return answer(null, 'UNKNOWN', isDenied ? 'the members refuse this caller' : 'no member answers');
+    return answer(null, 'UNKNOWN', isDenied ? 'the members that answer refuse this caller' : 'no member answers');
   }
   const { members, said, settings, acceptors, quorum } = inForce(all);
   if (settings.size > 1)

@@ -32,7 +32,7 @@ const LOGS: readonly Step[] = [
   ['reader', 'status', /^OK/m],
   ['reader', 'history --log orders', /chosen/],
   ['reader', 'top --once', /^3 +ready/m],
-  ['reader', 'trace --all --for 2s', /heartbeat/],
+  ['reader', 'trace --all', /heartbeat/],
   ['client', 'trace --propose three', /three/],
   ['operator', 'leader move orders 2', /proposer.2/],
   ['operator', 'log keep orders --slots 1000', /1,?000/],
@@ -43,12 +43,12 @@ const LOGS: readonly Step[] = [
 
 const MACHINES: readonly Step[] = [
   ['client', 'counter add visits 2', /visits 2/],
-  ['client', 'counter set visits 7', /7/],
+  ['client', 'counter set visits 7', /visits 7/],
   ['client', 'execute counters {"add":"visits"}', /8/],
   ['reader', 'ask counters {"get":"visits"}', /8/],
   ['reader', 'counter get visits', /visits 8/],
   ['reader', 'counter list', /visits/],
-  ['client', 'counter clear visits', /1/],
+  ['client', 'counter clear visits', /1 counter removed/],
 ];
 
 const STORES: readonly Step[] = [
@@ -65,13 +65,13 @@ const STORES: readonly Step[] = [
   ['reader', 'kv lease show', /a1/],
   ['client', 'kv lease revoke a1', /a1/],
   ['client', 'kv elect primary node-1', /node-1/],
-  ['client', 'kv compact 2', /2/],
+  ['client', 'kv compact 2', /before revision 2/],
   ['operator', 'store create copy', /copy/],
   ['operator', 'store set copy --quota 64MiB', /64/],
   ['reader', 'store list', /copy/],
   ['client', 'snapshot save $DIR/saved', /holds a snapshot/],
   ['client', 'snapshot restore $DIR/saved --endpoint $COPY', /1 key/],
-  ['client', 'kv del greeting --endpoint $COPY', /1/],
+  ['client', 'kv del greeting --endpoint $COPY', /1 key/],
   ['client', 'import --replace --to $COPY --from $STORE $FROM_TLS', /1 key/],
   ['operator', 'store delete copy', /copy/],
 ];
@@ -103,8 +103,8 @@ const LOSSES: readonly Step[] = [
 ];
 
 const OFFLINE: readonly Step[] = [
-  ['nobody', 'journal verify $DATA/acceptor-1', /./],
-  ['nobody', 'journal dump $DATA/acceptor-1', /./],
+  ['nobody', 'journal verify $DATA/acceptor-1', /segment/],
+  ['nobody', 'journal dump $DATA/acceptor-1', /orders/],
   ['nobody', 'snapshot salvage $DATA/learner-1 $DIR/salvaged', /1 key/],
   ['nobody', 'cluster restore $DATA/learner-1 --dry-run', /orders/],
   ['nobody', 'quorum --acceptors 5', /majority/],
@@ -148,7 +148,7 @@ async function synodctl(who: Who, line: string): Promise<Ended> {
   const interrupt = new AbortController();
   const noting = (lines: string[]) => (text: string) => {
     lines.push(text);
-    if (text.includes('is led by node-1, until Ctrl-C')) interrupt.abort();
+    if (/is led by node-1, until Ctrl-C|heartbeat$/.test(text)) interrupt.abort();
   };
   const code = await run(['--timeout', '120', ...wordsOf(line)], {
     out: noting(out),

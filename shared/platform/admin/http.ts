@@ -6,7 +6,7 @@
  *   GET /readyz        200 when the process can do its own job, else 503 and which checks fail; ?verbose names all
  *   GET /status.json   what it is doing, for people and `synodctl status`
  *
- * It changes nothing, reads no request body, and is bounded: few connections, short timeouts.
+ * It changes nothing, drops the bodies of requests, and is bounded: few connections, short timeouts.
  */
 import { createServer } from 'node:http';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -18,7 +18,7 @@ import { peerOf } from '../../grpc-server/peer.ts';
 import { whoGivesWay } from '../../grpc-server/giving-way.ts';
 import type { Holder } from '../../grpc-server/giving-way.ts';
 import { boundHandshakes } from '../../grpc-server/handshakes.ts';
-import { boundRecords } from '../../grpc-server/pieces.ts';
+import { boundParsing } from '../../grpc-server/pieces.ts';
 import { messageOf } from '../../base/errors.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
@@ -99,7 +99,13 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     })),
   };
   const { secured } = options;
-  const limits = { ...BOUNDED, headersTimeout: 5_000, requestTimeout: 5_000, keepAliveTimeout: 5_000 };
+  const limits = {
+    ...BOUNDED,
+    headersTimeout: 5_000,
+    requestTimeout: 5_000,
+    keepAliveTimeout: 5_000,
+    connectionsCheckingInterval: 2_000,
+  };
   const onRequest = inOrder((request, response) => {
     const { socket } = request;
     const whyNot =
@@ -113,10 +119,8 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     secured === undefined
       ? createServer(limits, onRequest)
       : createTlsServer({ ...limits, handshakeTimeout: 5_000, ...secured.tls() }, onRequest);
-  if (server instanceof TlsServer) {
-    boundHandshakes(server);
-    boundRecords(server);
-  }
+  if (server instanceof TlsServer) boundHandshakes(server);
+  boundParsing(server);
   makeRoom(server, secured);
   const port = await listen(server, options.address);
   return {

@@ -12,7 +12,7 @@ import type { ConnectionOptions, Server, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { FRAME, PREFACE } from '../../../shared/grpc-server/frames.ts';
 import { CERTIFICATES_BYTES_MAX, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
-import { boundRecords } from '../../../shared/grpc-server/pieces.ts';
+import { boundParsing, boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
 import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
@@ -115,7 +115,7 @@ function expand(secret: Buffer, label: string, bytes: number): Buffer {
 }
 
 /** Node has no call that sends a KeyUpdate. This caller makes its records itself after its handshake. */
-async function updater({ port, greeted }: Awaited<ReturnType<typeof serve>>, localAddress = '127.0.0.1') {
+async function updater({ port, greeted }: { port: number; greeted: unknown[] }, localAddress = '127.0.0.1') {
   const raw = connectPlain({ port, host: '127.0.0.1', localAddress }).on('error', () => undefined);
   cleanups.push(() => raw.destroy());
   const between = new Duplex({ read: () => undefined, write: (chunk: Buffer, _, done) => raw.write(chunk, done) });
@@ -129,9 +129,11 @@ async function updater({ port, greeted }: Awaited<ReturnType<typeof serve>>, loc
     if (label === 'CLIENT_TRAFFIC_SECRET_0') secret = Buffer.from(hex, 'hex');
   });
   await until(() => greeted.length > before);
-  const seal = (content: Buffer): Buffer => {
-    const head = Buffer.of(23, 3, 3, 0, content.length + 16);
-    const cipher = createCipheriv('aes-128-gcm', expand(secret, 'key', 16), expand(secret, 'iv', 12)).setAAD(head);
+  const seal = (content: Buffer, number = 0): Buffer => {
+    const head = Buffer.of(23, 3, 3, (content.length + 16) >> 8, (content.length + 16) & 255);
+    const nonce = expand(secret, 'iv', 12);
+    nonce.writeUInt16BE(nonce.readUInt16BE(10) ^ number, 10);
+    const cipher = createCipheriv('aes-128-gcm', expand(secret, 'key', 16), nonce).setAAD(head);
     return Buffer.concat([head, cipher.update(content), cipher.final(), cipher.getAuthTag()]);
   };
   const update = (count: number): void => {
@@ -142,7 +144,7 @@ async function updater({ port, greeted }: Awaited<ReturnType<typeof serve>>, loc
     });
     raw.write(Buffer.concat(records));
   };
-  return { raw, port: raw.localPort, update };
+  return { raw, port: raw.localPort, update, seal };
 }
 
 /** The next part of a handshake seems to take an hour. */
@@ -199,7 +201,7 @@ test('a caller that renews its keys without end is cut off, and one that does so
   expect(greeted.filter((address) => address === '127.0.0.2')).toHaveLength(1);
 });
 
-describe('records of one byte', () => {
+describe('tiny records', () => {
   const TEXT = Buffer.from(Array.from({ length: 2_000 }, (_, i) => String(i % 7)).join(''));
 
   /** Sends each byte as a record, and all records with one write. */
@@ -230,6 +232,13 @@ describe('records of one byte', () => {
     await once(server.listen(0, '127.0.0.1'), 'listening');
     cleanups.push(() => server.close());
     return (server.address() as AddressInfo).port;
+  }
+
+  /** How many sockets are read in the first turn in which any is. */
+  async function readInFirstTurn(sockets: readonly TLSSocket[]): Promise<number> {
+    const begun = (): number => sockets.filter(({ bytesRead }) => bytesRead > 0).length;
+    while (begun() === 0) await nextTurn();
+    return begun();
   }
 
   /** The pieces in which a server gets the text. It reads none before it has a part of the text. */
@@ -266,16 +275,52 @@ describe('records of one byte', () => {
     const callers = await Promise.all(Array.from({ length: 12 }, () => corked(port, TEXT)));
     const texts = sockets.map((socket) => buffer(socket));
     for (const { raw } of callers) raw.end();
-    const begun = (): number => sockets.filter(({ bytesRead }) => bytesRead > 0).length;
-    while (begun() === 0) await nextTurn();
-    expect(begun()).toBeLessThan(12);
+    expect(await readInFirstTurn(sockets)).toBeLessThan(12);
     expect(await Promise.all(texts)).toEqual(callers.map(() => TEXT));
+  });
+
+  test.each([
+    ['that have no content count too, although Node does not tell of them', 0, true],
+    ['that are larger make nobody wait (control)', 300, false],
+  ])('%s', async (_, betweenBytes, someWait) => {
+    const server = createServer({ ...own, minVersion: 'TLSv1.3' });
+    boundRecords(server);
+    const sockets: TLSSocket[] = [];
+    server.on('secureConnection', (socket: TLSSocket) => sockets.push(socket.resume()));
+    const port = await portOf(server);
+    const sending: (() => void)[] = [];
+    for (let i = 0; i < 12; i++) {
+      const { raw, seal } = await updater({ port, greeted: sockets });
+      // The last byte of a record's content says that it is data.
+      const content = (at: number): Buffer => Buffer.alloc((at % 30 === 0 ? 300 : betweenBytes) + 1, 23);
+      const records = Array.from({ length: someWait ? 901 : 91 }, (_, at) => seal(content(at), at));
+      sending.push(() => raw.end(Buffer.concat(records)));
+    }
+    for (const send of sending) send();
+    expect((await readInFirstTurn(sockets)) < 12).toBe(someWait);
+    await until(() => sockets.every(({ readableEnded }) => readableEnded));
+  });
+
+  test('do not gather in a socket that is paused', async () => {
+    const server = createServer(own);
+    boundRecords(server);
+    const accepted = once(server, 'secureConnection') as Promise<[TLSSocket]>;
+    const { socket, raw } = await corked(await portOf(server), Buffer.alloc(0));
+    const [paused] = await accepted;
+    raw.setNoDelay().uncork();
+    for (const byte of TEXT) {
+      await new Promise((resolve) => socket.write(Buffer.of(byte), resolve));
+      await nextTurn();
+    }
+    expect(paused.readableLength).toBeLessThan(TEXT.length / 2);
+    raw.end();
+    expect(await buffer(paused)).toEqual(TEXT);
   });
 
   test('are joined for the parser of HTTP/1, too', async () => {
     const pieces: Buffer[] = [];
     const server = createHttpsServer(own, (incoming) => incoming.on('data', (piece: Buffer) => pieces.push(piece)));
-    boundRecords(server);
+    boundParsing(server);
     const head = `POST / HTTP/1.1\r\nHost: localhost\r\nContent-Length: ${TEXT.length}\r\n\r\n`;
     await sendBytewise(await portOf(server), Buffer.concat([Buffer.from(head), TEXT]));
     await until(() => Buffer.concat(pieces).equals(TEXT));

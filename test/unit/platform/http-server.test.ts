@@ -1,10 +1,12 @@
 /** Goal: a caller by HTTP/1 makes Node do little for the bytes that it sends. Method: real sockets; work is counted, never timed. */
 import { once } from 'node:events';
 import { createServer } from 'node:http';
-import type { Server, ServerResponse } from 'node:http';
+import type { IncomingMessage, Server, ServerResponse } from 'node:http';
 import { connect } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
+import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
+import { boundParsing } from '../../../shared/grpc-server/pieces.ts';
 import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
 import { until } from '../../support/until.ts';
 
@@ -68,6 +70,11 @@ test('requests that wait with many header fields end their connection', async ()
   await until(() => caller.closed);
 });
 
+test('so do many fields after a body', async () => {
+  caller.write(`POST / HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n0\r\n${'a: b\r\n'.repeat(9)}\r\n`);
+  await until(() => caller.closed);
+});
+
 test('the fields of a request no longer count once it has its answer (control)', async () => {
   for (let count = 1; count <= 5; count++) {
     caller.write(withFields(100));
@@ -94,4 +101,30 @@ test.each(['/read', '/refused'])('a body in very many tiny pieces ends its conne
   caller.write(rest.join(''));
   await until(() => caller.closed || answers.length === 2);
   expect(answers).toHaveLength(1);
+});
+
+/** Sends a body of 8 MiB, and gives the most bytes of it that were parsed in one turn of the event loop. */
+async function mostInOneTurn(): Promise<number> {
+  const body = Buffer.alloc(8 * 2 ** 20);
+  let [all, most] = [0, 0];
+  server.on('request', (request: IncomingMessage) => request.on('data', (piece: Buffer) => (all += piece.length)));
+  caller.destroy();
+  caller = connect((server.address() as AddressInfo).port, '127.0.0.1');
+  caller.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n`);
+  caller.write(body);
+  while (all < body.length) {
+    const before = all;
+    await nextTurn();
+    most = Math.max(most, all - before);
+  }
+  return most;
+}
+
+test('a large body is parsed one read in a turn, and arrives whole', async () => {
+  boundParsing(server);
+  expect(await mostInOneTurn()).toBeLessThanOrEqual(2 * 2 ** 16);
+});
+
+test('Node by itself parses many reads in a turn (control)', async () => {
+  expect(await mostInOneTurn()).toBeGreaterThan(2 * 2 ** 16);
 });
