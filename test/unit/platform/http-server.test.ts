@@ -103,28 +103,38 @@ test.each(['/read', '/refused'])('a body in very many tiny pieces ends its conne
   expect(answers).toHaveLength(1);
 });
 
-/** Sends a body of 8 MiB, and gives the most bytes of it that were parsed in one turn of the event loop. */
-async function mostInOneTurn(): Promise<number> {
-  const body = Buffer.alloc(8 * 2 ** 20);
-  let [all, most] = [0, 0];
-  server.on('request', (request: IncomingMessage) => request.on('data', (piece: Buffer) => (all += piece.length)));
-  caller.destroy();
-  caller = connect((server.address() as AddressInfo).port, '127.0.0.1');
-  caller.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n`);
-  caller.write(body);
-  while (all < body.length) {
-    const before = all;
-    await nextTurn();
-    most = Math.max(most, all - before);
+const CALLERS = 60;
+
+/** Many callers send a body at the same moment. Gives how many of these are begun in the first turn of the event loop, once all have arrived. */
+async function begunInOneTurn(): Promise<number> {
+  const body = Buffer.alloc(32_000);
+  const begun = new Set<IncomingMessage>();
+  let bytes = 0;
+  server.on('request', (request: IncomingMessage) =>
+    request.on('data', (piece: Buffer) => {
+      begun.add(request);
+      bytes += piece.length;
+    }),
+  );
+  const callers = Array.from({ length: CALLERS }, () => connect((server.address() as AddressInfo).port, '127.0.0.1'));
+  try {
+    for (const each of callers) each.write(`POST / HTTP/1.1\r\nhost: x\r\ncontent-length: ${body.length}\r\n\r\n`);
+    await until(() => answers.length === CALLERS);
+    for (const each of callers) each.write(body);
+    while (begun.size === 0) await nextTurn();
+    const count = begun.size;
+    await until(() => bytes === CALLERS * body.length);
+    return count;
+  } finally {
+    for (const each of callers) each.destroy();
   }
-  return most;
 }
 
-test('a large body is parsed one read in a turn, and arrives whole', async () => {
+test('the bodies of many connections are parsed in several turns, and arrive whole', async () => {
   boundParsing(server);
-  expect(await mostInOneTurn()).toBeLessThanOrEqual(2 * 2 ** 16);
+  expect(await begunInOneTurn()).toBeLessThan(CALLERS);
 });
 
-test('Node by itself parses many reads in a turn (control)', async () => {
-  expect(await mostInOneTurn()).toBeGreaterThan(2 * 2 ** 16);
+test('Node by itself parses them all in one turn (control)', async () => {
+  expect(await begunInOneTurn()).toBe(CALLERS);
 });
