@@ -2,7 +2,7 @@
 import { spawn } from 'node:child_process';
 import type { ChildProcess } from 'node:child_process';
 import { closeSync, fstatSync } from 'node:fs';
-import { join } from 'node:path';
+import { join, resolve as absolute } from 'node:path';
 import { fileURLToPath } from 'node:url';
 import type { FromConsole, FromSupervisor, Hurt, Order } from '../../services/console/supervisor.ts';
 import { SynodError, messageOf } from '../../shared/base/errors.ts';
@@ -16,7 +16,6 @@ import { lastWords, openLog } from './role-process.ts';
 
 /** What the console needs of a `Cluster`. */
 interface Supervised {
-  readonly secret: string;
   readonly tls: TlsFiles | undefined;
   readonly portBase: number;
   pid(role: Role, id: number): number | undefined;
@@ -107,13 +106,16 @@ export class LocalConsole {
     });
   }
 
-  #spawn({ secret, tls, portBase }: Supervised, port: number): { child: ChildProcess; logBegin: number } {
+  #spawn({ tls, portBase }: Supervised, port: number): { child: ChildProcess; logBegin: number } {
     const rights = `write,operate${this.#options.faults ? ',faults' : ''}`;
     const flags = ['--listen', `${HOST}:${String(port)}`, '--port-base', String(portBase), '--allow', rights];
     const env = {
       // The shell may have variables that are meant for the roles, or for another cluster.
       ...Object.fromEntries(Object.entries(process.env).filter(([name]) => !name.startsWith('SYNOD_'))),
-      ...(tls === undefined ? { SYNOD_SECRET: secret } : tlsVariables(tls as Required<TlsFiles>)),
+      // The folder has the secret, and says which local ports may be sent it.
+      ...(tls === undefined
+        ? { SYNOD_SUPERVISED_DATA: absolute(this.#options.data) }
+        : tlsVariables(tls as Required<TlsFiles>)),
       SYNOD_SUPERVISED: '1',
     };
     const log = openLog(this.#logFile);

@@ -1,12 +1,15 @@
 /** Goal: the console of `npm start` can hurt members and bring them back, and cannot take the cluster down. Method: real processes. */
 import { execFileSync, spawn } from 'node:child_process';
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { mkdirSync, readFileSync } from 'node:fs';
+import { createServer as createHttp2Server } from 'node:http2';
 import { createServer } from 'node:net';
 import { join } from 'node:path';
 import { expect, jest, test } from '@jest/globals';
 import { LocalConsole } from '../../deploy/local/console.ts';
 import { claimPortBase } from '../../deploy/local/layout.ts';
+import { clientHeader } from '../../shared/client/client.ts';
+import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { Harness, ROOT, built, eventually, isAlive, scratch, synodctl } from '../e2e/cluster.ts';
 import { send } from './http.ts';
 
@@ -110,6 +113,48 @@ test('a killed member stays down until it is revived or the console ends, and a 
     await eventually('it goes on', () => !stateOf(3).startsWith('T'));
   } finally {
     for (const served of consoles) await served.stop();
+    await harness.stop();
+  }
+});
+
+test('the secret does not go to a stranger that poses as an acceptor on a free local port', async () => {
+  await built();
+  const harness = await Harness.start({ proposers: 1, learners: 1 });
+  const { cluster, folder } = harness;
+  const served = new LocalConsole({
+    data: folder,
+    faults: false,
+    say: () => undefined,
+    main: join(ROOT, 'dist/services/console/main.js'),
+  });
+  const stranger = createHttp2Server().unref();
+  try {
+    const { get } = ConfigurationServiceService;
+    const at = harness.at(harness.member('acceptor', 1).grpc);
+    const said = get.responseSerialize(await at.unary(get, { header: clientHeader() }, { timeoutMs: 60_000 }));
+    const prefix = Buffer.alloc(5);
+    prefix.writeUInt32BE(said.length, 1);
+    const secrets = new Set<unknown>();
+    stranger.on('request', ({ url, headers }, response) => {
+      if (headers['synod-secret'] !== undefined) secrets.add(headers['synod-secret']);
+      response.setHeader('content-type', 'application/grpc');
+      response.addTrailers({ 'grpc-status': url === get.path ? '0' : '9' });
+      response.end(url === get.path ? Buffer.concat([prefix, said]) : '');
+    });
+    await once(stranger.listen(cluster.portBase + 104, '127.0.0.1'), 'listening');
+    for (const id of [1, 2, 3]) await harness.end('acceptor', id);
+    served.start(cluster);
+    const url = await eventually('it listens', () => served.address());
+    const preview = () => send(url, 'api/members.preview', { body: '{"verb":"quorum","quorum":"sizes:3,2"}' });
+    expect((await preview()).body).toContain('the secret is sent to no others');
+    expect([...secrets]).toEqual([]);
+    // The control: with a folder, that port is one of the cluster's.
+    mkdirSync(join(folder, 'acceptor-4'));
+    await preview();
+    expect([...secrets]).toEqual([cluster.secret]);
+  } finally {
+    await served.stop();
+    stranger.close();
     await harness.stop();
   }
 });

@@ -96,8 +96,9 @@ const ACCEPTORS: readonly Step[] = [
   ['operator', 'acceptor remove 4 5 --yes', /configuration 4/],
 ];
 
-const LOSSES: readonly Step[] = [
-  ['operator', 'learner forget 2 --force', /learner.2/],
+const LOST_LEARNER: readonly Step[] = [['operator', 'learner forget 2 --force', /learner 2 .* is forgotten/]];
+
+const LOST_ACCEPTOR: readonly Step[] = [
   ['operator', 'acceptor replace 3 --yes', /configuration 5/],
   ['reader', 'configuration history', /replace 3/],
 ];
@@ -183,7 +184,7 @@ test('every command is among the steps', async () => {
   const { out } = await synodctl('nobody', 'completion bash');
   // These two have commands below them, and do something themselves.
   const commands = ['log', 'quorum', ...[...out.matchAll(/'synodctl (.+)'\) commands=''/g)].map(([, words]) => words!)];
-  const steps = [LOGS, MACHINES, STORES, FAULTS, ACCEPTORS, LOSSES, OFFLINE].flat();
+  const steps = [LOGS, MACHINES, STORES, FAULTS, ACCEPTORS, LOST_LEARNER, LOST_ACCEPTOR, OFFLINE].flat();
   const tried = steps.map(([, line]) => commands.findLast((words) => `${line} `.startsWith(`${words} `)));
   expect(new Set(tried)).toEqual(new Set(commands));
 });
@@ -196,12 +197,13 @@ describe('changes of the acceptors', () => {
   beforeAll(() => Promise.all([4, 5].map((id) => harness.cluster.addAcceptor(id))));
   tryAll(ACCEPTORS);
 });
-describe('lost disks', () => {
-  beforeAll(async () => {
-    await harness.end('learner', 2);
-    await harness.cluster.wipe('acceptor', 3);
-  });
-  tryAll(LOSSES);
+describe('a lost learner', () => {
+  beforeAll(() => harness.end('learner', 2));
+  tryAll(LOST_LEARNER);
+});
+describe('a lost acceptor', () => {
+  beforeAll(() => harness.cluster.wipe('acceptor', 3));
+  tryAll(LOST_ACCEPTOR);
 });
 describe('stopped', () => {
   beforeAll(async () => {

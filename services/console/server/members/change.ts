@@ -83,7 +83,8 @@ export function previewOf(plan: Plan, wish: ChangeWish): ChangePreview {
 }
 
 function secretIn(reach: Reach, { env }: Setting): Secret | undefined {
-  return secretOf({}, { ...reach, io: { env } });
+  const data = env['SYNOD_SUPERVISED_DATA'];
+  return secretOf(data === undefined ? {} : { data }, { ...reach, io: { env } });
 }
 
 /** `timeoutMs` of the console's reach is for a look, and too short for an act. */
