@@ -5,12 +5,12 @@ import { z } from 'zod';
 import { securedBy } from '../../shared/client/tls.ts';
 import { boundParsing } from '../../shared/grpc-server/pieces.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
-import { listen } from '../../shared/platform/admin/http.ts';
+import { listen, makeRoom } from '../../shared/platform/admin/http.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { commonSettings } from '../../shared/platform/config/common.ts';
 import { duration, hostPort, optional, text } from '../../shared/platform/config/values.ts';
 import type { ConnectOptions } from '../../shared/platform/grpc/connection.ts';
-import { BOUNDED } from '../../shared/platform/http-server.ts';
+import { BOUNDED, inOrder, SHORT_REQUESTS } from '../../shared/platform/http-server.ts';
 import { Lifecycle } from '../../shared/platform/lifecycle.ts';
 import { configure, runMain } from '../../shared/platform/main.ts';
 import { MembershipSecret } from '../../shared/platform/membership-secret.ts';
@@ -54,10 +54,14 @@ runMain(async () => {
     clock: realClock,
     log,
   });
-  const server = createServer(BOUNDED, (request, response) => {
-    void answer(scaler, request).then(([status, body]) => response.writeHead(status).end(`${body}\n`));
-  });
+  const server = createServer(
+    { ...BOUNDED, ...SHORT_REQUESTS },
+    inOrder((request, response) => {
+      void answer(scaler, request).then(([status, body]) => response.writeHead(status).end(`${body}\n`));
+    }),
+  );
   boundParsing(server);
+  makeRoom(server, undefined);
   await listen(server, config.http);
   for (;;) {
     await scaler.round();

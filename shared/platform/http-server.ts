@@ -69,6 +69,14 @@ export const BOUNDED: {
   ServerResponse: BoundedResponse,
 };
 
+/** Further options, for a server whose requests have no body. They limit the arrival of a request, and not its answer. Milliseconds. */
+export const SHORT_REQUESTS = {
+  headersTimeout: 5_000,
+  requestTimeout: 5_000,
+  keepAliveTimeout: 5_000,
+  connectionsCheckingInterval: 2_000,
+} as const;
+
 /**
  * Serves a request once those before it on its connection have their answers. Node never closes a response that still waits behind another
  * when the connection ends, so whatever was begun for it would never be given back.

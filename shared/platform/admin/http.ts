@@ -24,7 +24,7 @@ import type { Log } from '../../ports/telemetry.ts';
 import { hostPortText } from '../config/values.ts';
 import type { HostPort } from '../config/values.ts';
 import { bindError } from '../bind-error.ts';
-import { BOUNDED, inOrder } from '../http-server.ts';
+import { BOUNDED, inOrder, SHORT_REQUESTS } from '../http-server.ts';
 import { oncePerTurn } from '../shared-work.ts';
 import type { EventLoop } from '../telemetry/event-loop.ts';
 import type { Metrics } from '../telemetry/metrics.ts';
@@ -99,13 +99,7 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
     })),
   };
   const { secured } = options;
-  const limits = {
-    ...BOUNDED,
-    headersTimeout: 5_000,
-    requestTimeout: 5_000,
-    keepAliveTimeout: 5_000,
-    connectionsCheckingInterval: 2_000,
-  };
+  const limits = { ...BOUNDED, ...SHORT_REQUESTS };
   const onRequest = inOrder((request, response) => {
     const { socket } = request;
     const whyNot =

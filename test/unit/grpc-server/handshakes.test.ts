@@ -275,13 +275,13 @@ describe('tiny records', () => {
     const callers = await Promise.all(Array.from({ length: 12 }, () => corked(port, TEXT)));
     const texts = sockets.map((socket) => buffer(socket));
     for (const { raw } of callers) raw.end();
-    expect(await readInFirstTurn(sockets)).toBeLessThan(12);
+    expect(await readInFirstTurn(sockets)).toBeLessThan(7);
     expect(await Promise.all(texts)).toEqual(callers.map(() => TEXT));
   });
 
   test.each([
     ['that have no content count too, although Node does not tell of them', 0, true],
-    ['that are larger make nobody wait (control)', 300, false],
+    ['are not those of 300 bytes, which make nobody wait (control)', 300, false],
   ])('%s', async (_, betweenBytes, someWait) => {
     const server = createServer({ ...own, minVersion: 'TLSv1.3' });
     boundRecords(server);
@@ -297,7 +297,7 @@ describe('tiny records', () => {
       sending.push(() => raw.end(Buffer.concat(records)));
     }
     for (const send of sending) send();
-    expect((await readInFirstTurn(sockets)) < 12).toBe(someWait);
+    expect((await readInFirstTurn(sockets)) < 7).toBe(someWait);
     await until(() => sockets.every(({ readableEnded }) => readableEnded));
   });
 

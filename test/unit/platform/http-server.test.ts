@@ -103,9 +103,9 @@ test.each(['/read', '/refused'])('a body in very many tiny pieces ends its conne
   expect(answers).toHaveLength(1);
 });
 
-const CALLERS = 60;
+const [CALLERS, MANY] = [80, 40];
 
-/** Many callers send a body at the same moment. Gives how many of these are begun in the first turn of the event loop, once all have arrived. */
+/** Many callers send a body at the same moment. Waits for all bodies, and gives how many were begun in the first turn of the event loop. */
 async function begunInOneTurn(): Promise<number> {
   const body = Buffer.alloc(32_000);
   const begun = new Set<IncomingMessage>();
@@ -132,9 +132,9 @@ async function begunInOneTurn(): Promise<number> {
 
 test('the bodies of many connections are parsed in several turns, and arrive whole', async () => {
   boundParsing(server);
-  expect(await begunInOneTurn()).toBeLessThan(CALLERS);
+  expect(await begunInOneTurn()).toBeLessThan(MANY);
 });
 
-test('Node by itself parses them all in one turn (control)', async () => {
-  expect(await begunInOneTurn()).toBe(CALLERS);
+test('Node by itself parses many in one turn (control)', async () => {
+  expect(await begunInOneTurn()).toBeGreaterThanOrEqual(MANY);
 });
