@@ -190,9 +190,10 @@ test.each([
 test('a learner that has lost its quorum tells its origin only to a subscription that stays with it', async () => {
   const cluster = await TestCluster.start({ id: 'e' });
   const untilReady = async (isReady: boolean): Promise<void> => {
-    const answer = await fetch(`http://${cluster.learner.http}/readyz`);
-    await answer.text();
-    if (answer.ok !== isReady) await untilReady(isReady);
+    // On a busy machine, the learner may close a connection that seems idle.
+    const answer = await fetch(`http://${cluster.learner.http}/readyz`).catch(() => undefined);
+    await answer?.text();
+    if (answer?.ok !== isReady) await untilReady(isReady);
   };
   /** The origin that a new client keeps from the headers of a subscription. */
   const kept = async (headers: Record<string, string> = {}): Promise<unknown> => {

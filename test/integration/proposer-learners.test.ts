@@ -141,7 +141,8 @@ test('a session table that is not at the slot that its learner names is not used
 
 test('a slot is read once for all who ask, a few for one caller, and not when nobody waits any more', async () => {
   const asking = jest.spyOn(Connection.prototype, 'unary');
-  const asked = (): unknown[] => asking.mock.calls.map(([, request]) => (request as { log: string }).log);
+  // The links also ask for the status of learners now and then, which names no log.
+  const asked = (): unknown[] => asking.mock.calls.flatMap(([, request]) => (request as { log?: string }).log ?? []);
   for (let i = 0; i < 100; i++) links.readSlot(`a${String(i % 4)}`, 0, 60_000, 'greedy');
   for (let i = 0; i < 100; i++) links.readSlot(`over${String(i)}`, 0, -1, 'greedy');
   links.readSlot('last', 0, 60_000, 'greedy');
