@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 
 /** Requests that a connection may send before it has their answers. Clients wait for each, but hear of its end before this side does. */
 const AHEAD_MAX = 10;
-/** A request counts once for every so many header fields: parsed, each takes ten times its bytes. */
+/** A request counts once for every so many header fields: a parsed field takes much more memory than its bytes. */
 const FIELDS_EACH = 32;
 /** Fields after a body. Nothing here reads them, and they come too late for that count. */
 const TRAILERS_MAX = 8;
@@ -27,7 +27,7 @@ function cutOff(socket: Socket): void {
   socket.destroy();
 }
 
-/** Ends a connection whose body comes in very many tiny pieces, each a buffer and a call from the parser; or ends with many fields. */
+/** Ends a connection whose body comes in very many tiny pieces, or is followed by many fields. Each piece is a buffer, and a call from the parser. */
 class BoundedRequest extends IncomingMessage {
   #piecesLeft = PIECES.free;
 

@@ -1,7 +1,7 @@
 /**
  * Goal: every command of `synodctl` works on a cluster with TLS, with the least rights that are enough for it.
  * Method: one cluster with the certificates of `npm start -- --tls`, and the commands in an order in which each has something to do.
- * Control: each is first given with the next lower rights, and is refused.
+ * Control: each command that needs a certificate is first given with the next lower rights, and is refused.
  */
 import { dirname } from 'node:path';
 import { Readable } from 'node:stream';
@@ -19,7 +19,7 @@ const PEOPLE = { reader: 'reader/prometheus', client: 'client/app', operator: 'o
 type Who = keyof typeof PEOPLE | 'nobody';
 const BELOW = { reader: 'nobody', client: 'reader', operator: 'client' } as const;
 
-/** Who may give a command, its words, and what it prints. `$NAME` stands for what `wordsOf` puts there. */
+/** A step has the caller, the command line and the expected output. `$NAME` stands for what `wordsOf` puts there. */
 type Step = readonly [Who, string, RegExp];
 
 const LOGS: readonly Step[] = [

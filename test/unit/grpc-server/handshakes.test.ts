@@ -201,7 +201,7 @@ test('a caller that renews its keys without end is cut off, and one that does so
   expect(greeted.filter((address) => address === '127.0.0.2')).toHaveLength(1);
 });
 
-describe('tiny records', () => {
+describe('small records', () => {
   const TEXT = Buffer.from(Array.from({ length: 2_000 }, (_, i) => String(i % 7)).join(''));
 
   /** Sends each byte as a record, and all records with one write. */
@@ -241,7 +241,7 @@ describe('tiny records', () => {
     return begun();
   }
 
-  /** The pieces in which a server gets the text. It reads none before it has a part of the text. */
+  /** The pieces in which a server gets the text. The test reads none until more than 100 bytes have arrived. */
   async function piecesAt(server: Server): Promise<Buffer[]> {
     const accepted = once(server, 'secureConnection') as Promise<[TLSSocket]>;
     await sendBytewise(await portOf(server), TEXT);
@@ -281,7 +281,7 @@ describe('tiny records', () => {
 
   test.each([
     ['that have no content count too, although Node does not tell of them', 0, true],
-    ['are not those of 300 bytes, which make nobody wait (control)', 300, false],
+    ['of 300 bytes do not count, and make nobody wait (control)', 300, false],
   ])('%s', async (_, betweenBytes, someWait) => {
     const server = createServer({ ...own, minVersion: 'TLSv1.3' });
     boundRecords(server);

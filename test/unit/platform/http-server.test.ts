@@ -70,7 +70,7 @@ test('requests that wait with many header fields end their connection', async ()
   await until(() => caller.closed);
 });
 
-test('so do many fields after a body', async () => {
+test('many fields after a body end the connection', async () => {
   caller.write(`POST / HTTP/1.1\r\nhost: x\r\ntransfer-encoding: chunked\r\n\r\n0\r\n${'a: b\r\n'.repeat(9)}\r\n`);
   await until(() => caller.closed);
 });
