@@ -60,7 +60,8 @@ export class Acceptors {
       if (connection !== best?.connection) connection.close();
     }
     this.#asked = best?.connection;
-    if (best === undefined) throw new SynodError('UNAVAILABLE', `no member answers: ${failures.join('; ')}`);
+    if (best === undefined)
+      throw new SynodError('UNAVAILABLE', `no member gives the configuration: ${failures.join('; ')}`);
     return asksEach ? { ...best.view, unready: await this.#unready(pods, best.view) } : best.view;
   }
 

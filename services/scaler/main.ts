@@ -3,9 +3,8 @@ import { createServer } from 'node:http';
 import type { IncomingMessage } from 'node:http';
 import { z } from 'zod';
 import { securedBy } from '../../shared/client/tls.ts';
-import { boundParsing } from '../../shared/grpc-server/pieces.ts';
 import { pause } from '../../shared/node/configurations/peer.ts';
-import { listen, makeRoom } from '../../shared/platform/admin/http.ts';
+import { boundCallers, listen } from '../../shared/platform/admin/http.ts';
 import { realClock } from '../../shared/platform/clock.ts';
 import { commonSettings } from '../../shared/platform/config/common.ts';
 import { duration, hostPort, optional, text } from '../../shared/platform/config/values.ts';
@@ -60,8 +59,7 @@ runMain(async () => {
       void answer(scaler, request).then(([status, body]) => response.writeHead(status).end(`${body}\n`));
     }),
   );
-  boundParsing(server);
-  makeRoom(server, undefined);
+  boundCallers(server, undefined);
   await listen(server, config.http);
   for (;;) {
     await scaler.round();

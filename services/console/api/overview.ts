@@ -28,6 +28,7 @@ export interface Since {
 
 export type TroubleKind =
   | 'down'
+  | 'denies'
   | 'full'
   | 'hung-disk'
   | 'refuses'

@@ -7,8 +7,7 @@ import { createServer as createTlsServer } from 'node:https';
 import type { TlsOptions } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { boundHandshakes } from '../../../shared/grpc-server/handshakes.ts';
-import { boundParsing } from '../../../shared/grpc-server/pieces.ts';
-import { makeRoom } from '../../../shared/platform/admin/http.ts';
+import { boundCallers } from '../../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
 import { Identities } from '../../../shared/platform/tls/identity.ts';
@@ -31,9 +30,8 @@ const TIMEOUTS = { headersTimeout: 10_000, requestTimeout: 30_000, connectionsCh
 /** A server that does not listen yet. Throws a SynodError if the files of `https` cannot be used. */
 export function serverFor(https: Https | undefined, log: Log, listener: RequestListener): Server {
   const server = https === undefined ? createServer({ ...BOUNDED, ...TIMEOUTS }) : secureServer(https, log);
-  boundParsing(server);
   server.on('request', inOrder(listener));
-  makeRoom(server, undefined, CONNECTIONS_MAX);
+  boundCallers(server, undefined, CONNECTIONS_MAX);
   return server;
 }
 

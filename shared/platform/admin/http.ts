@@ -114,8 +114,7 @@ export async function serveAdmin(options: AdminOptions): Promise<AdminServer> {
       ? createServer(limits, onRequest)
       : createTlsServer({ ...limits, handshakeTimeout: 5_000, ...secured.tls() }, onRequest);
   if (server instanceof TlsServer) boundHandshakes(server);
-  boundParsing(server);
-  makeRoom(server, secured);
+  boundCallers(server, secured);
   const port = await listen(server, options.address);
   return {
     address: hostPortText({ host: options.address.host, port }),
@@ -147,11 +146,17 @@ interface Visit extends Holder {
   hasAsked: boolean;
 }
 
+/** Bounds the connections of a server for HTTP/1 to `max`, and what it parses of them in one turn. */
+export function boundCallers(server: Server, secured: SecuredPages | undefined, max = CONNECTIONS_MAX): void {
+  boundParsing(server);
+  makeRoom(server, secured, max);
+}
+
 /**
  * A new connection always finds a place, at the cost of the caller that gives way: its oldest connection that has not asked for anything yet,
  * and if there is none, its oldest. Otherwise connections that say nothing would keep out those who ask whether the process is alive.
  */
-export function makeRoom(server: Server, secured: SecuredPages | undefined, max = CONNECTIONS_MAX): void {
+function makeRoom(server: Server, secured: SecuredPages | undefined, max: number): void {
   server.maxConnections = SOCKETS_MAX;
   // By their peers: over TLS, a request comes from another socket than the one that was accepted.
   const open = new Map<string, Visit>();

@@ -140,6 +140,14 @@ test('states and problems are those of the overview, and a slow disk shows its s
   expect(memberIn(look, 'acceptor-2')).toMatchObject({ syncMs: 300, problems: [{ health: 'warn' }] });
 });
 
+test.each([
+  ['a member that refuses the console is not called silent', true, 'acceptor 3 refuses the console'],
+  ['one that fails otherwise is (control)', false, 'acceptor 3 does not answer'],
+])('%s', (_, deniesCaller, title) => {
+  const look = lookAt(acceptor(1, true), acceptor(2, true), { ...acceptor(3, true), said: 'why', deniesCaller });
+  expect(pictureOf(look).problems.shown.map((problem) => problem.title.en)).toEqual([title]);
+});
+
 test('a member has its problem on its own page, however many others come before it', () => {
   const down = [1, 2, 3, 4, 5, 6].map((id) => ({ ...learner(id, {}), said: 'down' }));
   const look = lookAt(...down, acceptor(1, true), acceptor(2, false), acceptor(3, true));

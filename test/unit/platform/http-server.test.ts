@@ -6,7 +6,7 @@ import { connect } from 'node:net';
 import type { AddressInfo, Socket } from 'node:net';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { afterEach, beforeEach, expect, test } from '@jest/globals';
-import { boundParsing } from '../../../shared/grpc-server/pieces.ts';
+import { boundCallers } from '../../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
 import { until } from '../../support/until.ts';
 
@@ -131,7 +131,7 @@ async function begunInOneTurn(): Promise<number> {
 }
 
 test('the bodies of many connections are parsed in several turns, and arrive whole', async () => {
-  boundParsing(server);
+  boundCallers(server, undefined, 2 * CALLERS);
   expect(await begunInOneTurn()).toBeLessThan(MANY);
 });
 

@@ -33,6 +33,7 @@ interface Kind {
 /** Causes come before their effects. */
 const KINDS: Readonly<Record<TroubleKind, Kind>> = {
   down: { health: 'bad', word: text('down', '无应答'), afterMs: 0 },
+  denies: { health: 'bad', word: text('refuses the console', '拒绝控制台'), afterMs: 0 },
   full: { health: 'bad', word: text('full', '已写满'), afterMs: 0 },
   'hung-disk': { health: 'bad', word: text('disk hangs', '磁盘卡住'), afterMs: 0 },
   stopped: { health: 'bad', word: text('log stopped', '日志已停止'), afterMs: 0 },
@@ -81,6 +82,9 @@ export function memberFindings(each: Member, hearings: readonly Hearing[], nowMs
     return [...found, ...storeFindings(member, said), ...readinessFindings(member, said)];
   }
   if (absent === 'not asked') return [];
+  const detail = withStop(said.includes(place.address) ? said : `${place.address}: ${said}`);
+  if (each.deniesCaller === true)
+    return [{ kind: 'denies', member, title: about(member, 'refuses the console', '拒绝控制台'), detail }];
   const heardAt = hearings.flatMap(({ from, sinceMs }) => (isSame(from, member) ? (sinceMs ?? []) : []));
   return [
     {
@@ -88,7 +92,7 @@ export function memberFindings(each: Member, hearings: readonly Hearing[], nowMs
       member,
       forMs: heardAt.length === 0 ? undefined : nowMs - Math.max(...heardAt),
       title: about(member, 'does not answer', '没有应答'),
-      detail: withStop(said.includes(place.address) ? said : `${place.address}: ${said}`),
+      detail,
     },
   ];
 }

@@ -87,7 +87,8 @@ export class Hurts {
     if ('to' in hurt) placeOf(hurt.to);
     const { patienceMs: timeoutMs } = this.#setting;
     // The id of a member that missed the look is only what the others say of its address.
-    const { id: own, said } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
+    const { id: own, said, deniesCaller } = await this.#asked(place, { ...reach, timeoutMs }, signalled);
+    if (typeof said === 'string' && deniesCaller === true) throw new SynodError('FAILED_PRECONDITION', said);
     if (typeof said === 'string' || own !== place.id)
       throw new SynodError(
         'FAILED_PRECONDITION',
