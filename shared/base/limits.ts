@@ -28,7 +28,7 @@ export const LIMITS = {
   fastSlotsAheadMax: 1_024,
   /**
    * A ballot's round is at most this far above what an acceptor promised in the log, and never above `roundMax`, so that no one can use
-   * up the numbers. Earlier versions accepted 2^48 at once; a log where that happened still has rounds left.
+   * up the numbers; acceptors also pace such steps. Earlier versions accepted 2^48 at once; a log where that happened still has rounds left.
    */
   roundsAheadMax: 2 ** 20,
   roundMax: 2 ** 52,

@@ -19,6 +19,7 @@ import {
 import {
   acceptedAt,
   ALONE_BYTES,
+  climb,
   headOf,
   higherOf,
   isCrowded,
@@ -217,7 +218,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       const leaderHeard = this.#leaderHeard(log, event.owner);
       if (leaderHeard && !(prepare.override && this.#now - log.overrideAt >= this.#options.overrideMs))
         return refuse('led', log);
-      if (isFarAbove(log, ballot)) return refuse('round', log);
+      if (isFarAbove(log, ballot, this.#now)) return refuse('round', log);
       if (!this.#takesFor(log, 0)) return refuse('space', log);
       if (prepare.ask) {
         this.#out.push({
@@ -228,6 +229,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
         return;
       }
       if (leaderHeard) log.overrideAt = this.#now;
+      climb(log, ballot, this.#now);
       this.#logs.set(log.name, log);
       this.#promise(log, ballot, prepare);
     }
@@ -285,7 +287,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
     if (first < log.floor) return refuse('floor', log);
     // R2: a vote must be at or above the promise of the log …
     if (compareBallots(ballot, log.promised) < 0) return refuse('ballot', log);
-    if (isFarAbove(log, ballot)) return refuse('round', log);
+    if (isFarAbove(log, ballot, this.#now)) return refuse('round', log);
     // Every slot below a vote must get a value eventually. A single Accept far above the others would force proposers to fill all slots
     // up to it.
     const most = Math.min(LIMITS.slotsMax, Math.max(accept.watermark, log.watermark) + LIMITS.slotsAheadMax);
@@ -316,6 +318,7 @@ export class Acceptor implements Machine<AcceptorEvent, AcceptorEffect> {
       again += to - from;
     }
     if (again < batch.count && !this.#takesFor(log, batch.bytes.length, first)) return refuse('space', log);
+    climb(log, ballot, this.#now);
     this.#logs.set(log.name, log);
     if (again < batch.count) this.#vote(log, accept, event.from);
     // A duplicate gets the same reply, once everything that the first reply depends on is durable (R3, in the shell).

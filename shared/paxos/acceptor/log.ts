@@ -43,6 +43,12 @@ const KEPT_AWAITED = 13 / 16;
 /** What a log may keep without having earned it. Thousands of these fit into a journal of the default size. */
 const UNEARNED_BYTES = 16 * 1024;
 
+/** The round of a log rises by `LIMITS.roundsAheadMax` at most once in so many milliseconds, after `STEPS_AT_ONCE` such steps. */
+const STEP_MS = 1_000;
+const STEPS_AT_ONCE = 4;
+/** A rise of so few rounds is not counted: proposers that compete make those. */
+const FREE_ROUNDS = 16;
+
 /** Of all logs: the sum of `bytesKept`, and the number that are held back. */
 export interface Kept {
   bytes: number;
@@ -74,6 +80,8 @@ export interface LogRecord {
   /** The most that one rise of the floor took off `bytesKept`, as far as this start knows. */
   trimmedMost: number;
   overrideAt: number;
+  /** When the round would have got where it is, had it risen no faster than one step in `STEP_MS`. */
+  climbedAt: number;
   /** Incremented when a vote below `kept` changes, so that a load that ran in the meantime is repeated. */
   oldVotesVersion: number;
   /** Its old votes are being read, to be written again. */
@@ -105,6 +113,7 @@ export function newLog(name: string): LogRecord {
     floor: 0,
     trimmedMost: 0,
     overrideAt: -Infinity,
+    climbedAt: -Infinity,
     oldVotesVersion: 0,
     rewriting: false,
     asked: 0,
@@ -286,10 +295,24 @@ export function isLedByOther(log: LogRecord, asker: Owner): boolean {
 
 /**
  * Whether a round is so far above everything promised or voted here that no correct proposer needs it at once. It is refused, and nothing
- * changes. A proposer that must get there asks for intermediate rounds (`bringUp`).
+ * changes. A proposer that must get there asks for intermediate rounds (`bringUp`). These steps are paced: otherwise a faulty proposer
+ * could take one acceptor further in seconds than a correct one takes the others in hours.
  */
-export function isFarAbove({ promised, voted }: LogRecord, { round }: Ballot): boolean {
-  return round > Math.min(LIMITS.roundMax, Math.max(promised.round, voted.round) + LIMITS.roundsAheadMax);
+export function isFarAbove(log: LogRecord, ballot: Ballot, now: number): boolean {
+  const steps = stepsTo(log, ballot);
+  if (ballot.round > LIMITS.roundMax || steps > 1) return true;
+  return steps > 0 && log.climbedAt + steps * STEP_MS > now + STEPS_AT_ONCE * STEP_MS;
+}
+
+/** Counts the rise to this ballot. Call it before the promise or the vote. */
+export function climb(log: LogRecord, ballot: Ballot, now: number): void {
+  const steps = stepsTo(log, ballot);
+  if (steps > 0) log.climbedAt = Math.max(log.climbedAt, now) + steps * STEP_MS;
+}
+
+function stepsTo({ promised, voted }: LogRecord, { round }: Ballot): number {
+  const rise = round - Math.max(promised.round, voted.round);
+  return rise > FREE_ROUNDS ? rise / LIMITS.roundsAheadMax : 0;
 }
 
 /**

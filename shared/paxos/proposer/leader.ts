@@ -210,7 +210,7 @@ export class Leader {
   /** False when the answer is not for this leader: another attempt in the log asked at that ballot (R2). */
   onAcceptor(acceptor: number, message: FromAcceptor): boolean {
     // Whichever attempt was refused: the next campaign begins above what the acceptor promised.
-    if (message.kind === 'rejected') this.#heardRounds.hear(acceptor, message.promised);
+    if (message.kind === 'rejected') this.#heardRounds.hearRefusal(acceptor, message);
     if (this.#poll !== undefined && sameBallot(this.#poll.ballot, message.ballot)) {
       if (message.kind === 'would-promise') this.#onWilling(this.#poll, acceptor);
       return true;

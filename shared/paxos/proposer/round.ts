@@ -260,7 +260,7 @@ export class Round implements Attempt {
   onRejected(acceptor: number, message: Rejected): void {
     const phase = this.#phase;
     if (phase.kind === 'waiting') return;
-    this.#heardRounds.hear(acceptor, message.promised);
+    this.#heardRounds.hearRefusal(acceptor, message);
     this.#watermark = Math.max(this.#watermark, message.watermark, message.floor);
     switch (message.reason) {
       case 'led':

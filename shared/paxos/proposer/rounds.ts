@@ -4,6 +4,7 @@
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
+import type { Rejected } from '../messages.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
 
 /** The last round that this start used in each log, whether or not the log is known to anything else here. */
@@ -54,6 +55,8 @@ export class HeardRounds {
   readonly #named: number[];
   /** The greatest round that any member named. */
   #greatest = 0;
+  /** The greatest round of an acceptor that refused the last ballot as too far ahead. */
+  #lagging = -Infinity;
 
   constructor(quorum: QuorumSystem) {
     this.#quorum = quorum;
@@ -67,6 +70,12 @@ export class HeardRounds {
     this.learn(round);
   }
 
+  /** The acceptor refused a ballot of this proposer. */
+  hearRefusal(acceptor: number, { reason, promised }: Rejected): void {
+    if (reason === 'round') this.#lagging = Math.max(this.#lagging, promised.round);
+    this.hear(acceptor, promised);
+  }
+
   /** Another proposer led at this round: a hint. */
   learn(round: number): void {
     this.#greatest = Math.max(this.#greatest, round);
@@ -75,10 +84,14 @@ export class HeardRounds {
   /**
    * The round that the next ballot must exceed: the greatest that was named, if it is near. A round far above the others is approached
    * in steps, since acceptors refuse to skip so many at once. So one acceptor with an absurd round cannot block the log for the others.
+   * No step is made while an acceptor that lags is nearer than that round: acceptors rise at a fixed pace, and could be left behind for good.
+   * Call it once for each ballot.
    */
   above(last: number): number {
     const base = Math.max(last, this.#needed());
-    return Math.max(base, Math.min(this.#greatest, base + NEAR));
+    const waits = base - this.#lagging < this.#greatest - base;
+    this.#lagging = -Infinity;
+    return waits ? base : Math.max(base, Math.min(this.#greatest, base + NEAR));
   }
 
   /** No quorum can promise a ballot of this round or below, whatever the other acceptors say. */

@@ -154,7 +154,7 @@ describe('R2: votes', () => {
     expect(a.effects.some((e) => e.kind === 'publish')).toBe(false);
   });
 
-  test('a round more than 2^20 above what the log promised or voted is refused and changes nothing, so that nobody can use up the numbers', () => {
+  test('a round more than 2^20 above what the log promised or voted is refused and changes nothing', () => {
     const a = new AcceptorRig();
     const far = 2 ** 20;
     for (const round of [far + 1, 2 ** 48, LIMITS.roundMax, LIMITS.roundMax + 1]) {
@@ -167,6 +167,26 @@ describe('R2: votes', () => {
     expect(a.answer(accept(classic(2 * far), 0, 'x')).kind).toBe('accepted');
     expect(refusal(a.answer(prepare(classic(3 * far + 1)))).reason).toBe('round');
     expect(a.answer(prepare(classic(3 * far))).kind).toBe('promised');
+  });
+
+  test.each([
+    ['Prepares', (round: number) => prepare(classic(round))],
+    ['Accepts', (round: number) => accept(classic(round), 0, 'x')],
+  ])('%s raise the round of a log by four such steps at once, and then by one a second', (_, request) => {
+    const a = new AcceptorRig();
+    let round = 0;
+    const stepsTaken = (): number => {
+      let steps = 0;
+      for (; steps < 100 && a.answer(request(round + 2 ** 20)).kind !== 'rejected'; steps++) round += 2 ** 20;
+      return steps;
+    };
+    expect(stepsTaken()).toBe(4);
+    expect(a.answer(request(++round)).kind).not.toBe('rejected');
+    expect(a.answer(prepare(classic(2 ** 20), { log: 'other' })).kind).toBe('promised');
+    a.now += 1_000;
+    expect(stepsTaken()).toBe(1);
+    a.now += 60_000;
+    expect(stepsTaken()).toBe(4);
   });
 
   test('a log in which an earlier version promised round 2^48 has rounds left, up to 2^52', () => {

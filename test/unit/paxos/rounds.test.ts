@@ -55,6 +55,16 @@ describe('what the next ballot must be above', () => {
     expect(heard({ 0: SILLY, 1: STEP, 2: STEP })).toBe(STEP + STEP / 2);
     expect(heard({ 0: SILLY })).toBe(STEP / 2);
   });
+
+  test.each([
+    ['stays for one ballot while an acceptor that lags is nearer than the greatest round', SILLY, 0],
+    ['goes on if the greatest round is nearer (control)', 11 * STEP, STEP / 2],
+  ])('%s', (_, greatest, step) => {
+    const [rounds, last] = [new HeardRounds(majority(3)), 10 * STEP];
+    rounds.hear(0, classic(greatest));
+    rounds.hearRefusal(1, rejected(classic(last), classic(8 * STEP), { reason: 'round' }));
+    expect([rounds.above(last), rounds.above(last)]).toEqual([last + step, last + STEP / 2]);
+  });
 });
 
 /** Three acceptors, and the rounds that each of them had promised in the log before. */
@@ -101,6 +111,25 @@ describe.each(['multi', 'basic'] as const)('an honest proposer gets on (%s)', (p
     const acceptors = holding([5 * STEP, 5 * STEP, 3]);
     expect(msUntilChosen(acceptors, protocol, (a) => a !== 1)).toBeLessThan(20_000);
     expect([...(acceptors.all[2]?.status() ?? [])][0]?.promised.round).toBeGreaterThan(5 * STEP);
+  });
+
+  test.each([
+    ['soon after a faulty one has raised two acceptors for ten and five seconds', [10, 5, 0], undefined, 10_000],
+    ['later if it has raised both for ten seconds, and one of them is down', [10, 10, 0], 1, 50_000],
+  ])('%s', (_, seconds, down, msMax) => {
+    const [acceptors, rig] = [new Acceptors(), new ProposerRig()];
+    const rounds = [0, 0, 0];
+    for (let ms = 0; ms < 10_000; ms++) {
+      acceptors.now = rig.now + ms;
+      for (const [a, round] of rounds.entries()) {
+        if (ms >= seconds[a]! * 1_000) continue;
+        const reply = acceptors.give(a, owner(9), prepare(classic(round + STEP, 9), { purpose: 'decree' }));
+        if (reply?.kind === 'promised') rounds[a] = round + STEP;
+      }
+    }
+    expect(rounds[0]).toBeGreaterThan(10 * STEP);
+    rig.tick(10_000);
+    expect(msUntilChosen(acceptors, protocol, (a) => a !== down, rig)).toBeLessThan(msMax);
   });
 });
 
