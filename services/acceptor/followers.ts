@@ -27,7 +27,7 @@ import {
 } from '../../shared/wire/codec/learner.ts';
 import type { FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
 import { Echo } from './echo.ts';
-import { isLater, receiveFrames } from './frames.ts';
+import { inTurns, isLater, receiveFrames } from './frames.ts';
 import type { Claim, ListedLearners } from './listed-learners.ts';
 import { newerThan } from './sessions.ts';
 import type { StreamPorts } from './sessions.ts';
@@ -68,6 +68,8 @@ interface Follower {
   /** From the hello until the learner is confirmed. */
   doubted: Doubted | undefined;
   readonly echo: Echo;
+  /** Takes the messages of a frame. */
+  readonly take: (messages: readonly FromLearner[]) => void;
   /** When its last frame came. */
   heardAt: number;
   values: boolean;
@@ -183,6 +185,9 @@ export class Followers {
       incarnation: undefined,
       doubted: undefined,
       echo: new Echo(stream, this.#ports.clock),
+      take: inTurns(stream, (message) => {
+        if (!follower.closed && follower.greeted !== undefined) this.#onMessage(follower, follower.greeted, message);
+      }),
       heardAt: -Infinity,
       values: false,
       dirty: new Set<string>(),
@@ -328,9 +333,9 @@ export class Followers {
     follower.heardAt = this.#ports.clock.now();
     const newest = follower.greeted === undefined && hello !== undefined ? this.#newerThan(hello, follower) : undefined;
     if (newest !== undefined) return this.#dismiss(follower, newest);
-    const greeted = follower.greeted ?? this.#greet(follower, hello);
+    if (follower.greeted === undefined) this.#greet(follower, hello);
     if (pulse !== undefined) follower.echo.answer(pulse);
-    for (const message of messages) this.#onMessage(follower, greeted, message);
+    follower.take(messages);
   }
 
   #newerThan(hello: FollowHello, { context }: Follower): Configuration | undefined {
@@ -345,7 +350,7 @@ export class Followers {
     });
   }
 
-  #greet(follower: Follower, hello: FollowHello | undefined): Greeted {
+  #greet(follower: Follower, hello: FollowHello | undefined): void {
     if (hello === undefined) throw new SynodError('INVALID_ARGUMENT', 'the first frame of a follower needs a hello');
     const { header, learnerDisk, values, remembered, acceptor } = hello;
     const { id, incarnation } = checkHeader(header, this.#ports.expected, ['learner'], follower.context);
@@ -384,7 +389,6 @@ export class Followers {
       follower.doubted = { held: new Map(), hasDropped: false, cancel: () => undefined };
       void this.#confirm(follower, claim, 1);
     } else this.#endOldStreams(id);
-    return greeted;
   }
 
   #admitDoubted(learner: number): void {

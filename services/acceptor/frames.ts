@@ -4,6 +4,7 @@
  */
 import type { ServerDuplexStream } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
+import { Fifo } from '../../shared/base/fifo.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 import type { Header } from '../../shared/wire/codec/header.ts';
 
@@ -11,6 +12,8 @@ import type { Header } from '../../shared/wire/codec/header.ts';
 const HELLO_MS = 1_500;
 /** It is tried again after this part of the time that it has waited. */
 const AGAIN_PART = 0.05;
+/** Messages of one stream that are handled in a turn of the event loop: about 20 ms of work. */
+const MESSAGES_A_TURN = 2_000;
 
 export interface Receiver {
   readonly isClosed: () => boolean;
@@ -49,4 +52,33 @@ export function receiveFrames(stream: ServerDuplexStream<Buffer, Buffer>, clock:
     // Its sender does not wait for the welcome.
     else if (!receiver.isClosed()) receiver.onError(refusal);
   });
+}
+
+/**
+ * R14: a frame can hold more than 100,000 messages. The returned function takes those of each frame, and hands them to `onMessage` in their
+ * order, `MESSAGES_A_TURN` at most in a turn. The stream is not read while some wait. An empty frame counts as one message.
+ */
+export function inTurns<Message>(
+  stream: { pause(): unknown; resume(): unknown },
+  onMessage: (message: Message) => void,
+): (messages: readonly Message[]) => void {
+  const waiting = new Fifo<Message>();
+  let left = MESSAGES_A_TURN;
+  let isPaused = false;
+  const handle = (): void => {
+    for (; left > 0 && waiting.length > 0; left--) onMessage(waiting.shift() as Message);
+    if (left > 0 || isPaused) return;
+    isPaused = true;
+    stream.pause();
+    setImmediate(() => {
+      [left, isPaused] = [MESSAGES_A_TURN, false];
+      handle();
+      if (left > 0) stream.resume();
+    });
+  };
+  return (messages) => {
+    if (messages.length === 0) left--;
+    for (const message of messages) waiting.push(message);
+    handle();
+  };
 }

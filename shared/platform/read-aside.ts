@@ -5,11 +5,15 @@
 import fs from 'node:fs';
 import { notAFile } from './whole-file.ts';
 
-/** A read that takes longer is taken to hang. Milliseconds. */
-const HANGS_MS = 1_000;
+/**
+ * A read is taken to hang after so many ticks of a timer, which is a second or more. The clock would not do: a read needs several turns of
+ * the event loop, and those of a busy process are long.
+ */
+const HANGS_TICKS = 20;
+const TICK_MS = 50;
 
 let last: Promise<unknown> = Promise.resolve();
-let underWay: { readonly file: string; readonly since: number } | undefined;
+let underWay: { readonly file: string; ticks: number } | undefined;
 
 /** Begins when all earlier reads have ended. Rejects with FAILED_PRECONDITION if something other than a file has this name. */
 export function readAside(file: string): Promise<Buffer> {
@@ -20,16 +24,18 @@ export function readAside(file: string): Promise<Buffer> {
 
 /** The file whose read hangs, if there is one. */
 export function hangingFile(): string | undefined {
-  return underWay !== undefined && performance.now() - underWay.since > HANGS_MS ? underWay.file : undefined;
+  return underWay !== undefined && underWay.ticks >= HANGS_TICKS ? underWay.file : undefined;
 }
 
 async function read(file: string): Promise<Buffer> {
-  underWay = { file, since: performance.now() };
+  const own = (underWay = { file, ticks: 0 });
+  const timer = setInterval(() => own.ticks++, TICK_MS).unref();
   try {
     // A pipe would be waited for without end.
     if (!(await fs.promises.stat(file)).isFile()) throw notAFile(file);
     return await fs.promises.readFile(file);
   } finally {
+    clearInterval(timer);
     underWay = undefined;
   }
 }

@@ -3,7 +3,9 @@
  * followers alike.
  * Method: real servers and clients on loopback, disks in memory whose syncs can be held back. Every wait is for a condition.
  */
+import { PassThrough } from 'node:stream';
 import { afterEach, describe, expect, test } from '@jest/globals';
+import { inTurns } from '../../services/acceptor/frames.ts';
 import { keptBecause } from '../../services/acceptor/status.ts';
 import { AcceptorServiceService as Service } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
 import { raw } from '../../shared/wire/raw.ts';
@@ -328,5 +330,26 @@ describe('a restart', () => {
     expect(promised.answer).toMatchObject({ $case: 'promised', value: { votes: [{ ballot: { round: 3 } }] } });
     // The first one is dead, and its disk answers nothing: ending it waits for nothing.
     first.acceptor.core.silenceForEver();
+  });
+});
+
+describe('R14: very many messages of a learner', () => {
+  const ids = Array.from({ length: 5_000 }, (_, at) => at + 1);
+
+  test('are handled in several turns, and the stream is not read meanwhile', async () => {
+    const [stream, handled] = [new PassThrough().resume(), [] as number[]];
+    inTurns(stream, (id: number) => void handled.push(id))(ids);
+    expect([handled.length, stream.isPaused()]).toEqual([2_000, true]);
+    await until(() => !stream.isPaused());
+    expect(handled).toEqual(ids);
+  });
+
+  test('are all answered in their order, and so is the next frame', async () => {
+    const { acceptor } = await start(configOf());
+    const follower = follow(to(acceptor));
+    await until(() => follower.welcomes.length === 1);
+    for (const frame of [ids, [0]]) follower.send(...frame.map((id) => ({ kind: 'tip?', log: 'a', id }) as const));
+    await until(() => follower.received.length > ids.length);
+    expect(follower.received).toMatchObject([...ids, 0].map((id) => ({ kind: 'tip', id })));
   });
 });

@@ -127,8 +127,9 @@ test('what has taken the place of a file is not read: it might never end', async
   expect(said).toEqual([expect.stringContaining('cert is not a file')]);
 });
 
-/** The next look at a file hangs until `release`. Resolves when it has hung for a minute. */
-async function hang(certificates: Certificates) {
+/** The next look at a file hangs until `release`. Resolves when it has hung for a minute, in so many turns of the event loop. */
+async function hang(certificates: Certificates, turns = 1_000) {
+  const timers = jest.spyOn(globalThis, 'setInterval');
   const { stat } = fs.promises;
   let goOn = (): void => undefined;
   const held = new Promise<void>((resolve) => (goOn = resolve));
@@ -136,6 +137,7 @@ async function hang(certificates: Certificates) {
   const reading = certificates.reread();
   await new Promise(setImmediate);
   jest.spyOn(performance, 'now').mockReturnValue(performance.now() + 60_000);
+  for (let i = 0; i < turns; i++) timers.mock.lastCall?.[0]();
   const release = (): Promise<void> => {
     goOn();
     return reading;
@@ -153,6 +155,14 @@ test('while a read hangs, the process begins no other and says so once; then it 
   await Promise.all([release(), waiting]);
   expect([count, saidMeanwhile]).toEqual([1, [expect.stringContaining(`the read of ${file('ca')} does not end`)]]);
   expect([said, other.said]).toEqual([['renewed'], ['renewed']]);
+});
+
+test('a read that is slow because the process is busy is not said to hang', async () => {
+  const { certificates, said } = open();
+  const { release } = await hang(certificates, 3);
+  await certificates.reread();
+  await release();
+  expect(said).toEqual([]);
 });
 
 test('what a read brings after the close is not used', async () => {
