@@ -186,7 +186,11 @@ export class Followers {
       doubted: undefined,
       echo: new Echo(stream, this.#ports.clock),
       take: inTurns(stream, (message) => {
-        if (!follower.closed && follower.greeted !== undefined) this.#onMessage(follower, follower.greeted, message);
+        try {
+          if (!follower.closed && follower.greeted !== undefined) this.#onMessage(follower, follower.greeted, message);
+        } catch (error) {
+          this.#fail(follower, error);
+        }
       }),
       heardAt: -Infinity,
       values: false,

@@ -56,7 +56,8 @@ export function receiveFrames(stream: ServerDuplexStream<Buffer, Buffer>, clock:
 
 /**
  * R14: a frame can hold more than 100,000 messages. The returned function takes those of each frame, and hands them to `onMessage` in their
- * order, `MESSAGES_A_TURN` at most in a turn. The stream is not read while some wait. An empty frame counts as one message.
+ * order. After every `MESSAGES_A_TURN`, the stream and the rest wait for the next turn. An empty frame counts as one message. `onMessage` must
+ * not throw.
  */
 export function inTurns<Message>(
   stream: { pause(): unknown; resume(): unknown },

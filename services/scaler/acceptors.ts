@@ -68,7 +68,7 @@ export class Acceptors {
   /** Resolves once the step is chosen. It is not made if the configuration is another one than in `view` by now. */
   async change(pods: Pods, view: View, { add, remove, replace = [] }: Step): Promise<Configuration> {
     const [asked, header] = [this.#asked, this.#header];
-    if (asked === undefined) throw new SynodError('UNAVAILABLE', 'no member answers');
+    if (asked === undefined) throw new SynodError('UNAVAILABLE', 'no member gives the configuration');
     const newcomers = add.map((acceptor) => ({ acceptor, address: addressOf(pods, acceptor) }));
     // Without an address, a member keeps the one that it has.
     const replaced = replace.map((acceptor) => ({ acceptor, address: '' }));

@@ -14,7 +14,7 @@ import { realClock, within } from './clock.ts';
 import { closeStrayDebugger } from './debugger.ts';
 import { leaveReason } from './last-words.ts';
 import { hasLookupOlderThan } from './lookups.ts';
-import { hangingFile } from './read-aside.ts';
+import { hasSlowRead } from './read-aside.ts';
 
 /** Exit codes with a meaning for whoever started the process. */
 export const EXIT = {
@@ -197,7 +197,7 @@ export function exitProcess(code: number): never {
  * where the exit code says more than a signal would.
  */
 function killIfHeldUp(code: number): void {
-  if (hangingFile() === undefined && !(code === EXIT.failed && hasLookupOlderThan(SLOW_LOOKUP_MS))) return;
+  if (!hasSlowRead() && !(code === EXIT.failed && hasLookupOlderThan(SLOW_LOOKUP_MS))) return;
   // The kernel ignores a SIGKILL that process 1 of a container sends to itself.
   if (process.pid === 1) process.abort();
   process.kill(process.pid, 'SIGKILL');

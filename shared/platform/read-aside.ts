@@ -13,7 +13,7 @@ const HANGS_TICKS = 20;
 const TICK_MS = 50;
 
 let last: Promise<unknown> = Promise.resolve();
-let underWay: { readonly file: string; ticks: number } | undefined;
+let underWay: { readonly file: string; readonly since: number; ticks: number } | undefined;
 
 /** Begins when all earlier reads have ended. Rejects with FAILED_PRECONDITION if something other than a file has this name. */
 export function readAside(file: string): Promise<Buffer> {
@@ -27,8 +27,13 @@ export function hangingFile(): string | undefined {
   return underWay !== undefined && underWay.ticks >= HANGS_TICKS ? underWay.file : undefined;
 }
 
+/** Whether a read has lasted a second by the clock, also if only because the process is busy. */
+export function hasSlowRead(): boolean {
+  return underWay !== undefined && performance.now() - underWay.since > HANGS_TICKS * TICK_MS;
+}
+
 async function read(file: string): Promise<Buffer> {
-  const own = (underWay = { file, ticks: 0 });
+  const own = (underWay = { file, since: performance.now(), ticks: 0 });
   const timer = setInterval(() => own.ticks++, TICK_MS).unref();
   try {
     // A pipe would be waited for without end.

@@ -4,7 +4,7 @@
  * Method: real servers and clients on loopback, disks in memory whose syncs can be held back. Every wait is for a condition.
  */
 import { PassThrough } from 'node:stream';
-import { afterEach, describe, expect, test } from '@jest/globals';
+import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { inTurns } from '../../services/acceptor/frames.ts';
 import { keptBecause } from '../../services/acceptor/status.ts';
 import { AcceptorServiceService as Service } from '../../shared/wire/gen/synod/v1/acceptor_service.ts';
@@ -344,12 +344,20 @@ describe('R14: very many messages of a learner', () => {
     expect(handled).toEqual(ids);
   });
 
-  test('are all answered in their order, and so is the next frame', async () => {
+  test('are all answered in their order, over several turns, and so is the next frame', async () => {
     const { acceptor } = await start(configOf());
     const follower = follow(to(acceptor));
     await until(() => follower.welcomes.length === 1);
+    const { node } = acceptor.core;
+    const [post, waiting] = [node.post.bind(node), [] as number[]];
+    jest.spyOn(node, 'post').mockImplementation((event) => {
+      waiting.push(node.waiting);
+      post(event);
+    });
     for (const frame of [ids, [0]]) follower.send(...frame.map((id) => ({ kind: 'tip?', log: 'a', id }) as const));
     await until(() => follower.received.length > ids.length);
     expect(follower.received).toMatchObject([...ids, 0].map((id) => ({ kind: 'tip', id })));
+    expect(waiting.length).toBeGreaterThan(ids.length);
+    expect(Math.max(...waiting)).toBeLessThan(ids.length - 1);
   });
 });

@@ -338,7 +338,7 @@ function drawStrangers(prng: Prng, setup: Setup, parts: Part[]): void {
     parts.push({
       at: prng.next() * setup.faultsMs,
       kind: 'stranger',
-      steps: prng.pick([0, 1, 3]),
+      steps: prng.pick([0, 1, 4]),
       log: prng.pick(['a', 'b', 'f', `decree-${prng.below(DECREES) + 1}`]),
       acceptors: acceptors.filter(() => isEverywhere || prng.chance(0.4)),
     });

@@ -132,7 +132,7 @@ function print(rows: readonly HistoryRow[], told: readonly Told[], context: Cont
   io.out('Totals of all logs since each proposer started, including session openings:');
   for (const line of counts.map(countText)) io.out(`  ${showLine(line)}`);
   if (counts.length === 0)
-    io.out(told.some(({ last }) => last === undefined) ? '  nothing at those that gave their totals' : '  nothing yet');
+    io.out(told.some(({ last }) => last === undefined) ? '  none from the proposers that reported' : '  nothing yet');
   for (const line of told.map(keptText)) io.out(`  ${showLine(line)}`);
 }
 

@@ -46,7 +46,7 @@ const UNEARNED_BYTES = 16 * 1024;
 /** The round of a log rises by `LIMITS.roundsAheadMax` at most once in so many milliseconds, after `STEPS_AT_ONCE` such steps. */
 const STEP_MS = 1_000;
 const STEPS_AT_ONCE = 4;
-/** A rise of so few rounds is not counted: proposers that compete make those. */
+/** A rise of so few rounds is not counted: competing proposers cause such rises. */
 const FREE_ROUNDS = 16;
 
 /** Of all logs: the sum of `bytesKept`, and the number that are held back. */
@@ -80,7 +80,7 @@ export interface LogRecord {
   /** The most that one rise of the floor took off `bytesKept`, as far as this start knows. */
   trimmedMost: number;
   overrideAt: number;
-  /** When the round would have got where it is, had it risen no faster than one step in `STEP_MS`. */
+  /** When the round would have reached its present value, had it risen no faster than one step in `STEP_MS`. */
   climbedAt: number;
   /** Incremented when a vote below `kept` changes, so that a load that ran in the meantime is repeated. */
   oldVotesVersion: number;
@@ -294,9 +294,9 @@ export function isLedByOther(log: LogRecord, asker: Owner): boolean {
 }
 
 /**
- * Whether a round is so far above everything promised or voted here that no correct proposer needs it at once. It is refused, and nothing
- * changes. A proposer that must get there asks for intermediate rounds (`bringUp`). These steps are paced: otherwise a faulty proposer
- * could take one acceptor further in seconds than a correct one takes the others in hours.
+ * Whether a round is too far above everything promised or voted here to be taken now. It is refused, and nothing changes. A proposer
+ * that must get there asks for intermediate rounds (`bringUp`). These steps are paced: otherwise a faulty proposer could take one acceptor
+ * further in seconds than a correct one takes the others in hours.
  */
 export function isFarAbove(log: LogRecord, ballot: Ballot, now: number): boolean {
   const steps = stepsTo(log, ballot);

@@ -47,6 +47,8 @@ export class Rounds {
 
 /** The most rounds that a proposer skips at once, well below what acceptors accept. Rounds up to this are reached in one step. */
 const NEAR = LIMITS.roundsAheadMax / 2;
+/** Ballots in a row that wait for a lagging acceptor. It may never rise, for example if its journal is full. */
+const WAITS_MAX = 8;
 
 /** The rounds that acceptors named in one log. They tell above which round a quorum can promise. */
 export class HeardRounds {
@@ -55,8 +57,9 @@ export class HeardRounds {
   readonly #named: number[];
   /** The greatest round that any member named. */
   #greatest = 0;
-  /** The greatest round of an acceptor that refused the last ballot as too far ahead. */
+  /** The greatest round of an acceptor that has refused a ballot as too far ahead since the last call of `above`. */
   #lagging = -Infinity;
+  #waits = 0;
 
   constructor(quorum: QuorumSystem) {
     this.#quorum = quorum;
@@ -84,12 +87,13 @@ export class HeardRounds {
   /**
    * The round that the next ballot must exceed: the greatest that was named, if it is near. A round far above the others is approached
    * in steps, since acceptors refuse to skip so many at once. So one acceptor with an absurd round cannot block the log for the others.
-   * No step is made while an acceptor that lags is nearer than that round: acceptors rise at a fixed pace, and could be left behind for good.
+   * Acceptors pace large rises, so the steps are rare while the ballot is closer to a lagging acceptor than to that round.
    * Call it once for each ballot.
    */
   above(last: number): number {
     const base = Math.max(last, this.#needed());
-    const waits = base - this.#lagging < this.#greatest - base;
+    const waits = this.#waits < WAITS_MAX && this.#greatest - base > Math.max(NEAR, base - this.#lagging);
+    this.#waits = waits ? this.#waits + 1 : 0;
     this.#lagging = -Infinity;
     return waits ? base : Math.max(base, Math.min(this.#greatest, base + NEAR));
   }

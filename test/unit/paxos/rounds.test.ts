@@ -65,6 +65,19 @@ describe('what the next ballot must be above', () => {
     rounds.hearRefusal(1, rejected(classic(last), classic(8 * STEP), { reason: 'round' }));
     expect([rounds.above(last), rounds.above(last)]).toEqual([last + step, last + STEP / 2]);
   });
+
+  test.each([
+    ['goes on with every ninth ballot if the acceptor that lags never rises', SILLY, 0, 8],
+    ['goes to a near round at once, whatever an acceptor says that refuses', 5_000, 7, 0],
+  ])('%s', (_, greatest, lagging, waits) => {
+    const rounds = new HeardRounds(majority(3));
+    rounds.hear(0, classic(greatest));
+    const bases = Array.from({ length: 10 }, () => {
+      rounds.hearRefusal(1, rejected(classic(1), classic(lagging), { reason: 'round' }));
+      return rounds.above(1);
+    });
+    expect(bases.findIndex((base) => base > 1)).toBe(waits);
+  });
 });
 
 /** Three acceptors, and the rounds that each of them had promised in the log before. */

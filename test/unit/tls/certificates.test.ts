@@ -178,7 +178,7 @@ test('a process that ends kills itself only while a read hangs, for which its ex
   const kill = jest.spyOn(process, 'kill').mockReturnValue(true);
   const exit = jest.spyOn(process, 'exit').mockImplementation(() => process.emit('exit', 0) as never);
   const stop = (): Promise<void> => new Lifecycle({ log: silentLog, graceMs: 0 }).stop('a test', 0);
-  const { release } = await hang(open().certificates);
+  const { release } = await hang(open().certificates, 3);
   await stop();
   await release();
   expect(kill.mock.calls).toEqual([[process.pid, 'SIGKILL']]);
