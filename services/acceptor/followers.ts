@@ -28,7 +28,7 @@ import {
 import type { FollowHello, FromLearner, ToLearnerOrTip } from '../../shared/wire/codec/learner.ts';
 import { Echo } from './echo.ts';
 import { inTurns, isLater, receiveFrames } from './frames.ts';
-import type { Claim, ListedLearners } from './listed-learners.ts';
+import { claimOf, type Claim, type ListedLearners } from './listed-learners.ts';
 import { newerThan } from './sessions.ts';
 import type { StreamPorts } from './sessions.ts';
 import { withoutValues } from './without-values.ts';
@@ -185,12 +185,13 @@ export class Followers {
       incarnation: undefined,
       doubted: undefined,
       echo: new Echo(stream, this.#ports.clock),
-      take: inTurns(stream, (message) => {
-        try {
+      take: inTurns(stream, {
+        onMessage: (message) => {
           if (!follower.closed && follower.greeted !== undefined) this.#onMessage(follower, follower.greeted, message);
-        } catch (error) {
+        },
+        onError: (error) => {
           this.#fail(follower, error);
-        }
+        },
       }),
       heardAt: -Infinity,
       values: false,
@@ -545,8 +546,4 @@ export class Followers {
 
 function frameFor({ membership }: Follower, messages: readonly ToLearnerOrTip[], position: number): Buffer {
   return encodeToLearner(messages, position, membership?.recordAt(position).seal);
-}
-
-function claimOf({ header, learnerDisk: disk, key }: FollowHello, { caller }: StreamContext): Claim {
-  return { learner: header.id, disk, incarnation: header.incarnation, key, isCertified: caller?.id !== undefined };
 }

@@ -56,18 +56,23 @@ export function receiveFrames(stream: ServerDuplexStream<Buffer, Buffer>, clock:
 
 /**
  * R14: a frame can hold more than 100,000 messages. The returned function takes those of each frame, and hands them to `onMessage` in their
- * order. After every `MESSAGES_A_TURN`, the stream and the rest wait for the next turn. An empty frame counts as one message. `onMessage` must
- * not throw.
+ * order. After every `MESSAGES_A_TURN`, the stream and the rest wait for the next turn. An empty frame counts as one message.
  */
 export function inTurns<Message>(
   stream: { pause(): unknown; resume(): unknown },
-  onMessage: (message: Message) => void,
+  { onMessage, onError }: Pick<Receiver, 'onError'> & { readonly onMessage: (message: Message) => void },
 ): (messages: readonly Message[]) => void {
   const waiting = new Fifo<Message>();
   let left = MESSAGES_A_TURN;
   let isPaused = false;
   const handle = (): void => {
-    for (; left > 0 && waiting.length > 0; left--) onMessage(waiting.shift() as Message);
+    for (; left > 0 && waiting.length > 0; left--) {
+      try {
+        onMessage(waiting.shift() as Message);
+      } catch (error) {
+        onError(error);
+      }
+    }
     if (left > 0 || isPaused) return;
     isPaused = true;
     stream.pause();

@@ -15,6 +15,8 @@ import { readConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { hexOf, ID_BYTES } from '../../shared/wire/codec/fields.ts';
 import { readHeader, writeHeader } from '../../shared/wire/codec/header.ts';
 import { LearnerServiceService } from '../../shared/wire/gen/synod/v1/learner_service.ts';
+import type { StreamContext } from '../../shared/platform/grpc/context.ts';
+import type { FollowHello } from '../../shared/wire/codec/learner.ts';
 
 /** What a stream says of its learner. */
 export interface Claim {
@@ -167,4 +169,9 @@ export class ListedLearners {
     const member = new Member('learner', id, address, this.#host);
     this.#listed.set(id, { member, said: undefined, trouble: undefined, asking: undefined });
   }
+}
+
+/** What a learner says of itself in its hello. */
+export function claimOf({ header, learnerDisk: disk, key }: FollowHello, { caller }: StreamContext): Claim {
+  return { learner: header.id, disk, incarnation: header.incarnation, key, isCertified: caller?.id !== undefined };
 }

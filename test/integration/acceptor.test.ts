@@ -338,7 +338,7 @@ describe('R14: very many messages of a learner', () => {
 
   test('are handled in several turns, and the stream is not read meanwhile', async () => {
     const [stream, handled] = [new PassThrough().resume(), [] as number[]];
-    inTurns(stream, (id: number) => void handled.push(id))(ids);
+    inTurns(stream, { onMessage: (id: number) => void handled.push(id), onError: () => void handled.push(-1) })(ids);
     expect([handled.length, stream.isPaused()]).toEqual([2_000, true]);
     await until(() => !stream.isPaused());
     expect(handled).toEqual(ids);

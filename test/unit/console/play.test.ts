@@ -110,7 +110,7 @@ describe('healing', () => {
 
   /** Two acceptors. Calls to the first fail with `first.error`, once that is set. */
   function played(processes?: Processes) {
-    const first: { error?: ClientError | undefined; marks?: Pick<Member, 'spare'> } = {};
+    const first: { error?: ClientError | undefined; marks?: Partial<Member> } = {};
     const answer = <T>(address: string, value: T): Promise<T> =>
       address === 'one:1' && first.error !== undefined ? Promise.reject(first.error) : Promise.resolve(value);
     jest.spyOn(faults, 'add').mockImplementation((address, fault) => answer(address, fault as Fault));
@@ -161,6 +161,12 @@ describe('healing', () => {
     await expect(hurts.make(ISOLATE)).rejects.toThrow('acceptor 1 does not support faults');
     list.mockRejectedValue(new ClientError('FAILED_PRECONDITION', 'switched off', 'none'));
     expect((await hurts.look()).unwilling).toHaveLength(2);
+  });
+
+  test('is refused with the words of a member that refuses the console', async () => {
+    const { first, hurts } = played();
+    first.marks = { said: 'this caller may not read', deniesCaller: true };
+    await expect(hurts.make(ISOLATE)).rejects.toThrow('this caller may not read');
   });
 
   test('of everything reaches an acceptor that was removed', async () => {
