@@ -56,7 +56,11 @@ runMain(async () => {
   const server = createServer(
     { ...BOUNDED, ...SHORT_REQUESTS },
     inOrder((request, response) => {
-      void answer(scaler, request).then(([status, body]) => response.writeHead(status).end(`${body}\n`));
+      const left = new AbortController();
+      response.once('close', () => {
+        left.abort();
+      });
+      void answer(scaler, request, left.signal).then(([status, body]) => response.writeHead(status).end(`${body}\n`));
     }),
   );
   boundCallers(server, undefined);
@@ -77,11 +81,15 @@ function asOperator({
   return { secured: securedBy({ ca, cert, key }) };
 }
 
-async function answer(scaler: Scaler, { method, url = '' }: IncomingMessage): Promise<[status: number, body: string]> {
+async function answer(
+  scaler: Scaler,
+  { method, url = '' }: IncomingMessage,
+  left: AbortSignal,
+): Promise<[status: number, body: string]> {
   if (url === '/livez') return [200, 'ok'];
   if (url === '/readyz') return scaler.trouble === undefined ? [200, 'ok'] : [503, scaler.trouble];
   const [, id] = /^\/may-stop\/(\d{1,5})$/.exec(url) ?? [];
   if (method !== 'POST' || id === undefined) return [404, 'there are /livez, /readyz and POST /may-stop/ID'];
-  const verdict = await scaler.mayStop(Number(id));
+  const verdict = await scaler.mayStop(Number(id), left);
   return [STATUS[verdict.kind], verdict.kind === 'go' ? 'ok' : verdict.why];
 }

@@ -28,7 +28,7 @@ interface Question {
 
 export class Scaler {
   readonly #ports: ScalerPorts;
-  #questions: Question[] = [];
+  readonly #questions = new Set<Question>();
   /** When acceptors were let go, by id. */
   readonly #letGo = new Map<number, number>();
   #changeAt = -Infinity;
@@ -47,15 +47,27 @@ export class Scaler {
     return this.#trouble;
   }
 
-  /** The next round answers: an earlier one may not have seen the `kubectl scale` that ends this pod. */
-  mayStop(id: number): Promise<Verdict> {
-    return new Promise((answer) => this.#questions.push({ id, answer }));
+  /**
+   * The next round answers: an earlier one may not have seen the `kubectl scale` that ends this pod. `left` withdraws the question, so that
+   * no more wait than callers are connected (R14).
+   */
+  mayStop(id: number, left?: AbortSignal): Promise<Verdict> {
+    return new Promise((resolve) => {
+      const answer = (verdict: Verdict): void => {
+        this.#questions.delete(question);
+        resolve(verdict);
+      };
+      const question = { id, answer };
+      this.#questions.add(question);
+      left?.addEventListener('abort', () => {
+        answer({ kind: 'unknown', why: 'the caller has left' });
+      });
+    });
   }
 
   /** Never rejects. Call it again only after it has ended. */
   async round(): Promise<void> {
-    const questions = this.#questions;
-    this.#questions = [];
+    const questions = [...this.#questions];
     // The step may be chosen and end after the view was taken.
     const adding = this.#adding;
     const wasChanging = this.#changeAt === Infinity;
@@ -65,7 +77,7 @@ export class Scaler {
       const view = pods.replicas === 0 ? undefined : await this.#ports.acceptors.look(pods, questions.length > 0);
       this.#trouble = undefined;
       this.#logged.delete('look');
-      for (const { id, answer } of questions)
+      for (const { id, answer } of questions.filter((question) => this.#questions.has(question)))
         answer(view === undefined ? { kind: 'go' } : this.#judge(id, pods, view, adding));
       if (view === undefined) {
         gone?.forget();

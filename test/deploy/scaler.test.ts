@@ -116,6 +116,24 @@ describe('a round', () => {
     return (await verdicts).map(({ kind }) => kind);
   }
 
+  test.each([
+    ['forgets the question of a caller that has left, and lets another pod go', true, ['unknown', 'go']],
+    ['lets the pod go whose caller is still there (control)', false, ['go', 'stay']],
+  ])('%s', async (_, leaves, kinds) => {
+    const [scaler, left] = [
+      scalerOf(
+        async () => pods(3),
+        () => 0,
+      ),
+      new AbortController(),
+    ];
+    const verdicts = Promise.all([scaler.mayStop(1, left.signal), scaler.mayStop(2)]);
+    const round = scaler.round();
+    if (leaves) left.abort();
+    await round;
+    expect((await verdicts).map(({ kind }) => kind)).toEqual(kinds);
+  });
+
   test('lets one of three pods go that are deleted at once, and the next when that one is back', async () => {
     let now = 0;
     const scaler = scalerOf(
