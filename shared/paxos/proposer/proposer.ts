@@ -178,6 +178,7 @@ export class Proposer implements Machine<ProposerEvent, ProposerEffect> {
     const ctx = this.#ctx;
     ctx.quorum = quorum;
     ctx.down = 0;
+    ctx.usedRounds.beginConfiguration();
     this.#endings.clear();
     ctx.out.push({ kind: 'configured' });
     for (const part of [this.#leaders, this.#decrees, this.#fast, this.#finishing, this.#probe]) part.clear();

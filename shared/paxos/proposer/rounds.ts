@@ -1,11 +1,14 @@
 /**
  * Which round a proposer uses next in a log. Each log has rounds of its own, because a round that was heard of in one log says nothing
- * about another. No start of a proposer uses a round of a log twice (R2).
+ * about another. No start of a proposer uses a round of a log twice in one configuration (R2).
  */
 import { LIMITS } from '../../base/limits.ts';
 import type { Ballot } from '../ballot.ts';
 import type { Rejected } from '../messages.ts';
 import type { QuorumSystem } from '../quorum/quorum.ts';
+
+/** The most rounds that a proposer skips at once, well below what acceptors accept. Rounds up to this are reached in one step. */
+const NEAR = LIMITS.roundsAheadMax / 2;
 
 /** The last round that this start used in each log, whether or not the log is known to anything else here. */
 export class Rounds {
@@ -32,6 +35,15 @@ export class Rounds {
     return round;
   }
 
+  /**
+   * A newer configuration begins, in which no ballot of this start was ever used (R17). Its acceptors begin each log at round 1, and would
+   * need a second for each step to a far round. So those logs begin again here, too.
+   */
+  beginConfiguration(): void {
+    for (const [log, round] of this.#last) if (round > NEAR) this.#last.delete(log);
+    if (this.#forgotten > NEAR) this.#forgotten = 0;
+  }
+
   /** Forgets the half of the logs with the lowest rounds. Unknown logs begin above these, which skips a few numbers. */
   #forget(): void {
     const rounds = Float64Array.from(this.#last.values()).sort();
@@ -45,8 +57,6 @@ export class Rounds {
   }
 }
 
-/** The most rounds that a proposer skips at once, well below what acceptors accept. Rounds up to this are reached in one step. */
-const NEAR = LIMITS.roundsAheadMax / 2;
 /** Ballots in a row that wait for a lagging acceptor. It may never rise, for example if its journal is full. */
 const WAITS_MAX = 8;
 

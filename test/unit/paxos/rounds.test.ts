@@ -146,6 +146,18 @@ describe.each(['multi', 'basic'] as const)('an honest proposer gets on (%s)', (p
   });
 });
 
+test.each([
+  ['a log with very many rounds goes on at once after a change of the acceptors (R17)', 1_000 * STEP, false],
+  ['one with few goes on above its last round (control)', 1_000, true],
+])('%s', (_, round, isAbove) => {
+  const [rig, heirs] = [new ProposerRig(), holding([1, 1, 1])];
+  msUntilChosen(holding([round, round, round]), 'basic', undefined, rig);
+  rig.out.length = 0;
+  rig.step({ kind: 'configured', quorum: majority(3) });
+  expect(msUntilChosen(heirs, 'basic', undefined, rig)).toBeLessThan(2_000);
+  expect([...heirs.all[0]!.status()][0]!.promised.round > round).toBe(isAbove);
+});
+
 describe('a proposer that met a silly round in one log', () => {
   const rig = new ProposerRig();
   const acceptors = holding([2 ** 48, 2 ** 48, 2 ** 48]);
