@@ -13,14 +13,14 @@ import { ROOT, prepare } from './prepare.mjs';
 const HELP = `usage: npm run proof -- [--out FILE] [--rehearse]
 
 Runs 10,000 seeds of the simulator, plants every fault, searches every state of the small worlds, and hurts real processes for
-20 minutes. About an hour on two cores. It prints the commit, a line for each part, and at the end how many passed.
+20 minutes. 60 to 90 minutes on two cores. It prints the commit, a line for each part, and at the end how many passed.
   --out FILE   writes the result as JSON, too
   --rehearse   runs each part for seconds, to see whether it works on this machine; this proves nothing
 
 exit: 0 all parts passed, 1 a part failed or the sources changed meanwhile, 2 a wrong flag, 130 or 143 ended by a signal`;
 
-/** Ends a part that hangs; none takes half as long on two cores. */
-const PART_MS_MAX = 80 * 60_000;
+/** Ends a part that hangs; the seeds have taken up to 70 minutes on two cores. */
+const PART_MS_MAX = 120 * 60_000;
 /** For a part that is told to end and undoes what it did. Only one that hangs is killed. */
 const END_MS_MAX = 120_000;
 
@@ -151,7 +151,7 @@ async function main({ out, rehearse }) {
   makeFolder(work, 0o777);
   say(`Commit ${before.commit ?? 'unknown: this is no checkout'}`);
   if (before.changed.length > 0) say(`The tree is dirty: ${before.changed.length} files are not as in this commit.`);
-  say(rehearse ? 'A rehearsal, which proves nothing.' : 'This takes about an hour on two cores.');
+  say(rehearse ? 'A rehearsal, which proves nothing.' : 'This takes 60 to 90 minutes on two cores.');
   const stop = (code) => {
     isEnding = true;
     process.exitCode = code;

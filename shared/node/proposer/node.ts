@@ -124,7 +124,8 @@ export class ProposerNode {
 
   /**
    * Goes on in a newer configuration (R17). From this call on, post nothing from the acceptors of the one before. When `connect` is called,
-   * `toAcceptor` must send to the new ones, and their messages may be posted.
+   * `toAcceptor` must send to the new ones, and their messages may be posted. Never call it twice for one configuration: ballots may be
+   * used again afterwards (R2).
    */
   reconfigure(quorum: QuorumSystem, connect: () => void): void {
     this.#onConfigured.push(() => {

@@ -7,7 +7,7 @@ import { assert, assertNever } from '../../base/assert.ts';
 import { Batch } from '../../base/batch.ts';
 import type { Fifo } from '../../base/fifo.ts';
 import { LIMITS } from '../../base/limits.ts';
-import { compareBallots, formatBallot, ownedBy, type Ballot } from '../ballot.ts';
+import { compareBallots, formatBallot, ownedBy, sameBallot, type Ballot } from '../ballot.ts';
 import { checkLog, slotsUsedUp } from '../broken-log.ts';
 import type { Accepted, Prepare, Promised, Rejected } from '../messages.ts';
 import type { Found, Phase1 } from '../phase1.ts';
@@ -387,7 +387,9 @@ export class Leadership {
    * refusals depose it: the claim may be false, or from another configuration.
    */
   onClaim(peer: number, ballot: Ballot): void {
-    if (this.#finishing !== undefined || compareBallots(ballot, this.#claims?.get(peer) ?? this.ballot) <= 0) return;
+    if (this.#finishing !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
+    // A peer's ballots can fall: after a restart, and in a new configuration.
+    if (sameBallot(ballot, this.#claims?.get(peer) ?? this.ballot)) return;
     (this.#claims ??= new Map()).set(peer, ballot);
     sendTo(this.#ctx, undefined, this.#prepare({ from: this.next, to: this.next + 1 }));
   }

@@ -300,7 +300,7 @@ export function createContext(
   };
 }
 
-/** A ballot that this proposer never used in the log before, above what a quorum is known to have promised. */
+/** A ballot that this proposer never used in the log in this configuration, above what a quorum is known to have promised. */
 export function freshBallot(ctx: Context, log: string, heard: HeardRounds): Ballot {
   const round = ctx.usedRounds.next(log, heard.above(ctx.usedRounds.last(log)));
   return ballotIn(round, ctx.self, CLASSIC);

@@ -365,6 +365,16 @@ describe('failover', () => {
     expect(rig.machine.leaderOf(MINE)).toBe(leader);
   });
 
+  test('a leader also asks about a claim below the last one of that peer, as after a change of the acceptors', () => {
+    const rig = two();
+    lead(rig, new Acceptors(), MINE);
+    const asked = [classic(10 ** 9, 2), classic(9, 2)].map((ballot) => {
+      rig.peer(2, { kind: 'led-change', full: false, added: [{ log: MINE, ballot }], removed: [] });
+      return rig.take('prepare').length > 0;
+    });
+    expect(asked).toEqual([true, true]);
+  });
+
   test('a leader asks about each peer that claims a higher ballot, and again when an acceptor has a new stream', () => {
     const rig = new ProposerRig(owner(2), [1, 3, 4]);
     rig.propose('first', { log: MINE });
