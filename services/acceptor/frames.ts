@@ -12,7 +12,7 @@ import type { Header } from '../../shared/wire/codec/header.ts';
 const HELLO_MS = 1_500;
 /** It is tried again after this part of the time that it has waited. */
 const AGAIN_PART = 0.05;
-/** Messages of one stream that are handled in a turn of the event loop: about 20 ms of work. */
+/** Messages of one stream that are handled before it waits for the next turn of the event loop. */
 const MESSAGES_A_TURN = 2_000;
 
 export interface Receiver {

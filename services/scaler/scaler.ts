@@ -49,7 +49,7 @@ export class Scaler {
 
   /**
    * The next round answers: an earlier one may not have seen the `kubectl scale` that ends this pod. `left` withdraws the question, so that
-   * no more wait than callers are connected (R14).
+   * the limit on connections also limits the questions (R14).
    */
   mayStop(id: number, left?: AbortSignal): Promise<Verdict> {
     return new Promise((resolve) => {

@@ -387,9 +387,13 @@ export class Leadership {
    * refusals depose it: the claim may be false, or from another configuration.
    */
   onClaim(peer: number, ballot: Ballot): void {
-    if (this.#finishing !== undefined || compareBallots(ballot, this.ballot) <= 0) return;
-    // A peer's ballots can fall: after a restart, and in a new configuration.
-    if (sameBallot(ballot, this.#claims?.get(peer) ?? this.ballot)) return;
+    // A claim below the peer's last one is new, too: its ballots can fall after a restart, and in a new configuration.
+    if (
+      this.#finishing !== undefined ||
+      compareBallots(ballot, this.ballot) <= 0 ||
+      sameBallot(ballot, this.#claims?.get(peer) ?? this.ballot)
+    )
+      return;
     (this.#claims ??= new Map()).set(peer, ballot);
     sendTo(this.#ctx, undefined, this.#prepare({ from: this.next, to: this.next + 1 }));
   }

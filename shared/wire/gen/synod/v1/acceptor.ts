@@ -51,8 +51,8 @@ export const RejectReason = {
   /**
    * REJECT_REASON_ROUND - The round is more than 2^20 above every ballot promised or voted at in this log, or above 2^52. Or the log's round rises
    * too fast: after four steps of 2^20, an acceptor takes one a second (rises of up to 16 do not count).
-   * Nothing changes. A proposer
-   * that needs such a round first asks this acceptor to promise rounds in between; `promised` shows its progress.
+   * Nothing changes. A proposer that needs such a round first asks this acceptor to promise rounds in between; `promised` shows
+   * its progress.
    */
   REJECT_REASON_ROUND: 6,
   /** REJECT_REASON_BUSY - Too many requests are waiting. */
