@@ -28,7 +28,7 @@ import type {
 } from '../../shared/wire/gen/synod/v1/learner_service.ts';
 import { forCaller } from './commands.ts';
 import type { Commands } from './commands.ts';
-import { ATTEMPT_MS, signalOf } from './patience.ts';
+import { ATTEMPT_MS, signalOf, whileCallerWaits } from './patience.ts';
 import type { Peers } from './peers.ts';
 
 interface Proposing {
@@ -100,10 +100,12 @@ export class Machines {
     if (!isOfOperators) requireSpace(this.#node, request.machine, checked);
     const began = performance.now();
     const leftMs = (): number => Math.max(1, timeoutMs - (performance.now() - began));
-    const command = machine === stores ? await settle(this.#node, checked, leftMs()) : checked;
+    // The checks do not see the caller leave. Each of their waits takes a part of this time.
+    const checkMs = Math.min(timeoutMs, 2 * ATTEMPT_MS);
+    const command = machine === stores ? await settle(this.#node, checked, checkMs) : checked;
     const ended =
       machine === retention
-        ? await checkRetention(this.#node, command, endsEmpty(request.command), leftMs())
+        ? await checkRetention(this.#node, command, endsEmpty(request.command), checkMs)
         : undefined;
     // Only after all checks, since audit lines have no limit; and before the proposal, which may take effect without an answer.
     const audit = { audit: true, by: call.caller?.name, peer: call.peer };
@@ -119,14 +121,16 @@ export class Machines {
         throw call.isCancelled ? error : forCaller(error);
       });
     try {
-      await barrier.applied(log, slot + 1, leftMs(), 'command');
+      await whileCallerWaits(call, (ms) => barrier.applied(log, slot + 1, Math.min(ms, leftMs()), 'command'));
     } catch (error) {
       throw error instanceof SynodError ? chosenError(slot, error) : error;
     }
     const result = results.take(log, slot);
     // A command that came too late has ended nothing.
     if (ended !== undefined && this.#node.ended.has(ended))
-      await this.#node.ended.over(ended, leftMs() - Math.min(50, leftMs() / 5));
+      await whileCallerWaits(call, (ms) =>
+        this.#node.ended.over(ended, Math.min(ms, leftMs() - Math.min(50, leftMs() / 5))),
+      );
     if (result === undefined)
       throw new SynodError(
         'ABORTED',

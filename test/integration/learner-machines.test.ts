@@ -287,6 +287,28 @@ test('limits for logs that do not exist are refused where there are as many as a
   expect(lines).toMatchObject([{ audit: true }]);
 });
 
+test('no wait of a command lasts over 30 s at a time, however long its caller allows, who may have left (R14)', async () => {
+  const waitsMs: number[] = [];
+  const wait = (ms: number): Promise<number> => Promise.resolve(waitsMs.push(ms));
+  let isEnded = false;
+  const node = {
+    stopped: { of: () => undefined },
+    store: { ask: () => Buffer.from('{"ended":0}') },
+    results: { take: () => Buffer.alloc(0) },
+    barrier: { end: (_: string, ms: number) => wait(ms), applied: (_: string, __: number, ms: number) => wait(ms) },
+    ended: { has: () => isEnded, over: (_: string, ms: number) => wait(ms) },
+  };
+  const propose = (): Promise<{ slot: number }> => {
+    isEnded = true;
+    return Promise.resolve({ slot: 0 });
+  };
+  const others = { versionOf: () => 3, requireEverywhere: () => undefined };
+  const machines = new Machines(MACHINES, node as never, { propose }, others, silentLog);
+  const call = { timeoutMs: 20 * 86_400_000, peer: '', onCancelled: () => undefined } as unknown as CallContext;
+  await machines.execute({ header: undefined, machine: 'retention', command: Buffer.from('{"end":"e"}') }, call);
+  expect(waitsMs).toEqual([30_000, 30_000, 30_000]);
+});
+
 test('a module gets commands and questions in memory of their own, which holds nothing of other callers', async () => {
   const machines = join(cluster.folder, 'sizes.mjs');
   const say = '(bytes) => { throw new Error(`${bytes.length} of ${bytes.buffer.byteLength} bytes`); }';
