@@ -1,9 +1,11 @@
 /** Goal: users sign in with a token or a certificate, and get what is theirs. Method: a real browser, and real TLS, before consoles without a cluster. */
 import { once } from 'node:events';
-import { readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
+import { connect } from 'node:net';
 import type { AddressInfo } from 'node:net';
 import { join } from 'node:path';
+import { connect as connectTls } from 'node:tls';
 import { afterAll, afterEach, beforeAll, expect, test } from '@jest/globals';
 import type { Browser } from 'playwright-core';
 import { certify, filesFor, tlsVariables } from '../../deploy/local/certificates.ts';
@@ -148,3 +150,26 @@ test.each(['operator/admin', 'reader/prometheus'] as const)(
     expect((await send(url, 'readyz', { ca: readFileSync(ca) })).status).toBe(200);
   },
 );
+
+test('a change of the authority of users also closes connections that have not begun TLS', async () => {
+  const { ca, cert, key } = filesFor(ours, LEARNER);
+  const usersCa = `${ca}.users`;
+  copyFileSync(ca, usersCa);
+  const { url } = await start({ https: { cert, key, users: { ca: usersCa, cluster: 'prod' } } });
+  const { port, hostname: host } = new URL(url);
+  const user = filesFor(ours, 'operator/admin');
+  const shown = { cert: readFileSync(user.cert), key: readFileSync(user.key), rejectUnauthorized: false };
+  const dial = () => connect(Number(port), host).on('error', () => undefined);
+  const [first, reserve] = [connectTls({ ...shown, socket: dial() }), dial()];
+  await once(first.resume(), 'secureConnect');
+  copyFileSync(filesFor(theirs, LEARNER).ca, usersCa);
+  await new Promise((resolve) => first.on('error', () => undefined).once('close', resolve));
+  const late = connectTls({ ...shown, socket: reserve });
+  const hasHandshake = await new Promise((resolve) => {
+    late.once('secureConnect', () => resolve(true)).on('error', () => resolve(false));
+    for (const socket of [late, reserve]) socket.once('close', () => resolve(false));
+    if (reserve.destroyed) resolve(false);
+  });
+  late.destroy();
+  expect(hasHandshake).toBe(false);
+});

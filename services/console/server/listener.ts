@@ -4,6 +4,7 @@ import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
 import type { RequestListener, Server } from 'node:http';
 import { createServer as createTlsServer } from 'node:https';
+import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
 import { boundHandshakes } from '../../../shared/grpc-server/handshakes.ts';
@@ -36,6 +37,7 @@ export function serverFor(https: Https | undefined, log: Log, listener: RequestL
 }
 
 function secureServer({ cert, key, users }: Https, log: Log): Server {
+  const accepted = new Set<Duplex>();
   const certificates = withOwnNames(
     () =>
       new Certificates({
@@ -43,8 +45,9 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
         use: 'server',
         onRenewed: () => {
           server.setSecureContext(tls());
-          // A connection is checked only in its handshake, and would outlast the authority of its user.
-          if (users !== undefined && !certificates.clientsCa.equals(authorities)) server.closeAllConnections();
+          // A connection is checked only in its handshake, against the authorities that held when it was accepted.
+          if (users !== undefined && !certificates.clientsCa.equals(authorities))
+            for (const socket of accepted) socket.destroy();
           authorities = certificates.clientsCa;
         },
         onTrouble: (error) => {
@@ -62,6 +65,7 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
   });
   const server = createTlsServer({ ...BOUNDED, ...TIMEOUTS, handshakeTimeout: 10_000, ...tls() });
   boundHandshakes(server);
+  server.on('connection', (socket) => accepted.add(socket.once('close', () => accepted.delete(socket))));
   return server.once('close', () => certificates.close());
 }
 

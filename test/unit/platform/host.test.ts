@@ -14,6 +14,7 @@ import type { Method } from '../../../shared/platform/grpc/methods.ts';
 import { Host } from '../../../shared/platform/host.ts';
 import { MembershipSecret } from '../../../shared/platform/membership-secret.ts';
 import { Member } from '../../../shared/platform/member.ts';
+import { reachNewcomer } from '../../../shared/platform/newcomer.ts';
 import type { Log } from '../../../shared/ports/telemetry.ts';
 import type { Header } from '../../../shared/wire/codec/header.ts';
 import { Role } from '../../../shared/wire/gen/synod/v1/common.ts';
@@ -278,4 +279,16 @@ describe('another member, as a role sees it', () => {
     clock.advance(30);
     expect(member.link(true, 5)).toEqual({ ...row, connected: true, heardMsAgo: 30, queuedBytes: 5 });
   });
+});
+
+test('a role tries 32 new acceptors at a time, and more once those have ended (R14)', async () => {
+  const faults = new Faults({ on: false, self: HEADER, log: silentLog });
+  const membership = new MembershipSecret(undefined);
+  const ports = { header: HEADER, log: silentLog, clock: new ManualClock(), faults, membership };
+  const newcomer = { acceptor: 4, disk: Buffer.alloc(16, 1), address: '127.0.0.1:9', pinned: true };
+  const reach = (): Promise<unknown> => reachNewcomer(newcomer, new Map(), ports, 1_000);
+  const trials = Array.from({ length: 32 }, reach);
+  await expect(reach()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
+  await Promise.all(trials);
+  expect(await reach()).toHaveProperty('trouble');
 });
