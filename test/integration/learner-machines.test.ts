@@ -287,7 +287,7 @@ test('limits for logs that do not exist are refused where there are as many as a
   expect(lines).toMatchObject([{ audit: true }]);
 });
 
-test('no wait of a command lasts over 30 s at a time, however long its caller allows, who may have left (R14)', async () => {
+test('a command that ends a log waits 30 s at a time, also if its caller allows days (R14)', async () => {
   const waitsMs: number[] = [];
   const wait = (ms: number): Promise<number> => Promise.resolve(waitsMs.push(ms));
   let isEnded = false;
