@@ -2,6 +2,7 @@
 import type { ServerWritableStream, ServiceError } from '@grpc/grpc-js';
 import { SynodError } from '../../shared/base/errors.ts';
 import type { Copy, CopyPart, CopyQuestion } from '../../shared/node/learner/copy-parts.ts';
+import { STALL_MS } from '../../shared/node/learner/copying.ts';
 import type { LearnerNode } from '../../shared/node/learner/node.ts';
 import { COPY_LAYOUT } from '../../shared/replica/copies.ts';
 import { realClock, within } from '../../shared/platform/clock.ts';
@@ -18,17 +19,43 @@ import { writeTo } from './streaming.ts';
 const UNDECODED = { ...LearnerServiceService.catchUp, responseSerialize: same, responseDeserialize: same };
 const decode = answerDecoder(LearnerServiceService.catchUp);
 
-/** Asks another learner for a log. */
+/** The giver may wait `STALL_MS` for the end of a command before its first part. Milliseconds. */
+const PATIENCE_MS = STALL_MS + 10_000;
+/** What arrives earns more patience, so a trickle does not keep a copy alive. */
+const BYTES_A_SECOND_MIN = 16 * 1024;
+
+/** Asks another learner for a log. The copy fails with DEADLINE_EXCEEDED if it stands still, or nearly so. */
 export function openCopy(connection: Connection, header: Header, question: CopyQuestion): Copy {
   const request = { header: writeHeader(header), layout: COPY_LAYOUT, ...question };
   const stream = connection.serverStream(UNDECODED, request);
   return {
     from: connection.address,
-    parts: partsOf(stream, connection),
+    parts: partsOf(inTime(stream, connection.address), connection),
     close: () => {
       stream.cancel();
     },
   };
+}
+
+/** Only the time that the reader waits counts. Whoever reads must end the stream after an error. */
+export async function* inTime(
+  stream: AsyncIterable<Buffer>,
+  from: string,
+  clock: Clock = realClock,
+): AsyncGenerator<Buffer> {
+  const messages = stream[Symbol.asyncIterator]();
+  for (let leftMs = PATIENCE_MS; ;) {
+    const [coming, since] = [messages.next(), clock.now()];
+    if (!(await within(clock, Math.max(0, leftMs), coming)))
+      throw new SynodError(
+        'DEADLINE_EXCEEDED',
+        `the copy from ${from} has sent nothing, or less than ${String(BYTES_A_SECOND_MIN / 1024)} KiB a second, for ${String(PATIENCE_MS / 1_000)} s`,
+      );
+    const next = await coming;
+    if (next.done === true) return;
+    leftMs = Math.min(PATIENCE_MS, leftMs - (clock.now() - since) + (1_000 * next.value.length) / BYTES_A_SECOND_MIN);
+    yield next.value;
+  }
 }
 
 async function* partsOf(stream: AsyncIterable<Buffer>, from: Connection): AsyncGenerator<CopyPart> {

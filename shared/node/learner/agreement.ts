@@ -92,7 +92,7 @@ export class Agreement {
     }
     for (const [log, dispute] of this.#disputes) {
       const differs = differsIn(dispute, learner);
-      if (why === 'new disk' || (differs && this.#judge(log, dispute).kind === 'upheld')) this.withdraw(learner, log);
+      if (why === 'new disk' || (differs && this.#isUpheld(dispute))) this.withdraw(learner, log);
     }
   }
 
@@ -245,9 +245,18 @@ export class Agreement {
 
   /** The logs that this learner must stop, and up to which slot other learners agreed. */
   stopped(): Stopped[] {
-    return [...this.verdicts()].flatMap(([log, { kind, text: reason }]) =>
-      kind === 'upheld' ? [] : [{ log, slot: this.#agreed.get(log) ?? 0, reason }],
-    );
+    const stopped: Stopped[] = [];
+    // This runs for every answer of a learner, and the words of a verdict take long to make.
+    for (const [log, dispute] of this.#disputes)
+      if (!this.#isUpheld(dispute))
+        stopped.push({ log, slot: this.#agreed.get(log) ?? 0, reason: this.#judge(log, dispute).text });
+    return stopped;
+  }
+
+  #isUpheld(dispute: Dispute): boolean {
+    let equal = 1;
+    for (const digest of dispute.theirs.values()) if (bytesEqual(digest, dispute.mine)) equal++;
+    return 2 * equal > this.#learnersOf(dispute);
   }
 
   #judge(log: string, dispute: Dispute): Verdict {

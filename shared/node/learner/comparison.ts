@@ -63,6 +63,7 @@ export class Comparison {
   readonly #idle = new Map<IdleKind, Iterator<LogProgress>>();
   /** Logs that do not go on here, and the watermarks that connected learners have answered since. */
   #stalled = new Map<string, Map<number, number>>();
+  #disputes: Iterator<Dispute & { readonly log: string }> | undefined;
   #isLoading = false;
   /** Logs that were loaded with pauses. If one does not stay in memory, it is loaded at once the next time, or it might never be compared. */
   readonly #loaded = new Set<string>();
@@ -125,8 +126,9 @@ export class Comparison {
 
   /** Call every `compare.interval`. */
   tick(): void {
-    const { agreement, send } = this.#ports;
+    const { send } = this.#ports;
     const rested = this.#someRested();
+    const disputed = this.#someDisputed();
     const idle = [...this.#someIdle('large'), ...this.#someIdle('open'), ...this.#someIdle('agreed')];
     for (const [learner, changed] of this.#changed) {
       const out: Gathered = { digests: [], learned: [] };
@@ -138,10 +140,7 @@ export class Comparison {
         this.#add(out, log, this.#newest(log));
       }
       for (const log of idle) if (!moved.has(log) && !rested.has(log)) this.#add(out, log, this.#atRest(log));
-      for (const { log, slot, mine } of agreement.disputes()) {
-        if (out.digests.length >= 2 * LOGS_A_TICK) break;
-        out.digests.push({ log, slot, digest: mine });
-      }
+      out.digests.push(...disputed);
       for (const log of rested) this.#add(out, log, this.#atRest(log));
       if (out.learned.length + out.digests.length > 0) send(learner, out);
     }
@@ -253,6 +252,18 @@ export class Comparison {
     }
     for (const log of this.#moving) this.#rested.add(log);
     this.#moving.clear();
+    return out;
+  }
+
+  /** This learner's digests in the next disputes, in turn. Those that a majority has decided stay, and there may be thousands. */
+  #someDisputed(): Digest[] {
+    const out: Digest[] = [];
+    this.#disputes ??= this.#ports.agreement.disputes()[Symbol.iterator]();
+    while (this.#disputes !== undefined && out.length < LOGS_A_TICK) {
+      const next = this.#disputes.next();
+      if (next.done === true) this.#disputes = undefined;
+      else out.push({ log: next.value.log, slot: next.value.slot, digest: next.value.mine });
+    }
     return out;
   }
 

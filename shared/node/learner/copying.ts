@@ -93,6 +93,8 @@ export class Copying {
   /** The learner that is asked next for a log: it gave the last copy and keeps the entries that follow, or it has just connected. */
   readonly #givers = new Map<string, number>();
   readonly #mendings = new Map<string, Mending>();
+  /** Learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
+  readonly #slow = new Set<number>();
   #at = 0;
   #isStopped = false;
 
@@ -120,7 +122,8 @@ export class Copying {
   #start(log: string): void {
     this.#queued.delete(log);
     const { learners, onDone } = this.#ports;
-    const among = learners();
+    const quick = this.#failures.has(log) ? [] : learners().filter((each) => !this.#slow.has(each));
+    const among = quick.length > 0 ? quick : learners();
     const giver = among.find((each) => each === this.#givers.get(log));
     // Otherwise a different one each time. Logs that fail in step would always get the same one from a common counter.
     let turn = this.#failures.get(log)?.turn ?? this.#at;
@@ -140,11 +143,13 @@ export class Copying {
         (outcome) => {
           this.#failures.delete(log);
           this.#mendings.delete(log);
+          this.#slow.delete(learner);
           onDone(outcome);
         },
         (error: unknown) => {
           const count = (this.#failures.get(log)?.count ?? 0) + 1;
           this.#failures.set(log, { count: Math.min(count, FAILURES_MAX), passed: 0, turn });
+          if (error instanceof SynodError && error.code === 'DEADLINE_EXCEEDED') this.#slow.add(learner);
           onDone('failed');
           const fields = { log, learner, error: messageOf(error) };
           this.#ports.log.warn(fields, 'a log could not be copied from another learner');

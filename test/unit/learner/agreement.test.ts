@@ -418,6 +418,20 @@ test('of many idle logs, those on which others do not agree yet are told of firs
   expect(told.length).toBeLessThan(50);
 });
 
+test('of very many disputes, each is asked about in its turn', () => {
+  const agreement = new Agreement(3);
+  for (let i = 0; i < 2_100; i++) agreement.compare(3, `log-${String(i)}`, 5, A, B);
+  const told = new Set<string>();
+  const comparison = new Comparison({
+    store: { logs: () => [], names: () => [] },
+    agreement,
+    send: (_learner: number, { digests }: Comparisons) => digests.map(({ log }) => told.add(log)),
+  } as unknown as ComparisonPorts);
+  comparison.up(2);
+  for (let tick = 0; tick < 3; tick++) comparison.tick();
+  expect(told.size).toBe(2_100);
+});
+
 test('a large idle log does not wait behind many small ones, since it keeps more of the journals', () => {
   const logs = Array.from({ length: 3_000 }, (_, i) => ({ log: `log-${String(i)}`, next: 5, held: 5, bytes: 10 }));
   logs.push({ log: 'large', next: 5, held: 5, bytes: 500_000 });

@@ -1,9 +1,10 @@
-/** Goal: a learner that does not read its copies keeps no other from getting one. Method: streams that take nothing, in fake time. */
+/** Goal: a learner that does not read or send its copies keeps no other from getting one. Method: streams that stand still, in fake time. */
 import { Writable } from 'node:stream';
 import { setImmediate as nextTurn } from 'node:timers/promises';
 import { expect, test } from '@jest/globals';
-import { CopyStreams } from '../../../services/learner/copies.ts';
+import { CopyStreams, inTime } from '../../../services/learner/copies.ts';
 import { messageOf } from '../../../shared/base/errors.ts';
+import type { SynodError } from '../../../shared/base/errors.ts';
 import { ManualClock } from '../../support/manual-clock.ts';
 
 test('one learner gets six of the places for copies, and loses those that it does not read for a minute', async () => {
@@ -31,4 +32,26 @@ test('one learner gets six of the places for copies, and loses those that it doe
   expect(await Promise.all(unread)).toEqual(Array<string>(6).fill('nothing of the copy was read for 60 s'));
   expect(serving).toBe(0);
   expect(await ask(2, true)).toBe('copied');
+});
+
+test.each([
+  ['is given up if nothing comes', 41_000, 1_000_000, 0],
+  ['is given up if it only trickles', 15_000, 10, 2],
+  ['goes on while enough comes (control)', 15_000, 1_000_000, 5],
+])('a copy %s', async (_, gapMs, bytes, expected) => {
+  const clock = new ManualClock();
+  async function* slowly(): AsyncGenerator<Buffer> {
+    for (let part = 0; part < 5; part++) {
+      await nextTurn();
+      clock.advance(gapMs);
+      await nextTurn();
+      yield Buffer.alloc(bytes);
+    }
+  }
+  let parts = 0;
+  const read = async (): Promise<void> => {
+    for await (const part of inTime(slowly(), 'learner-3:7301', clock)) parts += part.length / bytes;
+  };
+  const code = await read().catch((error: unknown) => (error as SynodError).code);
+  expect([parts, code]).toEqual([expected, expected < 5 ? 'DEADLINE_EXCEEDED' : undefined]);
 });

@@ -1,6 +1,7 @@
 /** Goal: a learner that must copy many logs copies one after the other, whatever happens to each. Method: copies that the test ends. */
 import { createHash } from 'node:crypto';
 import { expect, test } from '@jest/globals';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { Copying } from '../../../shared/node/learner/copying.ts';
 import type { CopyingPorts } from '../../../shared/node/learner/copying.ts';
 import type { Copy, CopyQuestion } from '../../../shared/node/learner/copy-parts.ts';
@@ -42,6 +43,31 @@ test('logs that are asked for once are all copied, a few at a time, although som
     await new Promise((resolve) => setImmediate(resolve));
   }
   expect(opened).toEqual(logs);
+});
+
+test.each([
+  ['DEADLINE_EXCEEDED', [2, 3, 3, 3, 3]],
+  // The control.
+  ['UNAVAILABLE', [2, 3, 2, 3, 2]],
+] as const)('after a copy from learner 2 has failed with %s, further logs are asked of %j', async (code, expected) => {
+  const asked: number[] = [];
+  const copying = new Copying({
+    store: { progress: () => undefined },
+    stopped: { of: () => undefined, isDamaged: () => false },
+    newHash: () => createHash('sha256'),
+    log: silentLog,
+    learners: () => [2, 3],
+    open: (learner: number): Copy => {
+      asked.push(learner);
+      throw new SynodError(learner === 2 ? code : 'UNAVAILABLE', 'it stood still');
+    },
+    onDone: () => undefined,
+  } as unknown as CopyingPorts);
+  for (const log of ['a', 'b', 'c', 'd', 'e']) {
+    copying.ask(log);
+    await new Promise((resolve) => setImmediate(resolve));
+  }
+  expect(asked).toEqual(expected);
 });
 
 test('a log is lost once every other learner said that it has no more of it, not while a copy is yet to be applied', async () => {
