@@ -78,7 +78,7 @@ function asOperator({
   'tls.key': key,
 }: z.output<typeof settings>): ConnectOptions {
   if (ca === undefined || cert === undefined || key === undefined) return new MembershipSecret(secret).towards();
-  return { secured: securedBy({ ca, cert, key }) };
+  return { secured: securedBy({ ca, cert, key }, 'acceptor') };
 }
 
 async function answer(

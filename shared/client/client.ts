@@ -204,12 +204,19 @@ export class SynodClient {
     const { proposers, learners, stores, findStores, tls } = placesOf(options, member === undefined);
     this.#member = member;
     const seen: SeenOrigin = {};
-    const { header, towards } =
-      member ?? withFirstCluster(clientHeader(options.cluster), { secured: securedBy(tls) }, seen);
+    const { header, towards } = member ?? withFirstCluster(clientHeader(options.cluster), seen);
+    const routes = (role: 'proposer' | 'learner', addresses: readonly string[]): Routes =>
+      new Routes(
+        role,
+        addresses,
+        realRandom.next(),
+        realClock,
+        member?.towards ?? { ...towards, secured: securedBy(tls, role) },
+      );
     this.#header = header;
-    this.#proposers = new Routes('proposer', proposers, realRandom.next(), realClock, towards);
+    this.#proposers = routes('proposer', proposers);
     this.#lookout = new Lookout(this.#proposers, this.#header);
-    this.#learners = new Routes('learner', learners, realRandom.next(), realClock, towards);
+    this.#learners = routes('learner', learners);
     const userAdvice = 'the store has users: give connect the option user: { name, password }';
     const { user } = options;
     const place = { ...this.#options, addresses: stores, find: findStores, tls, user, userAdvice };

@@ -12,14 +12,10 @@ import type { Towards } from './routes.ts';
  * `header` names the cluster once a connection made with the returned `towards` has got a message from it, or a stream with its origin. Members of other clusters refuse it then. A call
  * that began earlier names none, so its answer is checked here. With or without a given id, these connections also keep to the `FirstOrigin`.
  */
-export function withFirstCluster(
-  given: Header,
-  { secured }: Pick<Towards, 'secured'>,
-  seen?: SeenOrigin,
-): { header: Header; towards: Towards } {
+export function withFirstCluster(given: Header, seen?: SeenOrigin): { header: Header; towards: Towards } {
   const header = { ...given };
   const origin = new FirstOrigin(seen, () => header.cluster);
-  const towards = { secured, metadata: origin.headers, interceptors: [origin.interceptor] };
+  const towards = { metadata: origin.headers, interceptors: [origin.interceptor] };
   if (given.cluster !== '') return { header, towards };
   const check: Interceptor = (options, nextCall) => {
     const call = nextCall(options);

@@ -10,7 +10,7 @@ const ANSWER_MS = 2_000;
 /** The URL of the default store at a learner; empty if it serves none. Undefined if it does not answer, or does not tell this caller. */
 export async function storeUrlAt(learner: string, tls: TlsFiles | undefined): Promise<string | undefined> {
   const header = writeHeader({ cluster: '', configuration: '', role: 'client', id: 0, incarnation: undefined });
-  const connection = connect(learner, { secured: securedBy(tls) });
+  const connection = connect(learner, { secured: securedBy(tls, 'learner') });
   try {
     return (await connection.unary(LearnerServiceService.status, { header }, { timeoutMs: ANSWER_MS })).etcdUrl;
   } catch {

@@ -1,8 +1,10 @@
 /** TLS for programs that call a cluster. */
 import { checkServerIdentity } from 'node:tls';
+import type { PeerCertificate } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { Certificates } from '../platform/tls/certificates.ts';
 import type { Secured } from '../platform/grpc/connection.ts';
+import type { MemberRole } from '../platform/membership.ts';
 
 /** PEM files. They are read again while the program runs, so certificates can be renewed. */
 export interface TlsFiles {
@@ -14,42 +16,52 @@ export interface TlsFiles {
   readonly key?: string;
 }
 
-const opened = new Map<string, Secured>();
+type Secure = (role: MemberRole | undefined) => Secured;
 
-/** For connections with these files; undefined without TLS. Throws FAILED_PRECONDITION if the files cannot be used. */
-export function securedBy(files: TlsFiles | undefined): Secured | undefined {
+const opened = new Map<string, Secure>();
+
+/**
+ * For connections with these files to a member of this role (default: of any); undefined without TLS. Throws FAILED_PRECONDITION if the
+ * files cannot be used.
+ */
+export function securedBy(files: TlsFiles | undefined, role?: MemberRole): Secured | undefined {
   if (files === undefined) return undefined;
   const name = JSON.stringify([files.ca, files.cert, files.key]);
-  let secured = opened.get(name);
+  let secure = opened.get(name);
   // Connections of one program with the same files share what is read from them.
-  if (secured === undefined) opened.set(name, (secured = open(files)));
-  return secured;
+  if (secure === undefined) opened.set(name, (secure = open(files)));
+  return secure(role);
 }
 
-function open(files: TlsFiles): Secured {
+function open(files: TlsFiles): Secure {
   const certificates = new Certificates({ files, use: 'client' });
-  const byHost = new Map<string, ChannelCredentials>();
-  return {
+  const known = new Map<string, ChannelCredentials>();
+  return (role) => ({
     credentials: (host) => {
-      const known = byHost.get(host);
-      if (known !== undefined) return known;
-      const made = certificates.credentials((certificate) =>
-        isOfCluster(certificate.subjectaltname, certificates.own?.x509.subjectAltName)
-          ? undefined
-          : checkServerIdentity(host, certificate),
-      );
-      byHost.set(host, made);
+      const key = `${role ?? ''} ${host}`;
+      const made =
+        known.get(key) ??
+        certificates.credentials((shown) => faultOf(shown, { host, role }, certificates.own?.x509.subjectAltName));
+      known.set(key, made);
       return made;
     },
-  };
+  });
 }
 
 /**
- * Whether a certificate is of a member of the cluster that this program's own certificate is for. Such a member is right wherever it
- * runs; others must have the name or the address of the host that was called.
+ * A member of the cluster that this program's `own` certificate is for is right wherever it runs; others must have the name or the address
+ * of the host that was called. A member never passes for one of another role, even on the same host.
  */
-function isOfCluster(names = '', own = ''): boolean {
-  const [, domain] = /URI:spiffe:\/\/([a-z0-9._-]+)\//.exec(own) ?? [];
-  const member = /URI:spiffe:\/\/([a-z0-9._-]+)\/(?:acceptor|proposer|learner)(?:\/\d+)?(?:, |$)/.exec(names);
-  return domain !== undefined && member?.[1] === domain && !names.includes('"');
+function faultOf(
+  shown: PeerCertificate,
+  called: { readonly host: string; readonly role: MemberRole | undefined },
+  own = '',
+): Error | undefined {
+  const names = shown.subjectaltname ?? '';
+  const [, domain, role] =
+    /URI:spiffe:\/\/([a-z0-9._-]+)\/(acceptor|proposer|learner)(?:\/\d+)?(?:, |$)/.exec(names) ?? [];
+  if (role !== undefined && called.role !== undefined && role !== called.role)
+    return new Error(`the certificate there is for the role ${role}, not ${called.role}: check the address`);
+  const isOfCluster = domain !== undefined && domain === /URI:spiffe:\/\/([a-z0-9._-]+)\//.exec(own)?.[1];
+  return isOfCluster && !names.includes('"') ? undefined : checkServerIdentity(called.host, shown);
 }

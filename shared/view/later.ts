@@ -7,7 +7,7 @@ import { readConfiguration } from '../wire/codec/configuration.ts';
 import { readDisks } from '../wire/codec/introduction.ts';
 import { RosterState } from '../wire/gen/synod/v1/acceptor.ts';
 import { Role } from '../wire/gen/synod/v1/common.ts';
-import { believed } from './believed.ts';
+import { believed, withoutLoneClaims } from './believed.ts';
 import { clustersOf } from './identities.ts';
 import type { Member, Said } from './member.ts';
 
@@ -68,14 +68,17 @@ function newestOf(members: readonly Member[]): Configuration | First | undefined
   const answers = members.flatMap(({ place, said }) =>
     typeof said === 'string' ? [] : { place, said, later: namedBy(said) },
   );
-  const named = believed(answers, ({ place: { address, isGuessed = false }, said, later }) => {
+  const known = believed(answers, ({ place: { address, isGuessed = false }, said, later }) => {
     const acceptors = later?.members ?? said.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
     return { address, isGuessed, names: acceptors.map((each) => each.address) };
-  }).flatMap(({ said, later }) => {
-    const configuration: Configuration | First | undefined = later ?? firstOf(said);
-    const heard = said.status.links.filter(({ role, connected }) => role === Role.ROLE_ACCEPTOR && connected).length;
-    return configuration === undefined ? [] : { configuration, heard };
   });
+  const named = withoutLoneClaims(known, ({ said, later }) => ({ later, disk: diskOf(said) })).flatMap(
+    ({ said, later }) => {
+      const configuration: Configuration | First | undefined = later ?? firstOf(said);
+      const heard = said.status.links.filter(({ role, connected }) => role === Role.ROLE_ACCEPTOR && connected).length;
+      return configuration === undefined ? [] : { configuration, heard };
+    },
+  );
   // A disk of an earlier cluster with the same id may know a higher number. In a tie, the side that acceptors talk to is the present one.
   const ranked = named.map(({ configuration }) => {
     const side = named.filter((each) => each.configuration.origin === configuration.origin);
@@ -94,7 +97,7 @@ export function numberOf({ status }: Said): number {
 export function marked(member: Member, later: Configuration | undefined): Member {
   const { said, id } = member;
   if (typeof said === 'string' || said.role !== 'acceptor') return member;
-  const disk = Buffer.from(said.status.introduction?.disk ?? []).toString('hex');
+  const disk = diskOf(said);
   const known = later?.members.find(({ acceptor }) => acceptor === id);
   const byDisk = known === undefined ? 'unlisted' : known.disk === disk ? undefined : 'lost';
   // Only a pinned address says where a member is. The acceptor itself cannot tell, and would advise to replace a disk that is not lost.
@@ -121,6 +124,10 @@ export function waitingSpares(members: readonly Member[]): Member[] {
       spareKind(said.status.silentBecause) === spare &&
       !isTaken(id),
   );
+}
+
+function diskOf(said: Said): string | undefined {
+  return said.role === 'acceptor' ? Buffer.from(said.status.introduction?.disk ?? []).toString('hex') : undefined;
 }
 
 function namedBy({ status }: Said): Configuration | undefined {

@@ -33,7 +33,7 @@ export async function openTo(
   msMax: number,
   lookUpMsMax = msMax,
 ): Promise<Connection> {
-  const connection = connectTo(address, { fromStatus: errorReader(address, role), secured: securedBy(tls) });
+  const connection = connectTo(address, { fromStatus: errorReader(address, role), secured: securedBy(tls, role) });
   if (await connection.connectsOnceFound(msMax, lookUpMsMax)) return connection;
   connection.close();
   const why = connection.whyNotConnected(msMax);

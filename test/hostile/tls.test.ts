@@ -11,6 +11,7 @@ import { acceptorSettings } from '../../services/acceptor/config.ts';
 import type { Pair } from '../../services/cli/cert/authority.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
+import { connect as connectClient } from '../../shared/client/index.ts';
 import { securedBy } from '../../shared/client/tls.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
@@ -301,6 +302,25 @@ describe('a session of TLS that is taken up again', () => {
     expect(await getsConnection(members, { ca }, { session })).toBe(false);
     expect(await getsConnection(members, { ca, pair: forged }, { session })).toBe(false);
   });
+});
+
+test.each([
+  ['acceptor/4', /is for the role acceptor, not proposer/],
+  ['learner/1', /is for the role learner, not proposer/],
+  // The control: the call arrives, at a server without that method.
+  ['proposer/2', /^UNIMPLEMENTED/],
+])('a client that calls a proposer, and is shown the certificate of %s, hears %s', async (name, heard) => {
+  const { certificate, key } = await roles.pair(name);
+  const secured = { tls: (): TlsOptions => ({ cert: certificate, key }), identify: () => undefined };
+  const server = await serve({ address: '127.0.0.1:0', secured, services: [], facing: 'clients', log: silentLog });
+  const files = await roles.files('client/app');
+  const tls = { ca: files['tls.ca'], cert: files['tls.cert'], key: files['tls.key'] };
+  const addresses = [`127.0.0.1:${server.port}`];
+  const client = connectClient({ proposers: addresses, learners: addresses, tls, failFast: true, ...CALL });
+  const error = (await client.propose('orders', 'x').catch((thrown: unknown) => thrown)) as SynodError;
+  client.close();
+  await server.close(0);
+  expect(`${error.code} ${error.message}`).toMatch(heard);
 });
 
 describe('a member that calls acceptor 1', () => {

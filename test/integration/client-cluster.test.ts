@@ -69,7 +69,7 @@ test('the answer of a learner binds a client too, and a new client is free', asy
 });
 
 test('a call that only fails binds no client', async () => {
-  const { header, towards } = withFirstCluster(clientHeader(), {});
+  const { header, towards } = withFirstCluster(clientHeader());
   const connection = connectTo(b.at('learners', 1), towards);
   const end = (log: string) => connection.unary(LearnerServiceService.end, { header, log }, { timeoutMs: 120_000 });
   await expect(end('')).rejects.toMatchObject({ code: 'INVALID_ARGUMENT' });
@@ -80,8 +80,8 @@ test('a call that only fails binds no client', async () => {
 
 test('a subscription to an idle log binds its client, although it gets no message', async () => {
   await b.ready();
-  const { header, towards } = withFirstCluster(clientHeader(), {});
-  const named = withFirstCluster(clientHeader('a'), {});
+  const { header, towards } = withFirstCluster(clientHeader());
+  const named = withFirstCluster(clientHeader('a'));
   for (const [each, from] of [
     [towards, header],
     [named.towards, named.header],
@@ -104,7 +104,7 @@ test('a subscription to an idle log binds its client, although it gets no messag
 
 test('of calls that begin before the first answer, only those to one cluster succeed', async () => {
   const header = clientHeader();
-  const { towards } = withFirstCluster(header, {});
+  const { towards } = withFirstCluster(header);
   const connections = [a, a, b, b].map((cluster) => connectTo(cluster.at('learners', 1), towards));
   const calls = connections.map((connection) =>
     connection.unary(LearnerServiceService.end, { header, log: 'x' }, { timeoutMs: 120_000 }),
@@ -119,7 +119,7 @@ test('of calls that begin before the first answer, only those to one cluster suc
 test('a stream that began before the first answer gives nothing of another cluster', async () => {
   synod = clientOf(b, b);
   await synod.propose('x', 'v');
-  const { header, towards } = withFirstCluster(clientHeader(), {});
+  const { header, towards } = withFirstCluster(clientHeader());
   const connection = connectTo(b.at('learners', 1), towards);
   const request = { header: clientHeader(), log: 'x', from: 0, all: false };
   const stream = connection.serverStream(LearnerServiceService.subscribe, request);
@@ -197,7 +197,7 @@ test('a learner that has lost its quorum tells its origin only to a subscription
   };
   /** The origin that a new client keeps from the headers of a subscription. */
   const kept = async (headers: Record<string, string> = {}): Promise<unknown> => {
-    const { header, towards } = withFirstCluster(clientHeader(), {});
+    const { header, towards } = withFirstCluster(clientHeader());
     const connection = connectTo(cluster.at('learners', 1), towards);
     const request = { header, log: 'idle', from: 0, all: false };
     await connection.connects(120_000);

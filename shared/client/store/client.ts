@@ -433,7 +433,7 @@ export class StoreClient {
     return connect(address, {
       ...FOR_VALUES,
       fromStatus: readerOf(address, this.#place),
-      secured: securedBy(this.#place.tls),
+      secured: securedBy(this.#place.tls, 'learner'),
       metadata: () => this.#metadata(),
       interceptors: [this.#origin.interceptor],
     });

@@ -66,7 +66,7 @@ export function reachAsker({ tls, timeoutMs }: Reach, secret: string | undefined
   return async ({ place: { role, address } }, newcomer) => {
     const connection = connect(address, {
       fromStatus: errorReader(address, role),
-      secured: securedBy(tls),
+      secured: securedBy(tls, role),
       ...(secret === undefined ? {} : new MembershipSecret(secret.split(',')).towards()),
     });
     const { reach: method } = role === 'proposer' ? ProposerServiceService : LearnerServiceService;
