@@ -44,8 +44,8 @@ import { timedDisk } from './timed-disk.ts';
 import type { TimedDisk } from './timed-disk.ts';
 import { objectionsTo } from './unreached.ts';
 
-/** How often connections to acceptors of earlier configurations are looked for. Milliseconds. */
-const UNUSED_MS = 60_000;
+/** How often connections that nobody needs any more are looked for. Milliseconds. */
+const UNUSED_MS = 2_000;
 /** Other acceptors answer a call every second, but those of early versions only an introduction every 10 s. */
 const UNHEARD_MS = 15_000;
 /** How often the free space of the disk is looked at. Milliseconds. */

@@ -86,7 +86,9 @@ export class Peers {
   closeUnused(): void {
     const now = this.#host.clock.now();
     for (const [key, { member, usedAt }] of this.#members) {
-      if (now - usedAt < UNUSED_MS) continue;
+      // One that does not stand is dialled again every second, and any acceptor can name addresses (R14).
+      const isInVain = !member.connection.isUp && member.connection.unaryCalls === 0;
+      if (now - usedAt < (isInVain ? FAILED_MS : UNUSED_MS)) continue;
       member.close();
       this.#members.delete(key);
     }

@@ -20,6 +20,7 @@ import { serve } from '../../shared/platform/grpc/server.ts';
 import type { RunningServer, ServeOptions } from '../../shared/platform/grpc/server.ts';
 import { Slices } from '../../shared/platform/shared-work.ts';
 import { errorOf } from '../../shared/wire/status.ts';
+import { ConfigurationServiceService } from '../../shared/wire/gen/synod/v1/configuration_service.ts';
 import { PeerServiceService } from '../../shared/wire/gen/synod/v1/peer_service.ts';
 import type { ReceivedStatus } from '../../shared/wire/status.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
@@ -409,6 +410,19 @@ test('callers whose work waits have their turns one after the other', async () =
   expect(done).toEqual(['a1']);
   await all;
   expect(done).toEqual(['a1', 'a2', 'b1', 'a3']);
+});
+
+test('the calls of a member that come together leave turns to everything else', async () => {
+  const ofMembers: Method<Say, Say> = { ...Echo.say, path: ConfigurationServiceService.exchange.path };
+  let [inTurn, most] = [0, 0];
+  const say = (request: Say): Say => {
+    most = Math.max(most, ++inTurn);
+    setImmediate(() => (inTurn = 0));
+    return keepBusy(request);
+  };
+  const connection = to(await start({}, { services: [{ definition: { say: ofMembers }, handlers: { say } }] }));
+  await Promise.all(Array.from({ length: 20 }, () => connection.unary(ofMembers, { say: 'x' }, { timeoutMs: 60_000 })));
+  expect(most).toBeLessThanOrEqual(2);
 });
 
 test('clients cannot use up the streams that members need', async () => {

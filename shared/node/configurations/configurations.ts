@@ -288,9 +288,8 @@ export class Configurations implements Own, Peer {
     const { number, id, change, by } = newest;
     // R5 has refused this disk, and the log has the reason.
     if (number === 1 && this.#refusal !== undefined) return;
-    const facts = { number, configuration: id, change, by, acceptors: idsOf(newest) };
     this.#ports.log[this.#isMember ? 'info' : 'warn'](
-      facts,
+      { number, configuration: id, change, by, acceptors: idsOf(newest) },
       this.#isMember ? 'a new configuration' : whyNoMember(this, this.history),
     );
   }
@@ -477,6 +476,7 @@ export class Configurations implements Own, Peer {
   async exchange({ from, number, history, reserve }: Exchange): Promise<Exchanged> {
     if (this.#life !== 'running') throw new SynodError('UNAVAILABLE', `${this.#name} is starting or stopping`);
     this.contacts.hear(from, history);
+    if (reserve) await this.contacts.confirm(from);
     const newest = this.history.at(-1);
     if (reserve && (newest?.id !== history.at(-1)?.id || newest?.origin !== history.at(-1)?.origin))
       throw new SynodError(

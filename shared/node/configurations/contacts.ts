@@ -2,9 +2,10 @@
  * Acceptors tell one another every second where they stand. That is how all hear of a new configuration (R17), and how an empty disk in
  * the place of a member is noticed.
  */
-import { hasBothQuorums, isNamed, quorumOf } from '../../paxos/membership/configuration.ts';
+import { believedHistory, holdBothQuorums, wasRemoved } from '../../paxos/membership/belief.ts';
+import { isNamed, quorumOf } from '../../paxos/membership/configuration.ts';
 import type { Configuration, ConfigurationMember } from '../../paxos/membership/configuration.ts';
-import { namedByRemoved, withoutQuorum } from '../../paxos/membership/refusals.ts';
+import { notBelieved, withoutQuorum } from '../../paxos/membership/refusals.ts';
 import type { Clock } from '../../ports/clock.ts';
 import type { Standing } from '../../wire/codec/succession.ts';
 import { gather, setOf } from './peer.ts';
@@ -19,6 +20,8 @@ export interface Own {
   readonly disk: string;
   /** The configurations that it knows, the newest last. */
   readonly history: readonly Configuration[];
+  /** A successor that has its vote. */
+  readonly proposed: Configuration | undefined;
   /** The acceptors in its settings. */
   readonly listed: readonly Place[];
   /** Where it reaches an acceptor. */
@@ -43,6 +46,8 @@ const EXCHANGE_MS = 1_000;
  * an acceptor that was away for long, they can name the present members. Milliseconds.
  */
 const FORMER_MS = 5_000;
+/** With the secret, or a certificate for all acceptors, a caller chooses its id (R14). */
+const TELLERS_MAX = 16;
 
 export class Contacts {
   /** The id of the last later configuration that a learner was in. */
@@ -53,9 +58,12 @@ export class Contacts {
   readonly #heard = new Map<string, Heard>();
   #askedAt = -Infinity;
   #formerAt = -Infinity;
-  #isChecking = false;
-  /** The last time that a removed acceptor named a later configuration of this cluster. */
-  #unbelieved: { readonly teller: number; readonly number: number; readonly at: number } | undefined;
+  #checkedAt = -Infinity;
+  #confirming: Promise<void> | undefined;
+  /** Whether the members were asked since the start. Before that, whoever calls first would be alone. */
+  #hasAsked = false;
+  /** Later configurations of this cluster that are not believed yet, by the acceptor that told of them. */
+  readonly #told = new Map<number, { readonly history: readonly Configuration[]; readonly at: number }>();
   /** The origin that is attested in this start. */
   #attested: string | undefined;
   /** Since when the members of the newest configuration are asked, and why they are too few. */
@@ -71,12 +79,12 @@ export class Contacts {
     return this.#heard.get(this.#key(place));
   }
 
-  /** For people: that too few members of the newest configuration have answered for a while, if it is a later one than the first. */
+  /** For people: that too few members of the newest configuration have answered for a while, if a later one than the first is known or was told. */
   get withoutQuorum(): string | undefined {
     return this.#asking?.id === this.#own.history.at(-1)?.id ? this.#asking?.trouble : undefined;
   }
 
-  /** Whether this disk is or was a member's, and another member has answered. Any other disk knows only what its first caller told it. */
+  /** Whether this disk is or was a member's, and another member has answered. Any other disk knows only what others told it. */
   get isAttested(): boolean {
     return this.#attested !== undefined && this.#attested === this.#own.history.at(-1)?.origin;
   }
@@ -86,29 +94,36 @@ export class Contacts {
     if (now - this.#askedAt < EXCHANGE_MS) return;
     this.#askedAt = now;
     const { history, listed } = this.#own;
-    const number = history.at(-1)?.number ?? 0;
-    const members = history.at(-1)?.members ?? listed;
-    const former = now - this.#formerAt < FORMER_MS ? [] : [...this.#needed(), ...listed];
+    const newest = history.at(-1);
+    const former = now - this.#formerAt < FORMER_MS ? [] : [...this.#needed(), ...listed, ...this.#named(true)];
     if (former.length > 0) this.#formerAt = now;
-    void this.ask([...members, ...former]);
+    void this.#check(former);
     for (const [key, { at }] of this.#heard) if (now - at > 100 * FORMER_MS) this.#heard.delete(key);
-    if (number > 1) this.#count(history.at(-1) as Configuration, now);
+    if (newest !== undefined && (newest.number > 1 || this.#told.size > 0)) this.#count(newest, now);
+    else this.#asking = undefined;
   }
 
   #count(newest: Configuration, now: number): void {
     const { id, members } = newest;
     if (this.#asking?.id !== id) this.#asking = { id, since: now };
     if (now - this.#asking.since < FORMER_MS) return;
-    const isThere = (member: ConfigurationMember): boolean => {
-      const heard = this.heard(member);
-      return heard?.standing.disk === member.disk && now - heard.at <= FORMER_MS;
-    };
+    const isThere = this.#hasAnswered.bind(this);
     const silent = members.flatMap((member) => (isThere(member) ? [] : member.acceptor));
-    const { teller = 0, number = 0, at = -Infinity } = this.#unbelieved ?? {};
+    const [teller, told] = [...this.#told][0] ?? [0];
+    const named = told?.history.at(-1)?.number ?? 0;
     if (holdBothQuorums(newest, isThere)) this.#asking.trouble = undefined;
-    else if (number > newest.number && now - at <= 2 * FORMER_MS)
-      this.#asking.trouble = namedByRemoved(newest.number, silent, teller, number);
+    else if (named > newest.number)
+      this.#asking.trouble = notBelieved(newest.number, silent, {
+        teller,
+        named,
+        isRemoved: wasRemoved(teller, this.#own.history),
+      });
     else this.#asking.trouble = withoutQuorum(newest, silent);
+  }
+
+  #hasAnswered(member: ConfigurationMember): boolean {
+    const heard = this.heard(member);
+    return heard?.standing.disk === member.disk && this.#clock.now() - heard.at <= FORMER_MS;
   }
 
   /** Tells and asks the members, and those before them while the change is not done. Resolves with the answers that came. */
@@ -149,33 +164,82 @@ export class Contacts {
     const { standing, history } = await own
       .peerOf(place)
       .exchange({ from: own.acceptor, number, history: knows ? [] : own.history, reserve });
-    this.hear(place.acceptor, history);
-    const isOtherMember = standing.disk !== own.disk && isNamed(standing.disk, own.history.slice(-1));
-    if (isOtherMember && isNamed(own.disk, own.history)) this.#attested = own.history.at(-1)?.origin;
     const [before, at] = [this.heard(place), this.#clock.now()];
     this.#heard.set(this.#key(place), {
       standing,
       since: before?.standing.disk === standing.disk ? before.since : at,
       at,
     });
+    this.hear(place.acceptor, history);
+    const isOtherMember = standing.disk !== own.disk && isNamed(standing.disk, own.history.slice(-1));
+    if (isOtherMember && isNamed(own.disk, own.history)) this.#attested = own.history.at(-1)?.origin;
     if (isRival && this.#isRival(place) && this.#works(history.at(-1))) own.changeCluster(history);
     return standing;
   }
 
-  /**
-   * An acceptor tells of configurations. One that was removed may still have its certificate, so it only names whom to ask. It may also have
-   * been added again since: it is believed if a learner is in the configuration that it names.
-   */
+  /** An acceptor tells of configurations. What is not believed yet (`belief.ts`) names whom to ask. */
   hear(teller: number, told: readonly Configuration[]): void {
     const { history } = this.#own;
-    const { number = 0, id = '', members = [], origin } = told.at(-1) ?? {};
-    if (!wasRemoved(teller, history) || id === this.namedByLearner) return this.#own.learn(told);
-    if (number <= (history.at(-1)?.number ?? 0)) return;
-    if (origin === history.at(-1)?.origin) this.#unbelieved = { teller, number, at: this.#clock.now() };
-    if (this.#isChecking) return;
-    this.#isChecking = true;
-    const others = members.filter(({ acceptor }) => !wasRemoved(acceptor, history));
-    void this.ask(others).finally(() => (this.#isChecking = false));
+    const [known, newest, now] = [history.at(-1), told.at(-1), this.#clock.now()];
+    if (newest !== undefined && newest.number > (known?.number ?? 0)) {
+      if (known === undefined || known.origin === newest.origin) this.#note(teller, told);
+      // Nothing is taken from another cluster, but it may be a reason to pause.
+      else if (!wasRemoved(teller, history)) this.#own.learn(told);
+    }
+    this.#weigh();
+    if (now - this.#checkedAt >= EXCHANGE_MS) void this.confirm(teller);
+  }
+
+  /** Asks the others about what this acceptor has told, if that is not believed yet. What a removed one has told waits for its turn. */
+  async confirm(teller: number): Promise<void> {
+    if (!this.#told.has(teller) || wasRemoved(teller, this.#own.history)) return;
+    this.#checkedAt = this.#clock.now();
+    await (this.#confirming ??= this.#check().finally(() => (this.#confirming = undefined)));
+  }
+
+  /** Asks the members, and those of the later configurations that were told. `also`: further places. */
+  async #check(also: readonly Place[] = []): Promise<void> {
+    const { history, listed } = this.#own;
+    await this.ask([...(history.at(-1)?.members ?? listed), ...this.#named(false), ...also]);
+    this.#hasAsked = true;
+    this.#weigh();
+  }
+
+  #note(teller: number, history: readonly Configuration[]): void {
+    if (this.#told.has(teller) || this.#told.size < TELLERS_MAX)
+      this.#told.set(teller, { history, at: this.#clock.now() });
+  }
+
+  /** The members of the configurations that were told by removed acceptors, or by the others. */
+  #named(byRemoved: boolean): Place[] {
+    const isRemoved = (id: number): boolean => wasRemoved(id, this.#own.history);
+    return [...this.#told]
+      .flatMap(([teller, { history }]) => (isRemoved(teller) === byRemoved ? (history.at(-1)?.members ?? []) : []))
+      .filter(({ acceptor }) => !isRemoved(acceptor));
+  }
+
+  /** Forgets what is old or known by now, and learns what is believed. */
+  #weigh(): void {
+    const { acceptor, disk, history, proposed } = this.#own;
+    const [known, now] = [history.at(-1), this.#clock.now()];
+    for (const [teller, told] of this.#told) {
+      const { number = 0, origin } = told.history.at(-1) ?? {};
+      const isNews = known === undefined || (number > known.number && origin === known.origin);
+      if (!isNews || now - told.at > 2 * FORMER_MS) this.#told.delete(teller);
+    }
+    if (this.#told.size === 0 || !this.#hasAsked) return;
+    const standings = [...this.#heard.values()].flatMap(({ standing, at }) => (now - at <= FORMER_MS ? standing : []));
+    const believed = believedHistory({
+      acceptor,
+      history,
+      told: new Map([...this.#told].map(([teller, told]) => [teller, told.history])),
+      active: standings.flatMap((each) => (each.isMember ? each.acceptor : [])),
+      hasAnswered: (member) => member.disk === disk || this.#hasAnswered(member),
+      voted: proposed?.id,
+      namedByLearner: this.namedByLearner,
+    });
+    if (believed !== undefined) this.#own.learn(believed);
+    if (this.#own.history.at(-1) !== known) this.#weigh();
   }
 
   /**
@@ -203,14 +267,4 @@ export class Contacts {
   #key(place: Place): string {
     return `${String(place.acceptor)}@${this.#own.addressOf(place)}`;
   }
-}
-
-function holdBothQuorums(configuration: Configuration, counts: (member: ConfigurationMember) => boolean): boolean {
-  const positions = configuration.members.flatMap((member, position) => (counts(member) ? position : []));
-  return hasBothQuorums(quorumOf(configuration), setOf(positions));
-}
-
-function wasRemoved(id: number, history: readonly Configuration[]): boolean {
-  const isIn = history.map(({ members }) => members.some(({ acceptor }) => acceptor === id));
-  return isIn.includes(true) && isIn.at(-1) === false;
 }

@@ -203,10 +203,14 @@ export function withoutQuorum({ number, change }: Configuration, silent: readonl
 }
 
 /** It takes the place of `withoutQuorum`, whose advice to restore would lose what the later configuration has chosen. */
-export function namedByRemoved(own: number, silent: readonly number[], teller: number, named: number): string {
+export function notBelieved(
+  own: number,
+  silent: readonly number[],
+  { teller, named, isRemoved }: { readonly teller: number; readonly named: number; readonly isRemoved: boolean },
+): string {
   return (
     `configuration ${String(own)} has no quorum: acceptors ${list(silent)} do not answer on their disks. ` +
-    `Acceptor ${String(teller)}, which was removed, names configuration ${String(named)}, and is not believed on its word alone. ` +
+    `Acceptor ${String(teller)}${isRemoved ? ', which was removed,' : ''} names configuration ${String(named)}, and is not believed on its word alone. ` +
     'Start the acceptors of both configurations, and all learners. If that does not help, see "A change that few have heard of" in docs/operations.md before you restore.'
   );
 }

@@ -3,6 +3,7 @@
  * of a quorum is a quorum.
  */
 import { assert } from '../../base/assert.ts';
+import { partitionPoint } from '../../base/search.ts';
 
 /** Which sets are quorums of each phase. */
 export interface Rule {
@@ -60,8 +61,9 @@ export function minimalSets(table: Uint8Array): number[] {
  */
 export function firstMiss(tables: Tables): Miss | undefined {
   const phase1 = minimalSets(tables.phase1);
+  const phase2 = minimalSets(tables.phase2);
   for (const one of phase1)
-    for (const two of minimalSets(tables.phase2)) if ((one & two) === 0) return { phase: 'phase2', sets: [one, two] };
+    for (const two of phase2) if ((one & two) === 0) return { phase: 'phase2', sets: [one, two] };
   if (tables.fast === undefined) return undefined;
   const fast = minimalSets(tables.fast);
   for (const one of phase1)
@@ -84,11 +86,12 @@ export function leastFast(
   const one = tableOf(n, phase1);
   const weights = Array.from({ length: 1 << n }, (_, members) => weightOf(members));
   // A smaller weight allows more quorums, so nothing below an unsafe weight is safe.
-  for (let weight = most; weight > 1; weight--) {
-    const fast = Uint8Array.from(weights, (each) => (each >= weight - 1 ? 1 : 0));
-    if (firstMiss({ phase1: one, phase2: Uint8Array.of(), fast }) !== undefined) return weight;
-  }
-  return 1;
+  const below = Array.from({ length: most - 1 }, (_, at) => at + 1);
+  const isUnsafe = (weight: number): boolean => {
+    const fast = Uint8Array.from(weights, (each) => (each >= weight ? 1 : 0));
+    return firstMiss({ phase1: one, phase2: Uint8Array.of(), fast }) !== undefined;
+  };
+  return partitionPoint(below, isUnsafe) + 1;
 }
 
 /** The sets that intersect every phase-1 quorum: all possible phase-2 quorums. */

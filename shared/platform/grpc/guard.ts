@@ -113,6 +113,8 @@ export class Guard {
   #lastCall = 0;
   /** What callers without a place of their own ask for: members need not wait for it. */
   readonly #slices = new Slices();
+  /** The calls of members, so that a faulty one does not keep the others waiting. */
+  readonly #memberSlices = new Slices();
   /** Streams with a message that waits for its turn, and the line in which it does. */
   readonly #lines = new Map<StreamContext, string>();
   readonly #memory: Shares;
@@ -168,7 +170,7 @@ export class Guard {
           );
         else handle(() => handler(readable(decode(call.request), memory), context), finish);
       };
-      if (place === undefined) run();
+      if (place === undefined) this.#memberSlices.do(sourceOf(call, caller), run);
       else this.#slices.do(place, run);
     };
   }

@@ -12,6 +12,7 @@ import {
 } from '../../../shared/journal/index.ts';
 import { Calls } from '../../../shared/node/acceptor/calls.ts';
 import { successorOf } from '../../../shared/paxos/membership/configuration.ts';
+import type { Configuration } from '../../../shared/paxos/membership/configuration.ts';
 import { NO_CHANGE } from '../../../shared/paxos/membership/successor.ts';
 import type { Disk } from '../../../shared/ports/disk.ts';
 import { headerIn } from '../../../shared/wire/codec/header.ts';
@@ -19,6 +20,7 @@ import { ManualClock } from '../../support/manual-clock.ts';
 import { diskError } from '../../../services/embedded/memory-disk.ts';
 import { classic, LOG, prepare } from '../paxos/support.ts';
 import { Cluster, isInheriting, refuse } from './cluster.ts';
+import { memberOf } from './support.ts';
 
 test('a member that was down through a whole configuration stands in for one whose disk is lost during the next change', async () => {
   const cluster = await Cluster.formed();
@@ -333,6 +335,16 @@ test('a start makes the configurations that it reads durable before it changes a
   expect([cluster.own(5).later?.id, early]).toEqual([second.id, []]);
 });
 
+function inventedAfter(present: Configuration): Configuration {
+  const members = [11, 12, 13].map((id) => memberOf(id));
+  return successorOf(present, { ...present, members, change: 'invented' });
+}
+
+function farAfter(present: Configuration): Configuration[] {
+  const far = inventedAfter({ ...present, number: 1_000 });
+  return [far, inventedAfter(far)];
+}
+
 describe('an acceptor that was removed', () => {
   /** The configuration of acceptor 1 after it was told of one that was never chosen. */
   async function numberAfterLie(from: number): Promise<number> {
@@ -350,6 +362,61 @@ describe('an acceptor that was removed', () => {
 
   test('control: a member is', async () => {
     expect(await numberAfterLie(2)).toBe(3);
+  });
+
+  describe.each([
+    ['follows its removal', (_: Configuration, second: Configuration) => [second, inventedAfter(second)]],
+    ['takes the place of its removal', (first: Configuration) => [first, inventedAfter(first)]],
+    ['is far ahead', (first: Configuration) => farAfter(first)],
+  ])('and tells of a configuration that %s', (_, invent) => {
+    /** Acceptor 4 is removed while 3 is away. `lie` has it call an acceptor. */
+    async function afterRemoval() {
+      const cluster = await Cluster.formed();
+      await cluster.complete(await cluster.change({ add: await cluster.newcomers(4) }));
+      const [first, away] = [cluster.newest(1), cluster.stop(3)];
+      const second = await cluster.change({ remove: [4] });
+      await cluster.complete(second);
+      cluster.stop(4);
+      const history = invent(first, second);
+      const lie = async (to: number): Promise<void> => {
+        await cluster.own(to).exchange({ from: 4, number: history.at(-1)!.number, history, reserve: false });
+        await cluster.run(3_000);
+      };
+      const changes = (...ids: number[]): string[] => ids.map((id) => cluster.newest(id).change);
+      return { cluster, away, lie, changes, real: second.change };
+    }
+
+    test('misleads no acceptor that starts on an empty disk, although it calls first', async () => {
+      const { cluster, lie, changes, real } = await afterRemoval();
+      await cluster.start(5);
+      await lie(5);
+      expect(changes(1, 2, 5)).toEqual([real, real, real]);
+    });
+
+    test.each([
+      ['calls first', false],
+      ['is heard alone for a while', true],
+    ])('misleads no member that was away during the removal, although it %s', async (_, isCut) => {
+      const { cluster, away, lie, changes, real } = await afterRemoval();
+      cluster.network = ({ from, to }, send) => (isCut && [from, to].includes(3) ? refuse() : send());
+      await cluster.start(3, away);
+      await lie(3);
+      cluster.network = (_, send) => send();
+      await cluster.run(3_000);
+      expect(changes(1, 2, 3)).toEqual([real, real, real]);
+    });
+
+    test('misleads an empty acceptor that hears nobody else, but no member through it and a learner', async () => {
+      const { cluster, lie, changes, real } = await afterRemoval();
+      cluster.network = ({ from }, send) => (from === 5 ? refuse() : send());
+      await cluster.start(5);
+      await lie(5);
+      cluster.network = (_, send) => send();
+      cluster.own(1).contacts.namedByLearner = cluster.newest(5).id;
+      await lie(1);
+      await cluster.run(12_000);
+      expect(changes(1, 2, 5)).toEqual([real, real, 'invented']);
+    });
   });
 
   test('and added again is believed by one that was away meanwhile, once a learner names the same configuration', async () => {
@@ -386,6 +453,24 @@ describe('an acceptor that was removed', () => {
     await cluster.until(() => cluster.newest(1).number === 3);
     expect(cluster.own(1).standing.isMember).toBe(false);
   });
+});
+
+test('a member that was away believes a newcomer that is the only one left to know of the change', async () => {
+  const cluster = await Cluster.formed();
+  const away = cluster.stop(3);
+  await cluster.complete(await cluster.change({ remove: [1], add: await cluster.newcomers(4) }));
+  for (const id of [1, 2]) cluster.stop(id);
+  await cluster.start(3, away);
+  await cluster.until(() => cluster.newest(3).number === 2 && cluster.own(3).standing.speaks);
+});
+
+test('disks that are all put back to before a change follow the present members', async () => {
+  const cluster = await Cluster.formed();
+  const old = [1, 2, 3].map((id) => cluster.running.get(id)!.disk.clone());
+  await cluster.complete(await cluster.change({ remove: [1, 2, 3], add: await cluster.newcomers(4, 5, 6) }));
+  for (const id of [1, 2, 3]) cluster.stop(id);
+  for (const [at, disk] of old.entries()) await cluster.start(at + 1, disk);
+  await cluster.until(() => [1, 2, 3].every((id) => cluster.newest(id).number === 2));
 });
 
 test('the address of a removed acceptor is called no more once the change is done, unless it is listed', async () => {

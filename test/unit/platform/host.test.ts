@@ -219,14 +219,27 @@ describe('another member, as a role sees it', () => {
     member.close();
   });
 
-  test('an acceptor renews a connection that has failed before it uses it again after a pause', () => {
-    const peers = new Peers({
+  const newPeers = (): Peers =>
+    new Peers({
       header: HEADER,
       log: silentLog,
       clock,
       faults: new Faults({ on: false, self: HEADER, log: silentLog }),
       membership: new MembershipSecret(undefined),
     });
+
+  test('an acceptor soon closes an unused connection that does not stand, and keeps one that does', () => {
+    const peers = newPeers();
+    const connections = [4, 5].map((id) => peers.member(id, '127.0.0.1:9').connection);
+    jest.spyOn(connections[1]!, 'isUp', 'get').mockReturnValue(true);
+    clock.advance(2_000);
+    peers.closeUnused();
+    expect(connections.map(({ isClosed }) => isClosed)).toEqual([true, false]);
+    peers.close();
+  });
+
+  test('an acceptor renews a connection that has failed before it uses it again after a pause', () => {
+    const peers = newPeers();
     const use = (): Member => peers.member(4, '127.0.0.1:9');
     const { connection } = use();
     const renew = jest.spyOn(connection, 'renew');
