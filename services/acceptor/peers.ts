@@ -16,6 +16,8 @@ import { ConfigurationServiceService as Service } from '../../shared/wire/gen/sy
 
 /** A connection that nobody has asked for in this time is closed. Milliseconds. */
 const UNUSED_MS = 120_000;
+/** The same if it does not stand. Former members are asked every 5 s, and a slow connection to one must last until then. Milliseconds. */
+const IN_VAIN_MS = 7_000;
 /** A failure is forgotten after so long without a call. Milliseconds. */
 const FAILED_MS = 2_000;
 
@@ -88,7 +90,7 @@ export class Peers {
     for (const [key, { member, usedAt }] of this.#members) {
       // One that does not stand is dialled again every second, and any acceptor can name addresses (R14).
       const isInVain = !member.connection.isUp && member.connection.unaryCalls === 0;
-      if (now - usedAt < (isInVain ? FAILED_MS : UNUSED_MS)) continue;
+      if (now - usedAt < (isInVain ? IN_VAIN_MS : UNUSED_MS)) continue;
       member.close();
       this.#members.delete(key);
     }

@@ -49,7 +49,7 @@ export async function* inTime(
     if (!(await within(clock, Math.max(0, leftMs), coming)))
       throw new SynodError(
         'DEADLINE_EXCEEDED',
-        `the copy from ${from} has sent nothing, or less than ${String(BYTES_A_SECOND_MIN / 1024)} KiB a second, for ${String(PATIENCE_MS / 1_000)} s`,
+        `the copy from ${from} has stood still, or nearly so, for ${String(PATIENCE_MS / 1_000)} s`,
       );
     const next = await coming;
     if (next.done === true) return;

@@ -50,7 +50,7 @@ function open(files: TlsFiles): Secure {
 
 /**
  * A member of the cluster that this program's `own` certificate is for is right wherever it runs; others must have the name or the address
- * of the host that was called. A member never passes for one of another role, even on the same host.
+ * of the host that was called. A member with such an id does not pass for another role than the one called, even on the same host.
  */
 function faultOf(
   shown: PeerCertificate,

@@ -13,6 +13,12 @@ import type { Server, TLSSocket } from 'node:tls';
 /** What a caller may send between the server's hello and the end of the handshake. A chain of four RSA keys of 4,096 bits needs 7 KiB. */
 export const CERTIFICATES_BYTES_MAX = 10 * 1024;
 
+/**
+ * For `ecdhCurve` of a server. A stranger picks the group of the key exchange, can repeat a recorded hello, and is charged nothing for it
+ * here: P-521 costs six times as much as these. OpenSSL knows the hybrid with ML-KEM from version 3.5 on.
+ */
+export const KEY_GROUPS = `${/^3\.[0-4]\./.test(process.versions.openssl) ? '' : 'X25519MLKEM768:'}X25519:P-256`;
+
 /** Every handshake may cost this much processor time. Milliseconds. */
 const USUAL_MS = 2;
 /** An address waits so many times as long as it cost beyond that without a valid certificate. */

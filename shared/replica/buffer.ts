@@ -105,6 +105,7 @@ export class RowBuffer {
             return row !== undefined;
           },
         ),
+      isTooCostly: () => disk.isTooCostly?.() === true,
       close: () => {
         disk.close();
       },

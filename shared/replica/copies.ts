@@ -50,6 +50,8 @@ export interface CopyHeader {
 export interface CopyOut {
   readonly header: CopyHeader;
   readonly rows: Iterable<CopiedRow>;
+  /** Whether the file grows because this copy is open, and space gets short. */
+  isTooCostly(): boolean;
   close(): void;
 }
 
@@ -58,6 +60,7 @@ export function openCopyOut(header: CopyHeader, log: number, snapshot: RowSnapsh
   return {
     header,
     rows: rowsOf(log, snapshot, batch),
+    isTooCostly: () => snapshot.isTooCostly?.() === true,
     close: () => {
       snapshot.close();
     },

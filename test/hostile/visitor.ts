@@ -106,11 +106,16 @@ export class Visitor {
 }
 
 /** Whether a server agrees to a version of TLS. */
-export function shakesHands(address: string, { ca, pair }: Shown, version: SecureVersion): Promise<boolean> {
+export function shakesHands(
+  address: string,
+  { ca, pair }: Shown,
+  version: SecureVersion,
+  ecdhCurve = 'auto',
+): Promise<boolean> {
   const [host = '', port] = address.split(':');
   const shown = pair === undefined ? {} : { cert: pair.certificate, key: pair.key };
   return new Promise((resolve) => {
-    const versions = { minVersion: version, maxVersion: version };
+    const versions = { minVersion: version, maxVersion: version, ecdhCurve };
     const socket = connect({ host, port: Number(port), servername: 'localhost', ca, ...shown, ...versions }, () => {
       resolve(true);
       socket.destroy();

@@ -481,7 +481,7 @@ export class Configurations implements Own, Peer {
     if (reserve && (newest?.id !== history.at(-1)?.id || newest?.origin !== history.at(-1)?.origin))
       throw new SynodError(
         'FAILED_PRECONDITION',
-        `${this.#name} knows another configuration than number ${String(number)}. If its disk is of another cluster, give it an empty data folder`,
+        `${this.#name} knows another configuration than number ${String(number)}. If its disk is of another cluster, give it an empty data folder. If not, check that it reaches the other members`,
       );
     // It could not inherit, and a configuration that is chosen cannot be taken back.
     if (reserve && newest !== undefined && !this.#isMember && !(await this.contacts.reachesQuorum(newest)))

@@ -16,6 +16,8 @@ import type { CopyPart, CopyQuestion } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
 
 const SERVED_MAX = 8;
+/** While a copy of rows is open, writes use no page again. If space gets short, it must be read at 1 MiB a second, after a first while. */
+const SLOW_READER = { bytesPerMs: 1024, afterMs: 10_000 };
 
 export interface CopyRequest extends CopyQuestion {
   /** The newest layout of rows that the other learner reads; 0 for none. */
@@ -154,11 +156,14 @@ export class CopySource {
     const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;
     const isPlain = this.#isPlain(log);
     const sum = this.#newHash();
+    let dueAt = this.#ports.clock.now() + SLOW_READER.afterMs;
     try {
       yield { $case: 'header', value: { log, from, to: next, layout: COPY_LAYOUT, digest } };
       for (const rows of inParts(copy.rows, this.#limits.partBytes)) {
         // No copy of these rows will succeed. Once the log has stopped here, the slots below the damage are given as batches.
         if (isPlain && rows.some(isDamaged) && this.#stopped.of(log)?.isDamaged !== true) this.#ports.onDamage();
+        if (this.#ports.clock.now() > dueAt && copy.isTooCostly()) throw readSlowlyError(log);
+        dueAt += this.#limits.partBytes / SLOW_READER.bytesPerMs;
         addRows(sum, rows);
         yield { $case: 'rows', value: { rows } };
       }
@@ -206,4 +211,11 @@ export class CopySource {
 
 function isDamaged({ value }: CopiedRow): boolean {
   return value.length === 0;
+}
+
+function readSlowlyError(log: string): SynodError {
+  return new SynodError(
+    'RESOURCE_EXHAUSTED',
+    `the copy of log "${log}" is read at less than 1 MiB a second, and the disk of the learner that gives it fills meanwhile. Give that disk more space, or write less until the copy is done`,
+  );
 }

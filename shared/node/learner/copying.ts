@@ -95,6 +95,8 @@ export class Copying {
   readonly #mendings = new Map<string, Mending>();
   /** Learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
   readonly #slow = new Set<number>();
+  /** Logs of which a first copy has not left enough space. */
+  readonly #large = new Set<string>();
   #at = 0;
   #isStopped = false;
 
@@ -336,6 +338,7 @@ export class Copying {
     this.#lacking.delete(log);
     this.#givers.delete(log);
     this.#mendings.delete(log);
+    this.#large.delete(log);
   }
 
   stop(): void {
@@ -401,10 +404,20 @@ export class Copying {
     return store.space.left >= LAST_BYTES + 2 * batch.bytes.length;
   }
 
+  #tooLarge(log: string): SynodError {
+    this.#large.add(log);
+    return new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `a copy of log "${log}" would leave this learner's disk nearly full. Another learner is asked, and its copy may use all the space`,
+    );
+  }
+
   async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
     const { store, stopped } = this.#ports;
-    // A first copy may use all the space: the disks of the others may be nearly full with the same log.
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
+    // A first copy may use all the space: the disks of the others may be nearly full with the same log. But one learner may send rows
+    // without an end, so that waits for the next try, which goes to another.
+    const mayFill = !isBesideOwn && (this.#large.has(log) || this.#ports.learners().length < 2);
     const isShort = (): boolean => store.space.left < BESIDE_MARGINS * store.space.margin;
     const copy = store.copyIn({ log, next: to, digest });
     let fits = true;
@@ -414,7 +427,8 @@ export class Copying {
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
         while (isShort() && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
-        if (isBesideOwn && ++taken > SMALL_PARTS && isShort()) fits = false;
+        if (!mayFill && ++taken > SMALL_PARTS && isShort()) fits = false;
+        if (!fits && !isBesideOwn) throw this.#tooLarge(log);
         if (fits) await copy.add(rows);
         // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.
         else if (digest.length === 0) copy.skip(rows);

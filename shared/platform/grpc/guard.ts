@@ -113,7 +113,7 @@ export class Guard {
   #lastCall = 0;
   /** What callers without a place of their own ask for: members need not wait for it. */
   readonly #slices = new Slices();
-  /** The calls of members, so that a faulty one does not keep the others waiting. */
+  /** The unary calls of members, so that a faulty one does not keep the others waiting. */
   readonly #memberSlices = new Slices();
   /** Streams with a message that waits for its turn, and the line in which it does. */
   readonly #lines = new Map<StreamContext, string>();

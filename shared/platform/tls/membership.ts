@@ -5,6 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
+import { KEY_GROUPS } from '../../grpc-server/handshakes.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller, Header } from '../../wire/codec/header.ts';
 import { RIGHTS } from '../../wire/rights.ts';
@@ -118,6 +119,7 @@ export class TlsMembership implements Membership {
       key: own?.key,
       ca: facing === 'members' ? ca : clientsCa,
       minVersion: 'TLSv1.3',
+      ecdhCurve: KEY_GROUPS,
       requestCert: true,
       // So that we can say what is wrong with a certificate: a client hears it in the answer to its call.
       rejectUnauthorized: false,

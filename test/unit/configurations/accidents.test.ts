@@ -406,7 +406,7 @@ describe('an acceptor that was removed', () => {
       expect(changes(1, 2, 3)).toEqual([real, real, real]);
     });
 
-    test('misleads an empty acceptor that hears nobody else, but no member through it and a learner', async () => {
+    test('misleads an empty acceptor that hears nobody else, but not two members through it and a learner', async () => {
       const { cluster, lie, changes, real } = await afterRemoval();
       cluster.network = ({ from }, send) => (from === 5 ? refuse() : send());
       await cluster.start(5);

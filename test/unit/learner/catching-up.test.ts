@@ -1178,6 +1178,35 @@ describe('a learner that is far behind', () => {
     },
   );
 
+  test('fills its disk with a first copy only when a second learner gives as much', async () => {
+    const { learners } = await withOne();
+    await learners.choose([await learners.start(3)], 100);
+    const second = await learners.start(2);
+    Object.defineProperty(second.store, 'space', { value: { left: 110, margin: 100 } });
+    await learners.copy(second, 100);
+    expect(learners.warnings[0]).toMatchObject({
+      error: expect.stringContaining('Another learner is asked') as unknown,
+    });
+    await learners.pass(10_000);
+    expect([learners.copies, rowsOf(second)]).toEqual([['failed', 'snapshot'], 99]);
+  });
+
+  test.each([
+    ['gets no copy that it reads slowly while that fills the disk of the giver', 11_000, true, 'failed'],
+    ['gets one that it reads fast (control)', 0, true, 'snapshot'],
+    ['gets one that costs the giver nothing (control)', 11_000, false, 'snapshot'],
+  ])('%s', async (_, pauseMs, isTooCostly, outcome) => {
+    const { learners, first } = await withOne();
+    const copyOut = first.store.copyOut.bind(first.store);
+    first.store.copyOut = (log) => ({ ...copyOut(log), isTooCostly: () => isTooCostly });
+    learners.beforePart = (part) => {
+      if (part === 2) learners.work(pauseMs);
+      return undefined;
+    };
+    await learners.copy(await learners.start(2), 100);
+    expect(learners.copies[0]).toBe(outcome);
+  });
+
   test('takes a log of which it has nothing although its disk gets nearly full: so are those of the others', async () => {
     const { learners } = await withOne();
     const second = await learners.start(2);

@@ -232,7 +232,7 @@ describe('another member, as a role sees it', () => {
     const peers = newPeers();
     const connections = [4, 5].map((id) => peers.member(id, '127.0.0.1:9').connection);
     jest.spyOn(connections[1]!, 'isUp', 'get').mockReturnValue(true);
-    clock.advance(2_000);
+    clock.advance(7_000);
     peers.closeUnused();
     expect(connections.map(({ isClosed }) => isClosed)).toEqual([true, false]);
     peers.close();
