@@ -52,7 +52,7 @@ function open(files: TlsFiles): Secure {
  * A member of the cluster that this program's `own` certificate is for is right wherever it runs; others must have the name or the address
  * of the host that was called. A member with such an id does not pass for another role than the one called, even on the same host.
  */
-function faultOf(
+export function faultOf(
   shown: PeerCertificate,
   called: { readonly host: string; readonly role: MemberRole | undefined },
   own = '',
@@ -62,6 +62,11 @@ function faultOf(
     /URI:spiffe:\/\/([a-z0-9._-]+)\/(acceptor|proposer|learner)(?:\/\d+)?(?:, |$)/.exec(names) ?? [];
   if (role !== undefined && called.role !== undefined && role !== called.role)
     return new Error(`the certificate there is for the role ${role}, not ${called.role}: check the address`);
-  const isOfCluster = domain !== undefined && domain === /URI:spiffe:\/\/([a-z0-9._-]+)\//.exec(own)?.[1];
+  // With another `tls.id`, the trust domain is not the cluster, and anybody may have an id that looks like a member's.
+  const [, cluster] =
+    /URI:spiffe:\/\/([a-z0-9._-]+)\/(?:operator|client|reader|acceptor|proposer|learner)(?:\/[^/,]+)?(?:, |$)/.exec(
+      own,
+    ) ?? [];
+  const isOfCluster = domain !== undefined && domain === cluster;
   return isOfCluster && !names.includes('"') ? undefined : checkServerIdentity(called.host, shown);
 }

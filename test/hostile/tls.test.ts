@@ -4,7 +4,7 @@
  */
 import { Agent, get } from 'node:https';
 import { TLSSocket } from 'node:tls';
-import type { TlsOptions } from 'node:tls';
+import type { PeerCertificate, TlsOptions } from 'node:tls';
 import { status as STATUS } from '@grpc/grpc-js';
 import { afterAll, beforeAll, describe, expect, test } from '@jest/globals';
 import { acceptorSettings } from '../../services/acceptor/config.ts';
@@ -12,7 +12,7 @@ import type { Pair } from '../../services/cli/cert/authority.ts';
 import { messageOf } from '../../shared/base/errors.ts';
 import type { SynodError } from '../../shared/base/errors.ts';
 import { connect as connectClient } from '../../shared/client/index.ts';
-import { securedBy } from '../../shared/client/tls.ts';
+import { faultOf, securedBy } from '../../shared/client/tls.ts';
 import { connect } from '../../shared/platform/grpc/connection.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
 import { serve } from '../../shared/platform/grpc/server.ts';
@@ -329,6 +329,15 @@ test.each([
   client.close();
   await server.close(0);
   expect(`${error.code} ${error.message}`).toMatch(heard);
+});
+
+test.each([
+  ['spiffe://prod/ns/orders/sa/client/shop', true],
+  // The control.
+  ['spiffe://prod/client/shop', false],
+])('a client with the id %s checks the host of what looks like a member: %s', (own, isChecked) => {
+  const shown = { subject: {}, subjectaltname: 'DNS:ml.example, URI:spiffe://prod/learner' } as PeerCertificate;
+  expect(faultOf(shown, { host: 'learner-1', role: 'learner' }, `URI:${own}`) !== undefined).toBe(isChecked);
 });
 
 describe('a member that calls acceptor 1', () => {
