@@ -1,14 +1,19 @@
 /**
- * Bounds what the certificates of a caller cost before anybody knows who it is. OpenSSL takes 100 KB of them, and checks all of a chain
- * that it already knows to be untrusted: many seconds in one piece, and megabytes. Node has no setting for either.
+ * Bounds what the handshake of a caller costs before anybody knows who it is. OpenSSL takes 100 KB of certificates, and checks all of a
+ * chain that it already knows to be untrusted: many seconds in one piece, and megabytes. It takes as much of a hello, and looks each key
+ * share up among all groups. Node has no setting for any of these.
  *
- * Node's TLS reads from the system by itself, and a stream in between makes every call a fifth more costly. So it is stopped for the one
- * part of the handshake that holds the certificates, and gets that part from here.
+ * Node's TLS reads from the system by itself, and a stream in between makes every call a fifth more costly. So it is stopped for the
+ * handshake, and gets that from here.
  *
  * It also bounds KeyUpdate messages, the part of the handshake that may come again at any time. They bring no data, so no other limit sees them.
  */
 import { readSync } from 'node:fs';
-import type { Server, TLSSocket } from 'node:tls';
+import { TLSSocket } from 'node:tls';
+import type { Server } from 'node:tls';
+
+/** What a caller may send before the server's hello. A key share for ML-KEM needs 1.2 KiB, and a session ticket holds the caller's certificate. */
+export const HELLO_BYTES_MAX = 12 * 1024;
 
 /** What a caller may send between the server's hello and the end of the handshake. A chain of four RSA keys of 4,096 bits needs 7 KiB. */
 export const CERTIFICATES_BYTES_MAX = 10 * 1024;
@@ -45,12 +50,32 @@ const LAST_READ_MS = 50;
 interface Handle {
   /** Negative once it is closed, and on Windows. */
   readonly fd: number;
+  /** While it is true, Node does not call `readStart`. */
+  reading: boolean;
   readStart(): void;
   readStop(): void;
   receive(bytes: Buffer): void;
 }
 
-const scratch = Buffer.allocUnsafeSlow(CERTIFICATES_BYTES_MAX);
+const scratch = Buffer.allocUnsafeSlow(Math.max(HELLO_BYTES_MAX, CERTIFICATES_BYTES_MAX));
+
+/** What each server does with a new socket. */
+let onSockets: WeakMap<object, (socket: TLSSocket) => void> | undefined;
+
+/** No event of Node names a socket before its hello was handled. So this follows its private `_init`; other servers are left alone. */
+function onNewSocket(server: Server, onSocket: (socket: TLSSocket) => void): void {
+  if (onSockets === undefined) {
+    const known = (onSockets = new WeakMap<object, (socket: TLSSocket) => void>());
+    const prototype = TLSSocket.prototype as unknown as { _init(...args: unknown[]): unknown };
+    const init = Reflect.get(prototype, '_init');
+    prototype._init = function (this: TLSSocket & { readonly server?: object }, ...args) {
+      const result = init.apply(this, args);
+      if (this.server) known.get(this.server)?.(this);
+      return result;
+    };
+  }
+  onSockets.set(server, onSocket);
+}
 
 /** A caller that sends too much in its handshake is reported as `tlsClientError`. `onCutOff` hears of those that do so later. */
 export function boundHandshakes(server: Server, onCutOff?: (socket: TLSSocket, why: string) => void): void {
@@ -69,11 +94,14 @@ export function boundHandshakes(server: Server, onCutOff?: (socket: TLSSocket, w
     );
     socket.destroy();
   };
+  const handshakes = new WeakMap<TLSSocket, Handshake>();
+  onNewSocket(server, (socket) => {
+    const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
+    if (handle !== null && handle.fd >= 0) handshakes.set(socket, new Handshake(socket, handle, waiting).begin());
+  });
   server.on('keylog', (line: Buffer, socket: TLSSocket) => {
     if (line.toString('latin1', 0, UPDATED_KEY.length) === UPDATED_KEY) onUpdate(socket);
-    if (line.toString('latin1', 0, HELLO_KEY.length) !== HELLO_KEY) return;
-    const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
-    if (handle !== null && handle.fd >= 0) new Handshake(socket, handle, waiting).begin();
+    if (line.toString('latin1', 0, HELLO_KEY.length) === HELLO_KEY) handshakes.get(socket)?.greeted();
   });
 }
 
@@ -108,8 +136,9 @@ class Handshake {
   readonly #handle: Handle;
   readonly #waiting: Waiting;
   readonly #address: string;
-  readonly #began = performance.now();
-  #leftBytes = CERTIFICATES_BYTES_MAX;
+  #began = performance.now();
+  #leftBytes = HELLO_BYTES_MAX;
+  #isGreeted = false;
   /** In processor time. What is done for the caller from then on is no cost of its handshake. */
   #endedAt: number | undefined;
 
@@ -120,14 +149,23 @@ class Handshake {
     this.#address = socket.remoteAddress ?? '';
   }
 
-  begin(): void {
+  begin(): this {
     this.#handle.readStop();
+    this.#handle.reading = true;
     // First, so that those who get the socket find it as Node left it.
     this.#socket.prependOnceListener('secure', () => {
       this.#endedAt = processorMs();
       this.#handle.readStart();
     });
     this.#plan();
+    return this;
+  }
+
+  /** The server's hello leaves. */
+  greeted(): void {
+    this.#isGreeted = true;
+    this.#began = performance.now();
+    this.#leftBytes = CERTIFICATES_BYTES_MAX;
   }
 
   get #isOver(): boolean {
@@ -143,11 +181,13 @@ class Handshake {
   readonly #look = (): void => {
     if (this.#isOver) return;
     if (this.#leftBytes === 0) {
-      const why = `its certificates take more than ${CERTIFICATES_BYTES_MAX} bytes, which is a fixed limit: show a shorter chain`;
+      const why = this.#isGreeted
+        ? `its certificates take more than ${CERTIFICATES_BYTES_MAX} bytes, which is a fixed limit: show a shorter chain`
+        : `its hello takes more than ${HELLO_BYTES_MAX} bytes, which is a fixed limit`;
       this.#socket.destroy(new Error(why));
       return;
     }
-    const bytes = this.#waiting.has(this.#address) ? undefined : this.#read();
+    const bytes = this.#isGreeted && this.#waiting.has(this.#address) ? undefined : this.#read();
     if (bytes === 0) this.#socket.destroy();
     else if (bytes !== undefined) this.#feed(bytes);
     this.#plan();
@@ -166,6 +206,8 @@ class Handshake {
   /** The time counts, and not the verdict: a caller can leave after its chain was checked, and before there is one. */
   #feed(bytes: number): void {
     this.#leftBytes -= bytes;
+    // The answer to a hello costs what the server's own key does.
+    if (!this.#isGreeted) return this.#handle.receive(scratch.subarray(0, bytes));
     const before = processorMs();
     this.#handle.receive(scratch.subarray(0, bytes));
     const excessMs = (this.#endedAt ?? processorMs()) - before - USUAL_MS;

@@ -46,6 +46,8 @@ const EXCHANGE_MS = 1_000;
  * an acceptor that was away for long, they can name the present members. Milliseconds.
  */
 const FORMER_MS = 5_000;
+/** A round of questions counts for so long: the next ones begin, and wait for the silent. Milliseconds. */
+const ROUND_MS = 3 * EXCHANGE_MS;
 /** With the secret, or a certificate for all acceptors, a caller chooses its id (R14). */
 const TELLERS_MAX = 16;
 
@@ -60,8 +62,8 @@ export class Contacts {
   #formerAt = -Infinity;
   #checkedAt = -Infinity;
   #confirming: Promise<void> | undefined;
-  /** Whether the members were asked since the start. Before that, whoever calls first would be alone. */
-  #hasAsked = false;
+  /** When the last round of questions began that has ended. After a start or a pause, whoever calls first would be alone. */
+  #roundAt = -Infinity;
   /** Later configurations of this cluster that are not believed yet, by the acceptor that told of them. */
   readonly #told = new Map<number, { readonly history: readonly Configuration[]; readonly at: number }>();
   /** The origin that is attested in this start. */
@@ -200,8 +202,9 @@ export class Contacts {
   /** Asks the members, and those of the later configurations that were told. `also`: further places. */
   async #check(also: readonly Place[] = []): Promise<void> {
     const { history, listed } = this.#own;
+    const beganAt = this.#clock.now();
     await this.ask([...(history.at(-1)?.members ?? listed), ...this.#named(false), ...also]);
-    this.#hasAsked = true;
+    this.#roundAt = Math.max(this.#roundAt, beganAt);
     this.#weigh();
   }
 
@@ -227,7 +230,7 @@ export class Contacts {
       const isNews = known === undefined || (number > known.number && origin === known.origin);
       if (!isNews || now - told.at > 2 * FORMER_MS) this.#told.delete(teller);
     }
-    if (this.#told.size === 0 || !this.#hasAsked) return;
+    if (this.#told.size === 0 || now - this.#roundAt > ROUND_MS) return;
     const standings = [...this.#heard.values()].flatMap(({ standing, at }) => (now - at <= FORMER_MS ? standing : []));
     const believed = believedHistory({
       acceptor,

@@ -16,8 +16,8 @@ import type { CopyPart, CopyQuestion } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
 
 const SERVED_MAX = 8;
-/** While a copy of rows is open, writes use no page again. If space gets short, it must be read at 1 MiB a second, after a first while. */
-const SLOW_READER = { bytesPerMs: 1024, afterMs: 10_000 };
+/** While a copy of rows is open, writes use no page again. If space gets short, it must be read at 1 MiB a second, with some seconds to spare. */
+const SLOW_READER = { bytesPerMs: 1024, spareMs: 10_000 };
 
 export interface CopyRequest extends CopyQuestion {
   /** The newest layout of rows that the other learner reads; 0 for none. */
@@ -156,14 +156,15 @@ export class CopySource {
     const digest = this.#store.missingMachine(log) === undefined ? copy.header.digest : NOTHING;
     const isPlain = this.#isPlain(log);
     const sum = this.#newHash();
-    let dueAt = this.#ports.clock.now() + SLOW_READER.afterMs;
+    let dueAt = this.#ports.clock.now() + SLOW_READER.spareMs;
     try {
       yield { $case: 'header', value: { log, from, to: next, layout: COPY_LAYOUT, digest } };
       for (const rows of inParts(copy.rows, this.#limits.partBytes)) {
         // No copy of these rows will succeed. Once the log has stopped here, the slots below the damage are given as batches.
         if (isPlain && rows.some(isDamaged) && this.#stopped.of(log)?.isDamaged !== true) this.#ports.onDamage();
         if (this.#ports.clock.now() > dueAt && copy.isTooCostly()) throw readSlowlyError(log);
-        dueAt += this.#limits.partBytes / SLOW_READER.bytesPerMs;
+        const earned = dueAt + this.#limits.partBytes / SLOW_READER.bytesPerMs;
+        dueAt = Math.min(earned, this.#ports.clock.now() + SLOW_READER.spareMs);
         addRows(sum, rows);
         yield { $case: 'rows', value: { rows } };
       }

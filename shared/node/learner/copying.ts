@@ -95,8 +95,8 @@ export class Copying {
   readonly #mendings = new Map<string, Mending>();
   /** Learners whose last copy stood still. Each such copy keeps a place for long, so the others are asked first. */
   readonly #slow = new Set<number>();
-  /** Logs of which a first copy has not left enough space. */
-  readonly #large = new Set<string>();
+  /** Logs of which a first copy has not left enough space, and the learner that gave it. */
+  readonly #large = new Map<string, number>();
   #at = 0;
   #isStopped = false;
 
@@ -326,7 +326,8 @@ export class Copying {
     for (const lacking of this.#lacking.values()) lacking.delete(learner);
     for (const log of missing) {
       if (!this.#failures.delete(log) && !this.#lacking.has(log)) continue;
-      if (!this.#givers.has(log)) this.#givers.set(log, learner);
+      const hasHadItsTurn = this.#slow.has(learner) || this.#large.get(log) === learner;
+      if (!this.#givers.has(log) && !hasHadItsTurn) this.#givers.set(log, learner);
       this.ask(log);
     }
   }
@@ -367,7 +368,7 @@ export class Copying {
       if (head.to < next)
         throw new SynodError('OUT_OF_RANGE', `log "${log}" ends before slot ${String(head.to)} at ${copy.from}`);
       if (head.layout === 0) await this.#takeChosen(log, parts, next === 0);
-      else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts));
+      else await this.#ports.applier.exclusively(log, () => this.#takeRows(head, parts, learner));
     } catch (error) {
       const code = error instanceof SynodError ? error.code : undefined;
       // Only space is lacking.
@@ -404,20 +405,28 @@ export class Copying {
     return store.space.left >= LAST_BYTES + 2 * batch.bytes.length;
   }
 
-  #tooLarge(log: string): SynodError {
-    this.#large.add(log);
+  /**
+   * A first copy may use all the space: the disks of the others may be nearly full with the same log. But one learner may send rows
+   * without an end, so a second one must have given as much, if there is one that has the log.
+   */
+  #mayFill(log: string, learner: number): boolean {
+    const first = this.#large.get(log);
+    const others = this.#ports.learners().filter((each) => each !== learner);
+    return first !== undefined && (first !== learner || others.every((each) => this.#lacking.get(log)?.has(each)));
+  }
+
+  #tooLarge(log: string, learner: number): SynodError {
+    this.#large.set(log, learner);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
-      `a copy of log "${log}" would leave this learner's disk nearly full. Another learner is asked, and its copy may use all the space`,
+      `a copy of log "${log}" would leave this learner's disk nearly full. It may use all the space once the other learners have been asked`,
     );
   }
 
-  async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts): Promise<void> {
+  async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts, learner: number): Promise<void> {
     const { store, stopped } = this.#ports;
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
-    // A first copy may use all the space: the disks of the others may be nearly full with the same log. But one learner may send rows
-    // without an end, so that waits for the next try, which goes to another.
-    const mayFill = !isBesideOwn && (this.#large.has(log) || this.#ports.learners().length < 2);
+    const mayFill = !isBesideOwn && this.#mayFill(log, learner);
     const isShort = (): boolean => store.space.left < BESIDE_MARGINS * store.space.margin;
     const copy = store.copyIn({ log, next: to, digest });
     let fits = true;
@@ -428,7 +437,7 @@ export class Copying {
         while (isShort() && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
         if (!mayFill && ++taken > SMALL_PARTS && isShort()) fits = false;
-        if (!fits && !isBesideOwn) throw this.#tooLarge(log);
+        if (!fits && !isBesideOwn) throw this.#tooLarge(log, learner);
         if (fits) await copy.add(rows);
         // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.
         else if (digest.length === 0) copy.skip(rows);

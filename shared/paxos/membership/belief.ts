@@ -58,12 +58,11 @@ function isBelieved(claimed: Configuration, evidence: Evidence, hasQuorum: boole
     if (witnesses.length > members.filter((id) => !namesIt(id)).length) return true;
   }
   const others = new Set([...tellers, ...evidence.active].filter((id) => id !== acceptor && counts(id)));
-  const isMajority = 2 * backers.length > others.size;
   // A removed acceptor may have been added again. But it can also mislead a learner, so the two do not outvote a quorum.
-  if (claimed.id === evidence.namedByLearner) return isMajority || !hasQuorum;
-  // A newcomer may be all that is left of those who know. One of the known acceptors is also known to the learners.
-  const isNewcomer = (id: number): boolean => !hasQuorum && !history.some((each) => hasMember(each, id));
-  return isMajority && (backers.length > 1 || backers.every(isNewcomer));
+  // Between rival stories, though, a learner decides.
+  if (claimed.id === evidence.namedByLearner) return !hasQuorum || backers.length > others.size - tellers.length;
+  // One is not enough, even if nobody else answers: a flood can bring that about. An empty disk has nothing to lose.
+  return 2 * backers.length > others.size && (backers.length > 1 || known === undefined);
 }
 
 function hasMember({ members }: Configuration, id: number): boolean {

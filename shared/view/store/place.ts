@@ -35,7 +35,7 @@ function storeAmong(endpoints: string, name: string, tls: TlsFiles | undefined):
     .filter(({ role }) => role === 'store');
   if (stores.length > 0) return parseStore(stores.map(({ address }) => address).join(','), `a store of ${name}`, tls);
   throw new UsageError(
-    'where this cluster serves clients of etcd is not among its endpoints: give --endpoint HOST:PORT, the etcd.listen of a learner',
+    'the endpoints name no store: add store=HOST:PORT to them, or give --endpoint HOST:PORT. That is the etcd.listen of a learner',
   );
 }
 

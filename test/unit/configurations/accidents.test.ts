@@ -406,6 +406,20 @@ describe('an acceptor that was removed', () => {
       expect(changes(1, 2, 3)).toEqual([real, real, real]);
     });
 
+    test('keeps no member out that hears only one other member, once a learner names the real one', async () => {
+      const { cluster, away, lie, changes, real } = await afterRemoval();
+      cluster.stop(2);
+      // It answers as a member of the configuration that acceptor 3 knows.
+      const disk = cluster.own(1).history.at(-2)!.members[3]!.disk;
+      const answer = { standing: { ...cluster.own(1).standing, acceptor: 4, disk }, history: [] };
+      cluster.network = ({ to, method }, send) =>
+        to === 4 && method === 'exchange' ? Promise.resolve(answer) : send();
+      await cluster.start(3, away);
+      cluster.own(3).contacts.namedByLearner = cluster.newest(1).id;
+      await lie(3);
+      expect(changes(1, 3)).toEqual([real, real]);
+    });
+
     test('misleads an empty acceptor that hears nobody else, but not two members through it and a learner', async () => {
       const { cluster, lie, changes, real } = await afterRemoval();
       cluster.network = ({ from }, send) => (from === 5 ? refuse() : send());
@@ -417,6 +431,22 @@ describe('an acceptor that was removed', () => {
       await cluster.run(12_000);
       expect(changes(1, 2, 5)).toEqual([real, real, 'invented']);
     });
+  });
+
+  test('misleads no member that was frozen while it came and went, although it calls first', async () => {
+    const cluster = await Cluster.formed();
+    await cluster.run(2_000);
+    const frozen = cluster.running.get(3)!;
+    cluster.running.delete(3);
+    const add = await cluster.newcomers(4);
+    for (const wish of [{ add }, { remove: [4] }]) await cluster.complete(await cluster.change(wish));
+    cluster.stop(4);
+    await cluster.run(6_000);
+    cluster.running.set(3, frozen);
+    const history = [...cluster.own(1).history, inventedAfter(cluster.newest(1))];
+    await frozen.own.exchange({ from: 4, number: 4, history, reserve: false });
+    await cluster.run(6_000);
+    expect([1, 2, 3].map((id) => cluster.newest(id).number)).toEqual([3, 3, 3]);
   });
 
   test('and added again is believed by one that was away meanwhile, once a learner names the same configuration', async () => {
@@ -455,12 +485,16 @@ describe('an acceptor that was removed', () => {
   });
 });
 
-test('a member that was away believes a newcomer that is the only one left to know of the change', async () => {
+test('a member that was away believes a single newcomer only when a learner agrees, and says so', async () => {
   const cluster = await Cluster.formed();
   const away = cluster.stop(3);
   await cluster.complete(await cluster.change({ remove: [1], add: await cluster.newcomers(4) }));
   for (const id of [1, 2]) cluster.stop(id);
   await cluster.start(3, away);
+  await cluster.run(20_000);
+  expect(cluster.newest(3).number).toBe(1);
+  expect(cluster.own(3).silentBecause).toContain('Acceptor 4 names configuration 2');
+  cluster.own(3).contacts.namedByLearner = cluster.newest(4).id;
   await cluster.until(() => cluster.newest(3).number === 2 && cluster.own(3).standing.speaks);
 });
 

@@ -11,7 +11,7 @@ import { connect, createServer } from 'node:tls';
 import type { ConnectionOptions, Server, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { FRAME, PREFACE } from '../../../shared/grpc-server/frames.ts';
-import { CERTIFICATES_BYTES_MAX, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
+import { CERTIFICATES_BYTES_MAX, KEY_GROUPS, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
 import { boundParsing, boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
@@ -40,7 +40,7 @@ async function serve() {
   const greeted: (string | undefined)[] = [];
   const server = new GrpcServer({
     routes: new Map([['/t/Echo', ECHO]]),
-    tls,
+    tls: { ...tls, ecdhCurve: KEY_GROUPS },
     limits: { firstRequestMsMax: 3_600_000 },
     identify: ({ remoteAddress }) => greeted.push(remoteAddress),
     onRefused: (peer, why) => refusals.push(`${peer} ${why}`),
@@ -68,7 +68,22 @@ test('certificates that are too large end the connection before they are checked
   expect(await isHeard(open(fitting))).toBe(true);
 });
 
-test('the same holds at the port for pages', async () => {
+test.each([
+  ['one hello', 'X25519', 10_000],
+  // Node sends a share of the first group only, which the server does not take.
+  ['two hellos together', 'X448:X25519', 5_000],
+])('the limit for hellos holds for %s', async (_, ecdhCurve, fittingBytes) => {
+  const { open, refusals } = await serve();
+  const hello = (bytes: number): ConnectionOptions => ({
+    ecdhCurve,
+    ALPNProtocols: ['h2', ...Array.from({ length: bytes / 100 }, () => 'x'.repeat(99))],
+  });
+  expect(await isHeard(open(hello(fittingBytes + 2_500)))).toBe(false);
+  expect(refusals).toEqual([expect.stringContaining('its hello takes more than 12288 bytes')]);
+  expect(await isHeard(open(hello(fittingBytes)))).toBe(true);
+});
+
+test('the limit for certificates holds at the port for pages', async () => {
   const admin = await serveAdmin({
     address: { host: '127.0.0.1', port: 0 },
     metrics: new Metrics({ role: 'acceptor', id: 1 }),

@@ -6,6 +6,7 @@ import { createHash } from 'node:crypto';
 import { describe, expect, jest, test } from '@jest/globals';
 import { SessionTables } from '../../../services/learner/session-tables.ts';
 import { Batch } from '../../../shared/base/batch.ts';
+import { SynodError } from '../../../shared/base/errors.ts';
 import { LIMITS } from '../../../shared/base/limits.ts';
 import { encodeEntry } from '../../../shared/machine/entry.ts';
 import { machineLog } from '../../../shared/machine/machines.ts';
@@ -1185,11 +1186,32 @@ describe('a learner that is far behind', () => {
     Object.defineProperty(second.store, 'space', { value: { left: 110, margin: 100 } });
     await learners.copy(second, 100);
     expect(learners.warnings[0]).toMatchObject({
-      error: expect.stringContaining('Another learner is asked') as unknown,
+      error: expect.stringContaining('once the other learners have been asked') as unknown,
     });
     await learners.pass(10_000);
     expect([learners.copies, rowsOf(second)]).toEqual([['failed', 'snapshot'], 99]);
   });
+
+  test.each([
+    [true, 0],
+    // The control.
+    [false, 100],
+  ])(
+    'lets the same learner fill its disk at a later try unless another one may have the log (%s)',
+    async (mayHave, next) => {
+      const { learners } = await withOne();
+      const third = await learners.start(3);
+      third.copies.parts = function* () {
+        yield* [];
+        throw new SynodError(mayHave ? 'UNAVAILABLE' : 'NOT_FOUND', 'no copy');
+      };
+      const second = await learners.start(2);
+      Object.defineProperty(second.store, 'space', { value: { left: 110, margin: 100 } });
+      await learners.copy(second, 100);
+      await learners.pass(20_000);
+      expect(nextOf(second)).toBe(next);
+    },
+  );
 
   test.each([
     ['gets no copy that it reads slowly while that fills the disk of the giver', 11_000, true, 'failed'],
