@@ -22,7 +22,7 @@ export const CERTIFICATES_BYTES_MAX = 10 * 1024;
  * For `ecdhCurve` of a server. A stranger picks the group of the key exchange, can repeat a recorded hello, and is charged nothing for it
  * here: P-521 costs six times as much as these. OpenSSL knows the hybrid with ML-KEM from version 3.5 on.
  */
-export const KEY_GROUPS = `${/^3\.[0-4]\./.test(process.versions.openssl) ? '' : 'X25519MLKEM768:'}X25519:P-256`;
+export const KEY_GROUPS = `${/^(?:[0-2]|3\.[0-4])\./.test(process.versions.openssl) ? '' : 'X25519MLKEM768:'}X25519:P-256`;
 
 /** Every handshake may cost this much processor time. Milliseconds. */
 const USUAL_MS = 2;
@@ -175,7 +175,8 @@ class Handshake {
   #plan(): void {
     if (this.#isOver) return;
     const pauseMs = Math.ceil((performance.now() - this.#began) * PAUSE_PART);
-    setTimeout(this.#look, Math.min(pauseMs, PAUSE_MS_MAX)).unref();
+    // A socket that does not read keeps no process alive, so this must: a stop waits for it.
+    setTimeout(this.#look, Math.min(pauseMs, PAUSE_MS_MAX));
   }
 
   readonly #look = (): void => {

@@ -1,5 +1,6 @@
 /** Whose word on the configuration counts. Any process of the machine can listen on a free port of a local cluster. */
 import { holdBothQuorums } from '../paxos/membership/belief.ts';
+import { isNamed } from '../paxos/membership/configuration.ts';
 import type { Configuration } from '../paxos/membership/configuration.ts';
 
 /** What matters of one answer. */
@@ -28,8 +29,8 @@ export interface Claim {
 }
 
 /**
- * Without an answer that is alone in naming a configuration, while a quorum of an earlier one answers from there. After a real change
- * that lasts only a moment, but an acceptor that was removed can name whatever it likes.
+ * Without an answer that is alone in naming a configuration, unless it is of a member, while a quorum of an earlier one answers from
+ * there. After a real change that lasts only a moment, but an acceptor that was removed can name whatever it likes.
  */
 export function withoutLoneClaims<T>(answers: readonly T[], claimOf: (answer: T) => Claim): T[] {
   const claims = answers.map(claimOf);
@@ -37,11 +38,13 @@ export function withoutLoneClaims<T>(answers: readonly T[], claimOf: (answer: T)
   const works = (earlier: Configuration): boolean =>
     naming(earlier).length > 1 &&
     holdBothQuorums(earlier, (member) => naming(earlier).some(({ disk }) => disk === member.disk));
-  const isLone = (named: Configuration): boolean =>
-    naming(named).length === 1 &&
-    claims.some(({ later }) => later?.origin === named.origin && later.number <= named.number && works(later));
-  return answers.filter((_, at) => {
-    const named = claims[at]?.later;
-    return named === undefined || !isLone(named);
-  });
+  const isOverruled = ({ later: named, disk }: Claim): boolean => {
+    if (named === undefined || naming(named).length > 1) return false;
+    const isOwnDisk = claims.filter((each) => each.disk === disk).length === 1;
+    return claims.some(({ later }) => {
+      if (later?.origin !== named.origin || later.number > named.number) return false;
+      return works(later) && !(isOwnDisk && isNamed(disk ?? '', [later]));
+    });
+  };
+  return answers.filter((_, at) => !isOverruled(claims[at] as Claim));
 }

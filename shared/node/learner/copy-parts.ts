@@ -1,10 +1,13 @@
 /** A copy of a log on its way between two learners, and the check of its parts. */
 import { bytesEqual } from '../../base/batch.ts';
+import type { Batch } from '../../base/batch.ts';
 import { joined } from '../../base/bytes.ts';
 import { SynodError } from '../../base/errors.ts';
+import type { Ballot } from '../../paxos/ballot.ts';
 import { COPY_LAYOUT } from '../../replica/copies.ts';
 import type { Hash } from '../../replica/digest.ts';
 import type { CopiedRow } from '../../replica/pieces.ts';
+import { readBallot, readBatch } from '../../wire/codec/fields.ts';
 import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import type { CatchUpResponse } from '../../wire/gen/synod/v1/learner_service.ts';
 
@@ -96,4 +99,10 @@ export function addRows(sum: Hash, rows: readonly CopiedRow[]): void {
   const pieces: Uint8Array[] = [];
   for (const { key, value } of rows) pieces.push(key, value);
   sum.update(joined(pieces));
+}
+
+/** Throws INVALID_ARGUMENT. */
+export function readChosen(part: CatchUpBatch): { first: number; batch: Batch; ballot: Ballot } {
+  const batch = readBatch(part.first, part.count, part.values, 'batch');
+  return { first: part.first, batch, ballot: readBallot(part.ballot, 'batch.ballot') };
 }

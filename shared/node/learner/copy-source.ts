@@ -162,9 +162,10 @@ export class CopySource {
       for (const rows of inParts(copy.rows, this.#limits.partBytes)) {
         // No copy of these rows will succeed. Once the log has stopped here, the slots below the damage are given as batches.
         if (isPlain && rows.some(isDamaged) && this.#stopped.of(log)?.isDamaged !== true) this.#ports.onDamage();
-        if (this.#ports.clock.now() > dueAt && copy.isTooCostly()) throw readSlowlyError(log);
-        const earned = dueAt + this.#limits.partBytes / SLOW_READER.bytesPerMs;
-        dueAt = Math.min(earned, this.#ports.clock.now() + SLOW_READER.spareMs);
+        const now = this.#ports.clock.now();
+        if (now > dueAt && copy.isTooCostly()) throw readSlowlyError(log);
+        const bytes = rows.reduce((all, { key, value }) => all + key.length + value.length, 0);
+        dueAt = Math.min(Math.max(dueAt, now) + bytes / SLOW_READER.bytesPerMs, now + SLOW_READER.spareMs);
         addRows(sum, rows);
         yield { $case: 'rows', value: { rows } };
       }

@@ -5,17 +5,15 @@
  */
 import type { Batch } from '../../base/batch.ts';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import type { Ballot } from '../../paxos/ballot.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Hash } from '../../replica/digest.ts';
 import { endedError } from '../../replica/damage.ts';
 import type { Mending } from '../../replica/mending.ts';
 import type { LearnerStore } from '../../replica/store.ts';
-import { readBallot, readBatch } from '../../wire/codec/fields.ts';
-import type { CatchUpBatch, CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
+import type { CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import { NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
-import { Parts } from './copy-parts.ts';
+import { Parts, readChosen } from './copy-parts.ts';
 import type { Copy, CopyQuestion } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
 import type { Waiting } from './waiting.ts';
@@ -419,7 +417,7 @@ export class Copying {
     this.#large.set(log, learner);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
-      `a copy of log "${log}" would leave this learner's disk nearly full. It may use all the space once the other learners have been asked`,
+      `a copy of log "${log}" would leave this learner's disk nearly full. It may use all the space once the other learners have been asked, and give as much or lack the log. If one of them keeps failing, stop it, or give this disk more space`,
     );
   }
 
@@ -476,9 +474,4 @@ function noSpaceError(log: string): SynodError {
     'RESOURCE_EXHAUSTED',
     `a copy of log "${log}" does not fit beside the old one on this learner's disk. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`,
   );
-}
-
-function readChosen(part: CatchUpBatch): { first: number; batch: Batch; ballot: Ballot } {
-  const batch = readBatch(part.first, part.count, part.values, 'batch');
-  return { first: part.first, batch, ballot: readBallot(part.ballot, 'batch.ballot') };
 }

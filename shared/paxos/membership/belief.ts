@@ -59,9 +59,10 @@ function isBelieved(claimed: Configuration, evidence: Evidence, hasQuorum: boole
   }
   const others = new Set([...tellers, ...evidence.active].filter((id) => id !== acceptor && counts(id)));
   // A removed acceptor may have been added again. But it can also mislead a learner, so the two do not outvote a quorum.
-  // Between rival stories, though, a learner decides.
-  if (claimed.id === evidence.namedByLearner) return !hasQuorum || backers.length > others.size - tellers.length;
-  // One is not enough, even if nobody else answers: a flood can bring that about. An empty disk has nothing to lose.
+  // A learner does break a tie between rival stories.
+  const isAhead = backers.length > others.size - tellers.length && 2 * backers.length >= others.size;
+  if (claimed.id === evidence.namedByLearner) return !hasQuorum || isAhead;
+  // One is not enough, even if nobody else answers: a flood can bring that about. An empty disk must begin somewhere.
   return 2 * backers.length > others.size && (backers.length > 1 || known === undefined);
 }
 

@@ -406,6 +406,15 @@ describe('an acceptor that was removed', () => {
       expect(changes(1, 2, 3)).toEqual([real, real, real]);
     });
 
+    test('misleads no member that was away and hears the others, although a learner agrees', async () => {
+      const { cluster, away, lie, changes, real } = await afterRemoval();
+      const [first, second] = cluster.own(1).history.slice(-2);
+      await cluster.start(3, away);
+      cluster.own(3).contacts.namedByLearner = invent(first!, second!).at(-1)!.id;
+      await lie(3);
+      expect(changes(1, 2, 3)).toEqual([real, real, real]);
+    });
+
     test('keeps no member out that hears only one other member, once a learner names the real one', async () => {
       const { cluster, away, lie, changes, real } = await afterRemoval();
       cluster.stop(2);
