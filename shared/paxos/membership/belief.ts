@@ -25,6 +25,13 @@ export interface Evidence {
   readonly namedByLearner: string | undefined;
 }
 
+interface Claim {
+  readonly teller: number;
+  readonly claimed: Configuration;
+  /** Up to the claimed one. */
+  readonly told: History;
+}
+
 /** The history up to the newest configuration that is believed; undefined if none is. */
 export function believedHistory(evidence: Evidence): History | undefined {
   const known = evidence.history.at(-1);
@@ -37,18 +44,23 @@ export function believedHistory(evidence: Evidence): History | undefined {
     }),
   );
   // Ids prove only a part of a history, so the rest is best taken from a member, and last from a removed acceptor.
-  const rank = ({ teller, claimed }: (typeof claims)[number]): number =>
+  const rank = ({ teller, claimed }: Claim): number =>
     3 * claimed.number + Number(hasMember(claimed, teller)) - Number(wasRemoved(teller, evidence.history));
-  return claims.sort((a, b) => rank(b) - rank(a)).find(({ claimed }) => isBelieved(claimed, evidence, hasQuorum))?.told;
+  const { told } =
+    claims.sort((a, b) => rank(b) - rank(a)).find((claim) => isBelieved(claim, evidence, hasQuorum)) ?? {};
+  const at = told?.findIndex(({ id, number }) => id === known?.id && number === known.number) ?? -1;
+  // What it knows itself stays as it is.
+  return told === undefined || at < 0 ? told : [...evidence.history, ...told.slice(at + 1)];
 }
 
 /** `hasQuorum`: members that hold both quorums of the newest known configuration have answered. */
-function isBelieved(claimed: Configuration, evidence: Evidence, hasQuorum: boolean): boolean {
+function isBelieved(claim: Claim, evidence: Evidence, hasQuorum: boolean): boolean {
   const { acceptor, history, told } = evidence;
+  const { claimed } = claim;
   const known = history.at(-1);
   const counts = (id: number): boolean => !wasRemoved(id, history);
   const namesIt = (id: number): boolean =>
-    told.get(id)?.some((each) => each.id === claimed.id && each.origin === claimed.origin) === true;
+    claim.told.slice(-2).every((named) => told.get(id)?.some((each) => isSame(each, named)));
   const tellers = [...told.keys()].filter(counts);
   const backers = tellers.filter(namesIt);
   // The usual case, in which only the acceptor that made the change knows of it yet.
@@ -64,6 +76,13 @@ function isBelieved(claimed: Configuration, evidence: Evidence, hasQuorum: boole
   if (claimed.id === evidence.namedByLearner) return !hasQuorum || isAhead;
   // One is not enough, even if nobody else answers: a flood can bring that about. An empty disk must begin somewhere.
   return 2 * backers.length > others.size && (backers.length > 1 || known === undefined);
+}
+
+/** The id of the first configuration is no hash of its contents. Only its addresses may differ, because settings may. */
+function isSame(a: Configuration, b: Configuration): boolean {
+  const contents = ({ origin, quorum, members }: Configuration): string =>
+    JSON.stringify([origin, quorum, members.map(({ acceptor, disk, isPinned }) => [acceptor, disk, isPinned])]);
+  return a.id === b.id && a.number === b.number && (a.number > 1 || contents(a) === contents(b));
 }
 
 function hasMember({ members }: Configuration, id: number): boolean {

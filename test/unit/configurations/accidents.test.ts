@@ -494,6 +494,24 @@ describe('an acceptor that was removed', () => {
   });
 });
 
+test('an empty acceptor takes no first configuration with the right id and other members, although that is told first', async () => {
+  const cluster = await Cluster.formed();
+  const forged = { ...cluster.newest(1), members: [9, 10, 11].map((id) => memberOf(id)) };
+  await cluster.start(4);
+  await cluster.own(4).exchange({ from: 9, number: 1, history: [forged], reserve: false });
+  await cluster.run(2_000);
+  expect(cluster.own(4).history).toEqual(cluster.own(1).history);
+});
+
+test('what an acceptor is told replaces no configuration that it knows', async () => {
+  const cluster = await Cluster.formed();
+  await cluster.run(2_000);
+  const first = cluster.newest(1);
+  const history = [{ ...first, members: [9, 10, 11].map((id) => memberOf(id)) }, successorOf(first, first)];
+  await cluster.own(1).exchange({ from: 2, number: 2, history, reserve: false });
+  expect(cluster.own(1).history).toEqual([first, history[1]]);
+});
+
 test('a member that was away believes a single newcomer only when a learner agrees, and says so', async () => {
   const cluster = await Cluster.formed();
   const away = cluster.stop(3);
