@@ -65,9 +65,8 @@ function isBelieved(claim: Claim, evidence: Evidence, hasQuorum: boolean): boole
   const backers = tellers.filter(namesIt);
   // The usual case, in which only the acceptor that made the change knows of it yet.
   if (hasQuorum && claimed.previous === known?.id) {
-    const members = tellers.filter((id) => hasMember(known, id));
-    const witnesses = claimed.id === evidence.voted ? backers : members.filter(namesIt);
-    if (witnesses.length > members.filter((id) => !namesIt(id)).length) return true;
+    const witnesses = claimed.id === evidence.voted ? backers : backers.filter((id) => hasMember(known, id));
+    if (witnesses.length > tellers.length - backers.length) return true;
   }
   const others = new Set([...tellers, ...evidence.active].filter((id) => id !== acceptor && counts(id)));
   // A removed acceptor may have been added again. But it can also mislead a learner, so the two do not outvote a quorum.

@@ -442,6 +442,22 @@ describe('an acceptor that was removed', () => {
     });
   });
 
+  test('misleads no returning member that hears the newcomer, although the two are a quorum', async () => {
+    const cluster = await Cluster.formed();
+    const [first, away] = [cluster.newest(1), cluster.stop(2)];
+    const answer = { standing: cluster.own(3).standing, history: [first, inventedAfter(first)] };
+    await cluster.complete(await cluster.change({ remove: [3], add: await cluster.newcomers(4) }));
+    for (const id of [1, 3]) cluster.stop(id);
+    cluster.network = ({ from, to, method }, send) =>
+      from === 2 && to === 3 && method === 'exchange' ? Promise.resolve(answer) : send();
+    await cluster.start(2, away);
+    await cluster.own(2).exchange({ from: 4, number: 2, history: cluster.own(4).history, reserve: false });
+    await cluster.run(3_000);
+    expect(cluster.newest(2).number).toBe(1);
+    cluster.own(2).contacts.namedByLearner = cluster.newest(4).id;
+    await cluster.until(() => cluster.newest(2).id === cluster.newest(4).id);
+  });
+
   test('misleads no member that was frozen while it came and went, although it calls first', async () => {
     const cluster = await Cluster.formed();
     await cluster.run(2_000);
