@@ -207,7 +207,7 @@ class Handshake {
   /** The time counts, and not the verdict: a caller can leave after its chain was checked, and before there is one. */
   #feed(bytes: number): void {
     this.#leftBytes -= bytes;
-    // The answer to a hello costs what the server's own key does.
+    // Not charged: with a large key of the server, every hello is costly.
     if (!this.#isGreeted) return this.#handle.receive(scratch.subarray(0, bytes));
     const before = processorMs();
     this.#handle.receive(scratch.subarray(0, bytes));

@@ -29,7 +29,7 @@ export interface Claim {
 }
 
 /**
- * Without an answer that is alone in naming a configuration, unless it is of a member, while a quorum of an earlier one answers from
+ * Without an acceptor's answer that is alone in naming a configuration, unless it is of a member, while a quorum of an earlier one answers from
  * there. After a real change that lasts only a moment, but an acceptor that was removed can name whatever it likes.
  */
 export function withoutLoneClaims<T>(answers: readonly T[], claimOf: (answer: T) => Claim): T[] {
@@ -39,11 +39,11 @@ export function withoutLoneClaims<T>(answers: readonly T[], claimOf: (answer: T)
     naming(earlier).length > 1 &&
     holdBothQuorums(earlier, (member) => naming(earlier).some(({ disk }) => disk === member.disk));
   const isOverruled = ({ later: named, disk }: Claim): boolean => {
-    if (named === undefined || naming(named).length > 1) return false;
+    if (named === undefined || disk === undefined || naming(named).length > 1) return false;
     const isOwnDisk = claims.filter((each) => each.disk === disk).length === 1;
     return claims.some(({ later }) => {
       if (later?.origin !== named.origin || later.number > named.number) return false;
-      return works(later) && !(isOwnDisk && isNamed(disk ?? '', [later]));
+      return works(later) && !(isOwnDisk && isNamed(disk, [later]));
     });
   };
   return answers.filter((_, at) => !isOverruled(claims[at] as Claim));

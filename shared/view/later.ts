@@ -1,8 +1,9 @@
 /** What the members' statuses say of a later configuration than the first (R17), and which acceptors have no place in it. */
 import { SynodError } from '../base/errors.ts';
-import { originOf } from '../paxos/membership/configuration.ts';
+import { firstConfiguration, originOf } from '../paxos/membership/configuration.ts';
 import type { Configuration } from '../paxos/membership/configuration.ts';
 import { spareKind } from '../paxos/membership/refusals.ts';
+import { ACCEPTORS_MAX, ACCEPTORS_MIN } from '../paxos/quorum/quorum.ts';
 import { readConfiguration } from '../wire/codec/configuration.ts';
 import { readDisks } from '../wire/codec/introduction.ts';
 import { RosterState } from '../wire/gen/synod/v1/acceptor.ts';
@@ -72,13 +73,14 @@ function newestOf(members: readonly Member[]): Configuration | First | undefined
     const acceptors = later?.members ?? said.status.links.filter(({ role }) => role === Role.ROLE_ACCEPTOR);
     return { address, isGuessed, names: acceptors.map((each) => each.address) };
   });
-  const named = withoutLoneClaims(known, ({ said, later }) => ({ later, disk: diskOf(said) })).flatMap(
-    ({ said, later }) => {
-      const configuration: Configuration | First | undefined = later ?? firstOf(said);
-      const heard = said.status.links.filter(({ role, connected }) => role === Role.ROLE_ACCEPTOR && connected).length;
-      return configuration === undefined ? [] : { configuration, heard };
-    },
-  );
+  const named = withoutLoneClaims(known, ({ said, later }) => ({
+    later: later ?? rosterIn(said),
+    disk: diskOf(said),
+  })).flatMap(({ said, later }) => {
+    const configuration: Configuration | First | undefined = later ?? firstOf(said);
+    const heard = said.status.links.filter(({ role, connected }) => role === Role.ROLE_ACCEPTOR && connected).length;
+    return configuration === undefined ? [] : { configuration, heard };
+  });
   // A disk of an earlier cluster with the same id may know a higher number. In a tie, the side that acceptors talk to is the present one.
   const ranked = named.map(({ configuration }) => {
     const side = named.filter((each) => each.configuration.origin === configuration.origin);
@@ -139,10 +141,17 @@ function namedBy({ status }: Said): Configuration | undefined {
 function firstOf(said: Said): First | undefined {
   const { origin } = said.status.header ?? {};
   if (said.role !== 'acceptor') return origin && { origin: Buffer.from(origin).toString('hex'), number: 1 };
-  const roster = said.status.speaks ? said.status.introduction?.roster : undefined;
+  const first = rosterIn(said);
+  return first && { origin: first.origin, number: 1 };
+}
+
+/** The first configuration of an acceptor that takes part. Its roster does not name the quorum system, so a majority stands in. */
+function rosterIn(said: Said): Configuration | undefined {
+  const roster = said.role === 'acceptor' && said.status.speaks ? said.status.introduction?.roster : undefined;
   if (roster?.state !== RosterState.ROSTER_STATE_COMPLETE) return undefined;
   const disks = unlessMalformed(() => readDisks(roster.members, 'roster'));
-  return disks && { origin: originOf(disks), number: 1 };
+  if (disks === undefined || disks.size < ACCEPTORS_MIN || disks.size > ACCEPTORS_MAX) return undefined;
+  return firstConfiguration(originOf(disks), 'majority', new Map(), disks);
 }
 
 function unlessMalformed<T>(read: () => T): T | undefined {

@@ -405,7 +405,7 @@ export class Copying {
 
   /**
    * A first copy may use all the space: the disks of the others may be nearly full with the same log. But one learner may send rows
-   * without an end, so a second one must have given as much, if there is one that has the log.
+   * without an end, so a copy from a second one must have run short, too, if there is one that has the log.
    */
   #mayFill(log: string, learner: number): boolean {
     const first = this.#large.get(log);
