@@ -417,7 +417,7 @@ export class Copying {
     this.#large.set(log, learner);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
-      `a copy of log "${log}" would leave this learner's disk nearly full. It may use all the space once the other learners have been asked, and give as much or lack the log. If one of them keeps failing, stop it, or give this disk more space`,
+      `a copy of log "${log}" would leave this learner's disk nearly full. The next copy may use all the space if it comes from another learner, or if the others lack the log. If one of them keeps failing, stop it, or give this disk more space`,
     );
   }
 

@@ -415,7 +415,7 @@ describe('an acceptor that was removed', () => {
       expect(changes(1, 2, 3)).toEqual([real, real, real]);
     });
 
-    test('keeps no member out that hears only one other member, once a learner names the real one', async () => {
+    test('loses a tie against one member, once a learner names the real one', async () => {
       const { cluster, away, lie, changes, real } = await afterRemoval();
       cluster.stop(2);
       // It answers as a member of the configuration that acceptor 3 knows.
@@ -442,7 +442,7 @@ describe('an acceptor that was removed', () => {
     });
   });
 
-  test('misleads no returning member that hears the newcomer, although the two are a quorum', async () => {
+  test('misleads no returning member that hears the newcomer, although it makes a quorum with that member', async () => {
     const cluster = await Cluster.formed();
     const [first, away] = [cluster.newest(1), cluster.stop(2)];
     const answer = { standing: cluster.own(3).standing, history: [first, inventedAfter(first)] };

@@ -1179,14 +1179,14 @@ describe('a learner that is far behind', () => {
     },
   );
 
-  test('fills its disk with a first copy only when a second learner gives as much', async () => {
+  test('gives up a first copy that leaves too little space, and lets that of the next learner fill the disk', async () => {
     const { learners } = await withOne();
     await learners.choose([await learners.start(3)], 100);
     const second = await learners.start(2);
     Object.defineProperty(second.store, 'space', { value: { left: 110, margin: 100 } });
     await learners.copy(second, 100);
     expect(learners.warnings[0]).toMatchObject({
-      error: expect.stringContaining('once the other learners have been asked') as unknown,
+      error: expect.stringContaining('may use all the space if it comes from another learner') as unknown,
     });
     await learners.pass(10_000);
     expect([learners.copies, rowsOf(second)]).toEqual([['failed', 'snapshot'], 99]);

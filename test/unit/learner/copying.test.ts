@@ -7,6 +7,14 @@ import type { CopyingPorts } from '../../../shared/node/learner/copying.ts';
 import type { Copy, CopyQuestion } from '../../../shared/node/learner/copy-parts.ts';
 import { silentLog } from '../../support/silent-log.ts';
 
+/** The ports of a learner that has no log yet. */
+const WITHOUT_LOGS = {
+  store: { progress: () => undefined },
+  stopped: { of: () => undefined, isDamaged: () => false },
+  newHash: () => createHash('sha256'),
+  log: silentLog,
+};
+
 /** A copy that breaks off when `fail` is called. */
 function openCopy(fails: (() => void)[]): Copy {
   const broken = new Promise<never>((_resolve, reject) => {
@@ -22,10 +30,7 @@ test('logs that are asked for once are all copied, a few at a time, although som
   const fails: (() => void)[] = [];
   let failed = 0;
   const copying = new Copying({
-    store: { progress: () => undefined },
-    stopped: { of: () => undefined, isDamaged: () => false },
-    newHash: () => createHash('sha256'),
-    log: silentLog,
+    ...WITHOUT_LOGS,
     learners: () => [2],
     open: (_learner: number, { log }: CopyQuestion) => {
       opened.push(log);
@@ -52,10 +57,7 @@ test.each([
 ] as const)('after a copy from learner 2 has failed with %s, further logs are asked of %j', async (code, expected) => {
   const asked: number[] = [];
   const copying = new Copying({
-    store: { progress: () => undefined },
-    stopped: { of: () => undefined, isDamaged: () => false },
-    newHash: () => createHash('sha256'),
-    log: silentLog,
+    ...WITHOUT_LOGS,
     learners: () => [2, 3],
     open: (learner: number): Copy => {
       asked.push(learner);
@@ -78,10 +80,7 @@ test('a log is lost once every other learner said that it has no more of it, not
   let asked = 0;
   let done = 0;
   const copying = new Copying({
-    store: { progress: () => undefined },
-    stopped: { of: () => undefined, isDamaged: () => false },
-    newHash: () => createHash('sha256'),
-    log: silentLog,
+    ...WITHOUT_LOGS,
     learners: () => [2 + (asked++ % 2)],
     open: (learner: number, { log }: CopyQuestion): Copy => ({
       from: `learner ${String(learner)}`,
@@ -135,10 +134,7 @@ test.each([1, 2, 3, 4])('each of %i logs whose copies fail in step is asked of e
   const fails: (() => void)[] = [];
   let failed = 0;
   const copying = new Copying({
-    store: { progress: () => undefined },
-    stopped: { of: () => undefined, isDamaged: () => false },
-    newHash: () => createHash('sha256'),
-    log: silentLog,
+    ...WITHOUT_LOGS,
     learners: () => [2, 3],
     open: (learner: number, { log }: CopyQuestion) => {
       asked.add(`${log} at ${String(learner)}`);
