@@ -20,10 +20,12 @@ const UNUSED_MS = 120_000;
 const IN_VAIN_MS = 7_000;
 /** A failure is forgotten after so long without a call. Milliseconds. */
 const FAILED_MS = 2_000;
+/** Any acceptor can name ever new addresses (R14). Beyond so many, the connection that was not asked for longest is closed. */
+export const PEERS_MAX = 256;
 
 export class Peers {
   readonly #host: MemberPorts;
-  /** By id and address. */
+  /** By id and address, in the order of their last use. */
   readonly #members = new Map<string, { readonly member: Member; usedAt: number }>();
   #isClosed = false;
 
@@ -41,7 +43,13 @@ export class Peers {
     // grpc-js would fail the next call with the old error before it looks the name up again.
     if (now - known.usedAt >= FAILED_MS && known.member.connection.hasFailed) known.member.connection.renew();
     known.usedAt = now;
+    this.#members.delete(key);
     this.#members.set(key, known);
+    for (const [oldest, { member }] of this.#members) {
+      if (this.#members.size <= PEERS_MAX) break;
+      member.close();
+      this.#members.delete(oldest);
+    }
     if (this.#isClosed) known.member.close();
     return known.member;
   }

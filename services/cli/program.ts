@@ -1,6 +1,6 @@
 /** The command line: which commands there are, what each takes, and how each is shown in `--help`. */
 import { Argument, Command, CommanderError, Option } from 'commander';
-import { initCertificates, issueCertificates, showCertificates } from './commands/cert.ts';
+import { initCertificates, issueCertificates, revokeCertificates, showCertificates } from './commands/cert.ts';
 import type { CertOptions } from './commands/cert.ts';
 import type { ChangeOptions } from './commands/change.ts';
 import { addToCounter, clearCounters, getCounter, setCounter, showCounters } from './commands/counter.ts';
@@ -578,7 +578,7 @@ function completionCommand(program: Command, add: Add, io: Io): void {
 function certCommands(program: Command, add: Add, io: Io, done: (code: number) => void): void {
   const cert = program
     .command('cert')
-    .description('Make, renew and check the certificates of a cluster that uses TLS.')
+    .description('Make, renew, revoke and check the certificates of a cluster that uses TLS.')
     .exitOverride();
   add(cert, 'init', 'Create a certificate authority, and certificates for all members, an operator and a client.', [
     "synodctl cert init --cluster shop --dir certs --acceptors '1-3=acceptor-*.example.com:7101' \\",
@@ -614,8 +614,19 @@ function certCommands(program: Command, add: Add, io: Io, done: (code: number) =
     });
   add(
     cert,
+    'revoke [name...]',
+    'Revoke all certificates of these names, or the one in --file, in the ca.crt of --dir.',
+    ['synodctl cert revoke acceptor/3 --dir certs', 'synodctl cert revoke --file certs/client-shop.crt --dir certs'],
+  )
+    .option('--dir <dir>', 'the folder of the authority')
+    .option('--file <file>', 'one certificate; its owner can get a new one')
+    .action((names: string[], options: CertOptions) => {
+      done(revokeCertificates(names, options, io));
+    });
+  add(
+    cert,
     'show <file...>',
-    'Show certificates. Exit code 1 if one has expired, expires within 14 days, or does not match its key or authority.',
+    'Show certificates. Exit code 1 if one has expired, expires within 14 days, is revoked, or does not match its key or authority.',
     ['synodctl cert show certs/*.crt'],
   )
     .option('--json', 'print JSON, one object per certificate')

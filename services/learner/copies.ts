@@ -79,6 +79,8 @@ function isServiceError(error: unknown): error is ServiceError {
 
 /** A learner that takes nothing of a copy for this long gives up its place. It asks again if it still needs the log. Milliseconds. */
 const UNREAD_MS = 60_000;
+/** Meanwhile, the space that the copy costs is looked at so often. Milliseconds. */
+const LOOK_MS = 1_000;
 /** Of the eight copies that are served at a time. A learner asks for four, and may ask again before an end is seen here. */
 const ONE_LEARNER_MAX = 6;
 
@@ -118,8 +120,12 @@ export class CopyStreams {
   async #send(request: CatchUpRequest, stream: ServerWritableStream<unknown, CatchUpResponse>): Promise<void> {
     for await (const part of this.#node.copies.partsInTurn(request, this.#node.applier)) {
       const written = writeTo(stream, { part });
-      if (!(await within(this.#clock, UNREAD_MS, written)))
-        throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${String(UNREAD_MS / 1_000)} s`);
+      const until = this.#clock.now() + UNREAD_MS;
+      while (!(await within(this.#clock, LOOK_MS, written))) {
+        if (this.#clock.now() >= until)
+          throw new SynodError('DEADLINE_EXCEEDED', `nothing of the copy was read for ${String(UNREAD_MS / 1_000)} s`);
+        this.#node.copies.requirePace(request);
+      }
       if (!(await written)) return;
     }
     stream.end();

@@ -1,11 +1,11 @@
-/** What the scaler asks of Kubernetes: the acceptors' StatefulSet, and the pod and claim of an acceptor whose node is gone. */
+/** What the scaler asks of Kubernetes: the acceptors' StatefulSet, the pods that ask whether they may stop, and the pod and claim of an acceptor whose node is gone. */
 import { readFile } from 'node:fs/promises';
 import type { IncomingMessage } from 'node:http';
 import { request } from 'node:https';
 import { text } from 'node:stream/consumers';
 import { z } from 'zod';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
-import type { Pods } from './order.ts';
+import type { Pod, Pods } from './order.ts';
 
 /** Where a pod finds its token, its namespace and the authority of the API server. */
 const ACCOUNT = '/var/run/secrets/kubernetes.io/serviceaccount';
@@ -59,6 +59,10 @@ const pod = z.object({
   spec: z.object({ nodeName: z.string().optional(), volumes: z.array(mounted).default([]) }),
   status: z.object({ conditions: z.array(z.object({ type: z.string(), reason: z.string().optional() })).default([]) }),
 });
+const running = z.object({
+  metadata: objectMeta,
+  status: z.object({ podIPs: z.array(z.object({ ip: z.string() })).default([]) }),
+});
 const claim = z.object({ metadata: objectMeta, spec: z.object({ volumeName: z.string().optional() }) });
 const expression = z.object({ operator: z.string(), values: z.array(z.string()).default([]) });
 const expressions = z.array(expression).default([]);
@@ -79,6 +83,13 @@ export async function readPods(api: Api, name: string): Promise<Pods> {
   } catch (error) {
     throw new SynodError('UNAVAILABLE', `the StatefulSet ${name} cannot be read: ${messageOf(error)}`, 'none', error);
   }
+}
+
+/** Undefined if there is no pod of this name. */
+export async function readPod(api: Api, name: string): Promise<Pod | undefined> {
+  const found = await find(api, `${CORE}/pods/${name}`, running);
+  if (found === undefined) return undefined;
+  return { isDeleted: found.metadata.deletionTimestamp !== undefined, ips: found.status.podIPs.map(({ ip }) => ip) };
 }
 
 /**

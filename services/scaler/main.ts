@@ -16,7 +16,7 @@ import { MembershipSecret } from '../../shared/platform/membership-secret.ts';
 import { createLogger } from '../../shared/platform/telemetry/logger.ts';
 import { Acceptors } from './acceptors.ts';
 import { GoneNodes } from './gone.ts';
-import { apiOf, readPods } from './kubernetes.ts';
+import { apiOf, readPod, readPods } from './kubernetes.ts';
 import { Scaler } from './scaler.ts';
 
 const SUMMARY = "on Kubernetes, makes the pods of the acceptors' StatefulSet the members of the cluster.";
@@ -48,6 +48,7 @@ runMain(async () => {
   const [api, afterMs] = [apiOf(process.env), config['replace.after']];
   const scaler = new Scaler({
     readPods: () => readPods(api, config.statefulset),
+    readPod: (name) => readPod(api, name),
     gone: afterMs === undefined ? undefined : new GoneNodes(afterMs, { api, clock: realClock, log }),
     acceptors: new Acceptors(config.cluster, asOperator(config)),
     clock: realClock,
@@ -83,13 +84,13 @@ function asOperator({
 
 async function answer(
   scaler: Scaler,
-  { method, url = '' }: IncomingMessage,
+  { method, url = '', socket }: IncomingMessage,
   left: AbortSignal,
 ): Promise<[status: number, body: string]> {
   if (url === '/livez') return [200, 'ok'];
   if (url === '/readyz') return scaler.trouble === undefined ? [200, 'ok'] : [503, scaler.trouble];
   const [, id] = /^\/may-stop\/(\d{1,5})$/.exec(url) ?? [];
   if (method !== 'POST' || id === undefined) return [404, 'there are /livez, /readyz and POST /may-stop/ID'];
-  const verdict = await scaler.mayStop(Number(id), left);
+  const verdict = await scaler.mayStop(Number(id), left, socket.remoteAddress);
   return [STATUS[verdict.kind], verdict.kind === 'go' ? 'ok' : verdict.why];
 }

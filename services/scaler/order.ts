@@ -16,6 +16,13 @@ export interface Pods {
   readonly replicas: number;
 }
 
+/** The pod of one acceptor. */
+export interface Pod {
+  /** Its deletion has begun. */
+  readonly isDeleted: boolean;
+  readonly ips: readonly string[];
+}
+
 /** The cluster, as one acceptor has just seen it. */
 export interface View {
   readonly present: Configuration;

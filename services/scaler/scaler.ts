@@ -1,14 +1,17 @@
 /** Looks at the StatefulSet and at the acceptors, again and again. A new start costs it only time. */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { ACCEPTORS_MAX } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
 import type { Acceptors } from './acceptors.ts';
 import type { GoneNodes } from './gone.ts';
 import { mayStop, nextStep, whyNotBegin } from './order.ts';
-import type { Pods, Verdict, View } from './order.ts';
+import type { Pod, Pods, Verdict, View } from './order.ts';
 
 export interface ScalerPorts {
   readonly readPods: () => Promise<Pods>;
+  /** Undefined: there is no pod of this name. */
+  readonly readPod: (name: string) => Promise<Pod | undefined>;
   readonly acceptors: Pick<Acceptors, 'look' | 'change'>;
   /** Undefined: no claim is ever deleted. */
   readonly gone?: GoneNodes | undefined;
@@ -20,9 +23,13 @@ export interface ScalerPorts {
 const STOPPING_MS = 10_000;
 /** How long to wait after a change has failed. Milliseconds. */
 const RETRY_MS = 4_000;
+/** How a server on IPv6 shows an address of IPv4. */
+const MAPPED = /^::ffff:(?=\d+\.)/;
 
 interface Question {
   readonly id: number;
+  /** The caller's IP address. */
+  readonly from: string | undefined;
   readonly answer: (verdict: Verdict) => void;
 }
 
@@ -49,15 +56,15 @@ export class Scaler {
 
   /**
    * The next round answers: an earlier one may not have seen the `kubectl scale` that ends this pod. `left` withdraws the question, so that
-   * the limit on connections also limits the questions (R14).
+   * the limit on connections also limits the questions (R14). `from` is the caller's IP address.
    */
-  mayStop(id: number, left?: AbortSignal): Promise<Verdict> {
+  mayStop(id: number, left?: AbortSignal, from?: string): Promise<Verdict> {
     return new Promise((resolve) => {
       const answer = (verdict: Verdict): void => {
         this.#questions.delete(question);
         resolve(verdict);
       };
-      const question = { id, answer };
+      const question = { id, from, answer };
       this.#questions.add(question);
       left?.addEventListener('abort', () => {
         answer({ kind: 'unknown', why: 'the caller has left' });
@@ -74,11 +81,16 @@ export class Scaler {
     const { gone } = this.#ports;
     try {
       const pods = await this.#readPods();
+      const believed = await this.#believed(questions, pods);
       const view = pods.replicas === 0 ? undefined : await this.#ports.acceptors.look(pods, questions.length > 0);
       this.#trouble = undefined;
       this.#logged.delete('look');
-      for (const { id, answer } of questions.filter((question) => this.#questions.has(question)))
-        answer(view === undefined ? { kind: 'go' } : this.#judge(id, pods, view, adding));
+      for (const question of questions.filter((each) => this.#questions.has(each))) {
+        const { id, answer } = question;
+        if (view === undefined) answer({ kind: 'go' });
+        else if (believed.has(question)) answer(this.#judge(id, pods, view, adding));
+        else answer(mayStop(id, pods, view, { stopping: this.#stopping(), adding }));
+      }
       if (view === undefined) {
         gone?.forget();
         return;
@@ -100,6 +112,31 @@ export class Scaler {
     const { replicas } = pods;
     if (this.#isNew('replicas', String(replicas))) this.#ports.log.info({ replicas }, 'the StatefulSet is read');
     return pods;
+  }
+
+  /**
+   * Anybody can ask, and an acceptor that was let go holds up other pods and changes. So a question counts only if the pod is being
+   * deleted, or asks itself. The others just get an answer. Without the right to read pods, every question counts.
+   */
+  async #believed(questions: readonly Question[], { name }: Pods): Promise<Set<Question>> {
+    const ids = new Set(questions.map(({ id }) => id).filter((id) => id >= 1 && id <= ACCEPTORS_MAX));
+    const read = async (id: number): Promise<Question[]> => {
+      const own = questions.filter((question) => question.id === id);
+      try {
+        const pod = await this.#ports.readPod(`${name}-${String(id)}`);
+        this.#logged.delete(`pod ${String(id)}`);
+        return own.filter(({ from = '' }) => pod?.isDeleted === true || pod?.ips.includes(from.replace(MAPPED, '')));
+      } catch (error) {
+        const fields = { acceptor: id, error: messageOf(error) };
+        if (this.#isNew(`pod ${String(id)}`, fields.error))
+          this.#ports.log.warn(
+            fields,
+            'the pod of an acceptor cannot be read, so whoever says that it stops is believed',
+          );
+        return own;
+      }
+    };
+    return new Set((await Promise.all([...ids].map(read))).flat());
   }
 
   #judge(id: number, pods: Pods, view: View, adding: readonly number[]): Verdict {

@@ -8,21 +8,27 @@
  *
  * It also bounds KeyUpdate messages, the part of the handshake that may come again at any time. They bring no data, so no other limit sees them.
  */
+import { constants } from 'node:crypto';
 import { readSync } from 'node:fs';
 import { TLSSocket } from 'node:tls';
 import type { Server } from 'node:tls';
 
-/** What a caller may send before the server's hello. A key share for ML-KEM needs 1.2 KiB, and a session ticket holds the caller's certificate. */
+/** What a caller may send before the server's hello. A key share for ML-KEM needs 1.2 KiB, and a session ticket of another server may hold the caller's certificate. */
 export const HELLO_BYTES_MAX = 12 * 1024;
 
 /** What a caller may send between the server's hello and the end of the handshake. A chain of four RSA keys of 4,096 bits needs 7 KiB. */
 export const CERTIFICATES_BYTES_MAX = 10 * 1024;
 
 /**
- * For `ecdhCurve` of a server. A stranger picks the group of the key exchange, can repeat a recorded hello, and is charged nothing for it
- * here: P-521 costs six times as much as these. OpenSSL knows the hybrid with ML-KEM from version 3.5 on.
+ * Options for a server. A stranger can repeat a recorded hello, and is charged nothing for it here, so no hello may cost much more than
+ * another one.
  */
-export const KEY_GROUPS = `${/^(?:[0-2]|3\.[0-4])\./.test(process.versions.openssl) ? '' : 'X25519MLKEM768:'}X25519:P-256`;
+export const CHEAP_HELLOS = {
+  /** P-521 costs six times as much as these. OpenSSL knows the hybrid with ML-KEM from version 3.5 on. */
+  ecdhCurve: `${/^(?:[0-2]|3\.[0-4])\./.test(process.versions.openssl) ? '' : 'X25519MLKEM768:'}X25519:P-256`,
+  /** No session is resumed. OpenSSL would decrypt every ticket that a hello offers, and parse the certificate in each. */
+  secureOptions: constants.SSL_OP_NO_TICKET,
+} as const;
 
 /** Every handshake may cost this much processor time. Milliseconds. */
 const USUAL_MS = 2;

@@ -5,15 +5,15 @@ import { Acceptors } from '../../services/scaler/acceptors.ts';
 import { GoneNodes } from '../../services/scaler/gone.ts';
 import type { Answer, Api } from '../../services/scaler/kubernetes.ts';
 import { addressOf, isPodOf, mayStop, nextStep } from '../../services/scaler/order.ts';
-import type { Pods, Step, View } from '../../services/scaler/order.ts';
+import type { Pod, Pods, Step, View } from '../../services/scaler/order.ts';
 import { Scaler } from '../../services/scaler/scaler.ts';
 import { firstConfiguration, successorOf } from '../../shared/paxos/membership/configuration.ts';
 import type { Configuration } from '../../shared/paxos/membership/configuration.ts';
 import type { Connection } from '../../shared/platform/grpc/connection.ts';
-import { createLogger } from '../../shared/platform/telemetry/logger.ts';
 import { writeConfiguration } from '../../shared/wire/codec/configuration.ts';
 import { writeStanding } from '../../shared/wire/codec/succession.ts';
 import type { Standing } from '../../shared/wire/codec/succession.ts';
+import { silentLog } from '../support/silent-log.ts';
 
 const pods = (replicas: number): Pods => ({ name: 'set', service: 'all', namespace: 'here', port: 7101, replicas });
 const diskOf = (id: number): string => String(id).repeat(32);
@@ -104,11 +104,34 @@ describe('a pod', () => {
   });
 });
 
+const deleted = async (): Promise<Pod> => ({ isDeleted: true, ips: [] });
+
 describe('a round', () => {
   function scalerOf(readPods: () => Promise<Pods>, now = () => 0, change = async () => configuration('123')): Scaler {
     const acceptors = { look: async () => view('123'), change };
-    return new Scaler({ readPods, acceptors, clock: { now }, log: createLogger({ role: '', id: 1, level: 'silent' }) });
+    return new Scaler({ readPods, readPod: deleted, acceptors, clock: { now }, log: silentLog });
   }
+
+  test.each([
+    ['a stranger who says that a pod stops holds up no other pod', false, '10.0.0.9', 'go'],
+    ['a pod that asks from its own address does (control)', false, '::ffff:10.0.0.1', 'stay'],
+    ['a pod that is being deleted does, from any address (control)', true, '10.0.0.9', 'stay'],
+    ['anybody does if pods cannot be read', undefined, '10.0.0.9', 'stay'],
+  ])('%s', async (_, isDeleted, from, second) => {
+    const scaler = new Scaler({
+      readPods: async () => pods(3),
+      readPod: async (name) => {
+        if (isDeleted === undefined) throw new Error('the API server answers 403');
+        return name.endsWith('-1') ? { isDeleted, ips: ['10.0.0.1'] } : deleted();
+      },
+      acceptors: { look: async () => view('123'), change: async () => configuration('123') },
+      clock: { now: () => 0 },
+      log: silentLog,
+    });
+    const verdicts = Promise.all([scaler.mayStop(1, undefined, from), scaler.mayStop(2)]);
+    await scaler.round();
+    expect((await verdicts).map(({ kind }) => kind)).toEqual(['go', second]);
+  });
 
   async function ask(scaler: Scaler, ...ids: number[]): Promise<string[]> {
     const verdicts = Promise.all(ids.map((id) => scaler.mayStop(id)));
@@ -201,6 +224,7 @@ describe('a round', () => {
     const warn = ({ error }: { error?: unknown }): void => void state.errors.push(error);
     const scaler = new Scaler({
       readPods: async () => pods(state.replicas),
+      readPod: deleted,
       acceptors: {
         look: async (_, asksEach) => {
           if (state.seen === undefined) throw new Error('another secret');
@@ -329,7 +353,14 @@ describe('a node that is gone', () => {
         change: (_: Pods, __: View, step: Step) => (this.steps.push(step), this.change()),
       };
       const gone = isOn ? new GoneNodes(AFTER_MS, { api, clock, log }) : undefined;
-      return (this.#scaler = new Scaler({ readPods: async () => pods(this.replicas), acceptors, gone, clock, log }));
+      return (this.#scaler = new Scaler({
+        readPods: async () => pods(this.replicas),
+        readPod: deleted,
+        acceptors,
+        gone,
+        clock,
+        log,
+      }));
     }
 
     /** A round after each of these times. Resolves with all that was deleted so far. */

@@ -266,8 +266,8 @@ test('an acceptor introduces itself, and no other one', async () => {
   expect(await introduce('acceptor/3')).not.toBe('OK');
 });
 
-describe('a session of TLS that is taken up again', () => {
-  /** Two requests for a page, the second in the session of the first. */
+describe('a session of TLS that is offered again', () => {
+  /** Two requests for a page, the second of which offers the session of the first. */
   async function twice(pair: Pair): Promise<{ code: number | undefined; isReused: boolean }[]> {
     const agent = new Agent({ ca, cert: pair.certificate, key: pair.key, servername: 'localhost' });
     const seen: { code: number | undefined; isReused: boolean }[] = [];
@@ -287,10 +287,10 @@ describe('a session of TLS that is taken up again', () => {
     return seen;
   }
 
-  test('is that of the same caller', async () => {
+  test('is not resumed, and the caller is served', async () => {
     expect(await twice(await roles.pair('client/app'))).toEqual([
       { code: 200, isReused: false },
-      { code: 200, isReused: true },
+      { code: 200, isReused: false },
     ]);
   });
 

@@ -1,9 +1,10 @@
 /** The folder of an authority: its certificate and key, and those that it has signed, by the names that they are for. */
 import { randomBytes } from 'node:crypto';
-import { chmodSync, chownSync, existsSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
+import { appendFileSync, chmodSync, chownSync, existsSync, renameSync, rmSync, statSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { SynodError, messageOf } from '../../../shared/base/errors.ts';
 import { makeFolder } from '../../../shared/platform/make-folder.ts';
+import { revokedIn } from '../../../shared/platform/tls/revoked.ts';
 import { UsageError } from '../../../shared/view/usage.ts';
 import { isMemberName } from './names.ts';
 import { certificatesIn, clusterOf, factsOf, textIn } from './read.ts';
@@ -32,6 +33,23 @@ export function authorityIn(dir: string): { readonly authority: Pair; readonly c
     'FAILED_PRECONDITION',
     `${path} names no cluster, as spiffe://CLUSTER: make an authority with synodctl cert init`,
   );
+}
+
+/** What the authority's file lists as revoked; nothing without that file. */
+export function revokedBy(dir: string): Set<string> {
+  const path = fileOf(dir, AUTHORITY, 'crt');
+  return new Set(revokedIn(textIn(path) ?? '', path));
+}
+
+/** Adds to that list what it lacks of these lines. */
+export function addRevoked(dir: string, lines: readonly string[]): void {
+  const [path, known] = [fileOf(dir, AUTHORITY, 'crt'), revokedBy(dir)];
+  const text = [...new Set(lines)].flatMap((line) => (known.has(line) ? [] : `${line}\n`)).join('');
+  try {
+    appendFileSync(path, textIn(path)?.endsWith('\n') === true ? text : `\n${text}`, { flush: true });
+  } catch (error) {
+    throw new SynodError('FAILED_PRECONDITION', `${path} cannot be written: ${messageOf(error)}`, 'unknown');
+  }
 }
 
 /** The hosts of the certificate that is renewed. Throws UsageError for a new member, which needs some. */

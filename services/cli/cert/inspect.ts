@@ -3,6 +3,8 @@ import { createPrivateKey } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../../shared/base/errors.ts';
+import { isRevoked } from '../../../shared/platform/tls/revoked.ts';
+import { revokedBy } from './folder.ts';
 import { certificatesIn, dayText, factsOf, subjectText, textIn } from './read.ts';
 import type { Facts } from './read.ts';
 
@@ -28,11 +30,13 @@ export function inspect(file: string, now = new Date()): Report[] {
   const all = certificatesIn(file);
   const caFile = join(dirname(file), 'ca.crt');
   const authorities = textIn(caFile) === undefined ? [] : certificatesIn(caFile);
+  const revoked = revokedBy(dirname(file));
   return all.map((certificate, at) => {
     const facts = factsOf(certificate);
     const key = at === 0 ? keyBeside(file, certificate) : undefined;
     const signer = [...all, ...authorities].find((each) => isSignedBy(certificate, each));
     const isStranger = signer === undefined && authorities.length > 0;
+    const shown = { subjectaltname: certificate.subjectAltName, serialNumber: certificate.serialNumber };
     return {
       file,
       ...facts,
@@ -44,13 +48,14 @@ export function inspect(file: string, now = new Date()): Report[] {
         ...timeWarnings(facts, now),
         ...(key?.fault === undefined ? [] : [key.fault]),
         ...(isStranger ? [`it is not signed by ${caFile}`] : []),
+        ...(isRevoked(revoked, shown) ? [`it is revoked in ${caFile}`] : []),
       ],
     };
   });
 }
 
 /** By its name, and by its key. */
-function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
+export function isSignedBy(certificate: X509Certificate, authority: X509Certificate): boolean {
   return certificate.checkIssued(authority) && certificate.verify(authority.publicKey);
 }
 

@@ -1,7 +1,11 @@
-/** `synodctl cert init|issue|show`: certificates for the members of a cluster, and for people and applications that use it. */
+/** `synodctl cert init|issue|revoke|show`: certificates for the members of a cluster, and for people and applications that use it. */
 import { X509Certificate } from 'node:crypto';
+import { existsSync } from 'node:fs';
+import { SynodError } from '../../../shared/base/errors.ts';
+import { idLine, serialLine } from '../../../shared/platform/tls/revoked.ts';
 import { endpoints, parseHostPort } from '../../../shared/platform/config/values.ts';
 import {
+  addRevoked,
   AUTHORITY,
   authorityIn,
   fileOf,
@@ -9,12 +13,13 @@ import {
   refuseExisting,
   refuseOthers,
   replace,
+  revokedBy,
   writeNew,
 } from '../cert/folder.ts';
-import { inspect } from '../cert/inspect.ts';
+import { inspect, isSignedBy } from '../cert/inspect.ts';
 import type { Report } from '../cert/inspect.ts';
 import { domainOf, hostsOf, isMemberName } from '../cert/names.ts';
-import { dayText, factsOf } from '../cert/read.ts';
+import { certificatesIn, dayText, factsOf } from '../cert/read.ts';
 import type { Pair } from '../cert/x509.ts';
 import { parseNumber } from '../context.ts';
 import { EXIT } from '../exit.ts';
@@ -32,6 +37,7 @@ export interface CertOptions {
   readonly learners?: string;
   readonly hosts?: string;
   readonly days?: string;
+  readonly file?: string;
   readonly json?: boolean;
 }
 
@@ -71,6 +77,13 @@ export async function issueCertificates(names: readonly string[], options: CertO
     throw new UsageError(`--hosts is only for members, and ${person} is none: make its certificate without`);
   const { authority, cluster } = authorityIn(dir);
   for (const name of names) refuseOthers(dir, cluster, name);
+  const revoked = revokedBy(dir);
+  const barred = names.map((name) => idLine(`spiffe://${cluster}/${name}`)).find((line) => revoked.has(line));
+  if (barred !== undefined)
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `${fileOf(dir, AUTHORITY, 'crt')} has the line "${barred}", so nobody would take a new certificate: choose another name or number`,
+    );
   const hosts = new Map(names.map((name) => [name, given ?? hostsBefore(dir, name)]));
   const made = await issueAll(authority, cluster, hosts, days);
   replace(dir, made);
@@ -79,6 +92,35 @@ export async function issueCertificates(names: readonly string[], options: CertO
   if (options.json !== true && ends.some((each) => each === end))
     io.out('They are valid only as long as the authority: make another authority before it ends.');
   return EXIT.ok;
+}
+
+/** Revokes all certificates of these names, and the one in `--file`. That holds wherever the authority's file is copied afterwards. */
+export function revokeCertificates(names: readonly string[], options: CertOptions, io: Io): number {
+  const { file } = options;
+  const dir = dirOf(options);
+  if (names.length === 0 && file === undefined)
+    throw new UsageError('name whose certificates are to be revoked, such as acceptor/3, or give one with --file');
+  for (const name of names) isMemberName(name);
+  const { cluster } = authorityIn(dir);
+  const lines = names.map((name) => idLine(`spiffe://${cluster}/${name}`));
+  const caFile = fileOf(dir, AUTHORITY, 'crt');
+  if (file !== undefined) lines.push(serialLine(serialOf(file, caFile)));
+  addRevoked(dir, lines);
+  for (const line of lines) io.out(line);
+  // A name that is mistyped would revoke nothing.
+  for (const name of names.filter((each) => !existsSync(fileOf(dir, each, 'crt'))))
+    io.err(showLine(`synodctl: ${dir} has no certificate for ${name}: check the name`));
+  io.out(showLine(`Copy ${caFile} to all members, clients and operators. Each uses it within 5 seconds.`));
+  return EXIT.ok;
+}
+
+function serialOf(file: string, caFile: string): string {
+  const [certificate] = certificatesIn(file);
+  if (certificate.ca)
+    throw new UsageError(`${file} is the certificate of an authority, which cannot be revoked: replace it instead`);
+  if (!certificatesIn(caFile).some((authority) => isSignedBy(certificate, authority)))
+    throw new SynodError('FAILED_PRECONDITION', `${file} is not signed by ${caFile}: give the folder of its authority`);
+  return certificate.serialNumber;
 }
 
 function untilOf(certificate: string): number {

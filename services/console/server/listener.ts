@@ -7,7 +7,7 @@ import { createServer as createTlsServer } from 'node:https';
 import type { Duplex } from 'node:stream';
 import type { TlsOptions } from 'node:tls';
 import { SynodError } from '../../../shared/base/errors.ts';
-import { boundHandshakes, KEY_GROUPS } from '../../../shared/grpc-server/handshakes.ts';
+import { boundHandshakes, CHEAP_HELLOS } from '../../../shared/grpc-server/handshakes.ts';
 import { boundCallers } from '../../../shared/platform/admin/http.ts';
 import { BOUNDED, inOrder } from '../../../shared/platform/http-server.ts';
 import { Certificates } from '../../../shared/platform/tls/certificates.ts';
@@ -60,12 +60,15 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
     cert: certificates.own?.cert,
     key: certificates.own?.key,
     minVersion: 'TLSv1.3',
-    ecdhCurve: KEY_GROUPS,
+    ...CHEAP_HELLOS,
     // The login refuses, and says why. Probes have no certificate.
     ...(users === undefined ? {} : { ca: certificates.clientsCa, requestCert: true, rejectUnauthorized: false }),
   });
   const server = createTlsServer({ ...BOUNDED, ...TIMEOUTS, handshakeTimeout: 10_000, ...tls() });
   boundHandshakes(server);
+  server.prependListener('secureConnection', (socket) => {
+    if (socket.authorized && !certificates.admits(socket)) socket.destroy();
+  });
   server.on('connection', (socket) => accepted.add(socket.once('close', () => accepted.delete(socket))));
   return server.once('close', () => certificates.close());
 }

@@ -40,6 +40,8 @@ export class CopySource {
   readonly #ports: CopySourcePorts;
   /** Where recent copies of logs with a state machine go on, and until when their readers are waited for. */
   readonly #needed = new Map<{ readonly log: string; readonly slot: number }, number>();
+  /** For each open copy of rows: whether it is read too slowly for the space that is left. */
+  readonly #isTooSlow = new Map<CopyRequest, () => boolean>();
   #served = 0;
 
   constructor(
@@ -132,6 +134,11 @@ export class CopySource {
     }
   }
 
+  /** Throws RESOURCE_EXHAUSTED if a copy is read too slowly for the space that is left. Call it while a part waits for its reader. */
+  requirePace(request: CopyRequest): void {
+    if (this.#isTooSlow.get(request)?.() === true) throw readSlowlyError(request.log);
+  }
+
   #isPlain(log: string): boolean {
     return !log.startsWith(MACHINE_LOG_PREFIX) && !this.#store.hasMachine(log);
   }
@@ -149,7 +156,8 @@ export class CopySource {
     return from === 0 && (!this.#isPlain(log) || next > this.#limits.nearSlots);
   }
 
-  *#rows({ log, from, entriesOnly }: CopyRequest): Generator<CopyPart, void> {
+  *#rows(request: CopyRequest): Generator<CopyPart, void> {
+    const { log, from, entriesOnly } = request;
     const copy = this.#store.copyOut(log, entriesOnly === true ? from : undefined);
     const { next } = copy.header;
     // Without the module, the digest leaves out the rows. Their fingerprint is checked in any case.
@@ -157,13 +165,14 @@ export class CopySource {
     const isPlain = this.#isPlain(log);
     const sum = this.#newHash();
     let dueAt = this.#ports.clock.now() + SLOW_READER.spareMs;
+    this.#isTooSlow.set(request, () => this.#ports.clock.now() > dueAt && copy.isTooCostly());
     try {
       yield { $case: 'header', value: { log, from, to: next, layout: COPY_LAYOUT, digest } };
       for (const rows of inParts(copy.rows, this.#limits.partBytes)) {
         // No copy of these rows will succeed. Once the log has stopped here, the slots below the damage are given as batches.
         if (isPlain && rows.some(isDamaged) && this.#stopped.of(log)?.isDamaged !== true) this.#ports.onDamage();
+        this.requirePace(request);
         const now = this.#ports.clock.now();
-        if (now > dueAt && copy.isTooCostly()) throw readSlowlyError(log);
         const bytes = rows.reduce((all, { key, value }) => all + key.length + value.length, 0);
         dueAt = Math.min(Math.max(dueAt, now) + bytes / SLOW_READER.bytesPerMs, now + SLOW_READER.spareMs);
         addRows(sum, rows);
@@ -171,6 +180,7 @@ export class CopySource {
       }
       yield { $case: 'end', value: { sum: sum.digest() } };
     } finally {
+      this.#isTooSlow.delete(request);
       copy.close();
     }
   }

@@ -13,6 +13,7 @@ import type { LearnerStore } from '../../replica/store.ts';
 import type { CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import { NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
+import { behindError, isLacking, noSpaceError } from './copy-errors.ts';
 import { Parts, readChosen } from './copy-parts.ts';
 import type { Copy, CopyQuestion } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
@@ -39,10 +40,10 @@ const FAILURES_MAX = 20;
 const SMALL_PARTS = 4;
 /** A copy beside the old log ends with so many margins of space left. At one margin, stores would refuse writes at all learners. */
 const BESIDE_MARGINS = 1.25;
-/** What the batches of a first copy leave free on a disk that is nearly full, so that other logs are still saved. */
+/** What a first copy leaves free on a disk that is nearly full, so that other logs are still saved, and the copy can be removed. */
 const LAST_BYTES = 4 * 1024 * 1024;
-/** What a learner answers that has no more of the log, or only what is damaged. */
-const LACKING: ReadonlySet<string> = new Set(['NOT_FOUND', 'OUT_OF_RANGE', 'FAILED_PRECONDITION']);
+/** The same for rows, of which each running copy may still bring a part of 4 MiB. */
+const FULL_BYTES = LAST_BYTES * (1 + RUNNING_MAX);
 
 /** Why a learner cannot mend a log. */
 const USELESS = {
@@ -404,7 +405,7 @@ export class Copying {
   }
 
   /**
-   * A first copy may use all the space: the disks of the others may be nearly full with the same log. But one learner may send rows
+   * A first copy may use nearly all the space: the disks of the others may be nearly full with the same log. But one learner may send rows
    * without an end, so a copy from a second one must have run short, too, if there is one that has the log.
    */
   #mayFill(log: string, learner: number): boolean {
@@ -417,7 +418,7 @@ export class Copying {
     this.#large.set(log, learner);
     return new SynodError(
       'RESOURCE_EXHAUSTED',
-      `a copy of log "${log}" would leave this learner's disk nearly full. The next copy may use all the space if it comes from another learner, or if the others lack the log. If one of them keeps failing, stop it, or give this disk more space`,
+      `a copy of log "${log}" would leave this learner's disk nearly full. The next copy may use nearly all the space if it comes from another learner, or if the others lack the log. If one of them keeps failing, stop it, or give this disk more space`,
     );
   }
 
@@ -426,6 +427,7 @@ export class Copying {
     const isBesideOwn = from > 0 || stopped.of(log) !== undefined;
     const mayFill = !isBesideOwn && this.#mayFill(log, learner);
     const isShort = (): boolean => store.space.left < BESIDE_MARGINS * store.space.margin;
+    const isFull = (): boolean => store.space.left < Math.min(store.space.margin, FULL_BYTES);
     const copy = store.copyIn({ log, next: to, digest });
     let fits = true;
     try {
@@ -434,7 +436,7 @@ export class Copying {
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
         while (isShort() && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
-        if (!mayFill && ++taken > SMALL_PARTS && isShort()) fits = false;
+        if (++taken > SMALL_PARTS && (mayFill ? isFull() : isShort())) fits = false;
         if (!fits && !isBesideOwn) throw this.#tooLarge(log, learner);
         if (fits) await copy.add(rows);
         // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.
@@ -456,22 +458,4 @@ export class Copying {
       copy.close();
     }
   }
-}
-
-function isLacking(error: unknown): boolean {
-  return error instanceof SynodError && LACKING.has(error.code);
-}
-
-function behindError({ log, to }: CatchUpHeader, copy: Copy): SynodError {
-  return new SynodError(
-    'UNAVAILABLE',
-    `${copy.from} has log "${log}" without damage, but only below slot ${String(to)}. It is copied once that learner has caught up: keep its disk, and give it space if it needs more. If it cannot catch up, see docs/runbooks/log-stopped.md`,
-  );
-}
-
-function noSpaceError(log: string): SynodError {
-  return new SynodError(
-    'RESOURCE_EXHAUSTED',
-    `a copy of log "${log}" does not fit beside the old one on this learner's disk. Give the disk more space; or check that the other learners are ready, stop this one, move its data folder off the disk and start it`,
-  );
 }

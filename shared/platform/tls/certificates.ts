@@ -1,17 +1,19 @@
 /**
  * The certificate, the key and the authorities of this process, read from files again and again: what is new is used for new connections, and
- * those that are open stay. What is wrong is said, and the old ones stay in use.
+ * those that are open stay, unless the other side's certificate is revoked. What is wrong is said, and the old ones stay in use.
  */
 import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, rootCertificates } from 'node:tls';
-import type { PeerCertificate, SecureContextOptions } from 'node:tls';
+import type { PeerCertificate, SecureContextOptions, TLSSocket } from 'node:tls';
 import { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
 import { canSignInTls13, countDamaged, hasHugeUsages, isValidNow, leadsToRoot } from './chain.ts';
 import { RenewedCredentials } from './credentials.ts';
+import { isRevoked, revokedIn } from './revoked.ts';
+import type { Shown } from './revoked.ts';
 import { faultInHandshake } from './trial.ts';
 import type { Use } from './trial.ts';
 
@@ -28,6 +30,8 @@ export interface CertificateFiles {
 interface Loaded {
   readonly ca: Buffer;
   readonly clientsCa: Buffer;
+  /** The lists in both files. */
+  readonly revoked: ReadonlySet<string>;
   readonly own: { readonly cert: Buffer; readonly key: Buffer; readonly x509: X509Certificate } | undefined;
 }
 
@@ -50,6 +54,8 @@ const MEMBER_USAGES = { serverAuth: '1.3.6.1.5.5.7.3.1', clientAuth: '1.3.6.1.5.
 export class Certificates {
   readonly #options: CertificatesOptions;
   readonly #timer: NodeJS.Timeout;
+  /** Open connections, with the certificate of the other side. */
+  readonly #admitted = new Map<TLSSocket, Shown>();
   #loaded: Loaded;
   /** Why the files could not be used when they were last read, and what was said of it. */
   #trouble: string | undefined;
@@ -87,6 +93,25 @@ export class Certificates {
     return Date.parse(this.own?.x509.validTo ?? '');
   }
 
+  /** How many ids and serial numbers are revoked. */
+  get revokedCount(): number {
+    return this.#loaded.revoked.size;
+  }
+
+  /**
+   * False if the certificate of the other side is revoked. Otherwise, the connection is closed if that happens later. Call it only for
+   * a certificate that is valid.
+   */
+  admits(socket: TLSSocket): boolean {
+    const { subjectaltname, serialNumber = '' } = socket.getPeerCertificate() as Partial<Shown>;
+    const shown = { subjectaltname, serialNumber };
+    if (isRevoked(this.#loaded.revoked, shown)) return false;
+    if (socket.destroyed || this.#admitted.has(socket)) return true;
+    this.#admitted.set(socket, shown);
+    socket.once('close', () => this.#admitted.delete(socket));
+    return true;
+  }
+
   /** Looks at the files now, unless the last look is still under way. */
   async reread(): Promise<void> {
     if (this.#isReading) {
@@ -105,7 +130,9 @@ export class Certificates {
       throw result?.reason;
     });
     this.#isReading = false;
-    if (isRenewed) this.#options.onRenewed?.();
+    if (!isRenewed) return;
+    for (const [socket, shown] of this.#admitted) if (isRevoked(this.#loaded.revoked, shown)) socket.destroy();
+    this.#options.onRenewed?.();
   }
 
   /** Whether new files were taken. */
@@ -136,10 +163,12 @@ export class Certificates {
    * they are then.
    */
   credentials(check: (certificate: PeerCertificate) => Error | undefined): ChannelCredentials {
-    return new RenewedCredentials(() =>
-      ChannelCredentials.createFromSecureContext(createSecureContext(tlsOf(this.#loaded)), {
-        checkServerIdentity: (_, certificate) => check(certificate),
-      }),
+    return new RenewedCredentials(
+      () =>
+        ChannelCredentials.createFromSecureContext(createSecureContext(tlsOf(this.#loaded)), {
+          checkServerIdentity: (_, certificate) => check(certificate),
+        }),
+      (socket) => this.admits(socket),
     );
   }
 
@@ -188,7 +217,11 @@ export class Certificates {
     const clientsCa = files.clientsCa === undefined ? ca : read(files.clientsCa, 'tls.clients.ca');
     checkAuthorities(ca, files.ca, old?.ca);
     checkAuthorities(clientsCa, files.clientsCa, old?.clientsCa);
-    if (files.cert === undefined && files.key === undefined) return { ca, clientsCa, own: undefined };
+    const revoked = new Set([
+      ...revokedIn(ca.toString('latin1'), files.ca ?? ''),
+      ...revokedIn(clientsCa.toString('latin1'), files.clientsCa ?? ''),
+    ]);
+    if (files.cert === undefined && files.key === undefined) return { ca, clientsCa, revoked, own: undefined };
     if (files.cert === undefined || files.key === undefined)
       throw refusal('a certificate (tls.cert) and its key (tls.key) belong together, and only one is given');
     const [cert, key] = [read(files.cert, 'tls.cert'), read(files.key, 'tls.key')];
@@ -213,7 +246,7 @@ export class Certificates {
         `the key in ${files.key} (tls.key) does not fit the certificate in ${files.cert} (tls.cert): ${messageOf(error)}`,
       );
     }
-    return { ca, clientsCa, own: { cert, key, x509 } };
+    return { ca, clientsCa, revoked, own: { cert, key, x509 } };
   }
 }
 

@@ -5,7 +5,7 @@
 import type { X509Certificate } from 'node:crypto';
 import type { TLSSocket, TlsOptions } from 'node:tls';
 import { SynodError } from '../../base/errors.ts';
-import { KEY_GROUPS } from '../../grpc-server/handshakes.ts';
+import { CHEAP_HELLOS } from '../../grpc-server/handshakes.ts';
 import type { Log } from '../../ports/telemetry.ts';
 import type { Caller, Header } from '../../wire/codec/header.ts';
 import { RIGHTS } from '../../wire/rights.ts';
@@ -70,7 +70,8 @@ export class TlsMembership implements Membership {
       check: (certificate) => this.#checkOwn(certificate),
       use: 'member',
       onRenewed: () => {
-        log.info({ expires: new Date(this.certificates.expiresAt) }, 'new certificates are in use');
+        const { expiresAt, revokedCount: revoked } = this.certificates;
+        log.info({ expires: new Date(expiresAt), revoked }, 'new certificates are in use');
         onRenewed();
       },
       onTrouble: (error) => {
@@ -119,16 +120,22 @@ export class TlsMembership implements Membership {
       key: own?.key,
       ca: facing === 'members' ? ca : clientsCa,
       minVersion: 'TLSv1.3',
-      ecdhCurve: KEY_GROUPS,
+      ...CHEAP_HELLOS,
       requestCert: true,
       // So that we can say what is wrong with a certificate: a client hears it in the answer to its call.
       rejectUnauthorized: false,
     };
   }
 
+  #known(socket: TLSSocket): Known {
+    const known = knownAt(socket, this.#identities);
+    if ('unknown' in known || this.certificates.admits(socket)) return known;
+    return { unknown: `its certificate, of ${known.caller.name}, is revoked` };
+  }
+
   /** At the port of members. Throws for everybody else. */
   #member(socket: TLSSocket): Known {
-    const known = knownAt(socket, this.#identities);
+    const known = this.#known(socket);
     if ('unknown' in known) throw new Error(known.unknown);
     if (isMember(known.caller.role)) return known;
     throw new Error(
@@ -139,7 +146,7 @@ export class TlsMembership implements Membership {
   /** At the port of clients. */
   #client(socket: TLSSocket): Known {
     if (this.#mayBeAnybody && !hasCertificate(socket)) return { caller: NO_CERTIFICATE };
-    const known = knownAt(socket, this.#identities);
+    const known = this.#known(socket);
     if ('unknown' in known || !isMember(known.caller.role)) return known;
     return {
       unknown: `members call at the port ${String(MEMBERS_PORT)} above this one, and its certificate is of ${known.caller.name}`,
@@ -196,7 +203,7 @@ export function knownAt(socket: TLSSocket, identities: Identities): Known {
   if (!hasCertificate(socket)) return { unknown: 'it showed no certificate' };
   if (!socket.authorized) return { unknown: `its certificate is not valid here: ${String(socket.authorizationError)}` };
   const certificate = socket.getPeerCertificate();
-  // A session that is resumed is not checked again.
+  // A connection by HTTP may be older than that.
   if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
   const caller = identities.read(certificate.subjectaltname);
   return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };
@@ -223,7 +230,7 @@ function callerOf(identity: unknown): string | undefined {
  * `getPeerX509Certificate` never frees the rest of the chain. So the result of the check answers where it can.
  */
 function hasCertificate(socket: TLSSocket): boolean {
-  // A session without a certificate may count as authorized when it is resumed.
+  // Without a certificate, only a resumed session would count as authorized, and none is resumed (`CHEAP_HELLOS`).
   if (socket.authorized) return Object.keys(socket.getPeerCertificate()).length > 0;
   // Node says this of no certificate, and of one that is signed by an authority of ours whose root is missing.
   if (String(socket.authorizationError) !== 'UNABLE_TO_GET_ISSUER_CERT') return true;

@@ -331,3 +331,36 @@ test('hosts are names and addresses in one form', () => {
   expect(Buffer.from(ipBytes('2001:db8::7:1')).toString('hex')).toBe('20010db8000000000000000000070001');
   expect(Buffer.from(ipBytes('::ffff:1.2.3.4')).toString('hex')).toBe('00000000000000000000ffff01020304');
 });
+
+describe('cert revoke', () => {
+  const warnings = async (file: string): Promise<string> => (await cert('show', join(dir, file))).err.join();
+
+  test('of a name revokes its certificates, once, and no new one is issued for it', async () => {
+    await init();
+    for (const _ of [1, 2]) expect((await cert('revoke', 'acceptor/3', '--dir', dir)).code).toBe(0);
+    expect(read('ca.crt')).toMatch(/END CERTIFICATE-----\nRevoked: spiffe:\/\/shop\/acceptor\/3\n$/);
+    expect([await warnings('acceptor-3.crt'), await warnings('acceptor-2.crt')]).toEqual([
+      expect.stringContaining('it is revoked'),
+      '',
+    ]);
+    expect((await cert('issue', 'acceptor/3', '--dir', dir)).err.join()).toContain(
+      'nobody would take a new certificate',
+    );
+  });
+
+  test('of a file revokes that certificate, and not the next one of its owner', async () => {
+    await init();
+    await cert('revoke', '--file', join(dir, 'client-app.crt'), '--dir', dir);
+    expect(await warnings('client-app.crt')).toContain('it is revoked');
+    await cert('issue', 'client/app', '--dir', dir);
+    expect(await warnings('client-app.crt')).toBe('');
+  });
+
+  test('changes nothing without a name, with a malformed one, or for the authority', async () => {
+    await init();
+    const before = contents();
+    for (const args of [[], ['acceptor/3', 'acceptor-2'], ['--file', join(dir, 'ca.crt')]])
+      expect((await cert('revoke', ...args, '--dir', dir)).code).not.toBe(0);
+    expect(contents()).toEqual(before);
+  });
+});

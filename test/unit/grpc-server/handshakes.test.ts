@@ -11,7 +11,7 @@ import { connect, createServer } from 'node:tls';
 import type { ConnectionOptions, Server, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
 import { FRAME, PREFACE } from '../../../shared/grpc-server/frames.ts';
-import { CERTIFICATES_BYTES_MAX, KEY_GROUPS, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
+import { CERTIFICATES_BYTES_MAX, CHEAP_HELLOS, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
 import { boundParsing, boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
@@ -40,7 +40,7 @@ async function serve() {
   const greeted: (string | undefined)[] = [];
   const server = new GrpcServer({
     routes: new Map([['/t/Echo', ECHO]]),
-    tls: { ...tls, ecdhCurve: KEY_GROUPS },
+    tls: { ...tls, ...CHEAP_HELLOS },
     limits: { firstRequestMsMax: 3_600_000 },
     identify: ({ remoteAddress }) => greeted.push(remoteAddress),
     onRefused: (peer, why) => refusals.push(`${peer} ${why}`),

@@ -1186,10 +1186,20 @@ describe('a learner that is far behind', () => {
     Object.defineProperty(second.store, 'space', { value: { left: 110, margin: 100 } });
     await learners.copy(second, 100);
     expect(learners.warnings[0]).toMatchObject({
-      error: expect.stringContaining('may use all the space if it comes from another learner') as unknown,
+      error: expect.stringContaining('may use nearly all the space if it comes from another learner') as unknown,
     });
     await learners.pass(10_000);
     expect([learners.copies, rowsOf(second)]).toEqual([['failed', 'snapshot'], 99]);
+  });
+
+  test('gives up that copy, too, before the disk is full, so that it can still remove it', async () => {
+    const { learners } = await withOne();
+    await learners.choose([await learners.start(3)], 100);
+    const second = await learners.start(2);
+    Object.defineProperty(second.store, 'space', { value: { left: 10, margin: 100 } });
+    await learners.copy(second, 100);
+    await learners.pass(10_000);
+    expect([new Set(learners.copies), learners.copies.length > 1]).toEqual([new Set(['failed']), true]);
   });
 
   test.each([

@@ -18,7 +18,7 @@ test('one learner gets six of the places for copies, and loses those that it doe
     }
   }
   const clock = new ManualClock();
-  const copies = new CopyStreams({ copies: { partsInTurn } } as never, clock);
+  const copies = new CopyStreams({ copies: { partsInTurn, requirePace: () => undefined } } as never, clock);
   const ask = (learner: number, reads: boolean): Promise<string> => {
     const stream = new Writable({ objectMode: true, write: (_, __, done) => (reads ? done() : undefined) });
     return copies.serve(learner, {} as never, stream as never).then(() => 'copied', messageOf);
@@ -32,6 +32,31 @@ test('one learner gets six of the places for copies, and loses those that it doe
   expect(await Promise.all(unread)).toEqual(Array<string>(6).fill('nothing of the copy was read for 60 s'));
   expect(serving).toBe(0);
   expect(await ask(2, true)).toBe('copied');
+});
+
+test('a copy that is not read is ended as soon as it costs too much space', async () => {
+  let [isOpen, isTooSlow] = [true, false];
+  async function* partsInTurn(): AsyncGenerator<object> {
+    try {
+      yield {};
+    } finally {
+      isOpen = false;
+    }
+  }
+  const requirePace = (): void => {
+    if (isTooSlow) throw new Error('too slow');
+  };
+  const clock = new ManualClock();
+  const stream = new Writable({ objectMode: true, write: () => undefined });
+  const copies = new CopyStreams({ copies: { partsInTurn, requirePace } } as never, clock);
+  const outcome = copies.serve(2, {} as never, stream as never).catch(messageOf);
+  await nextTurn();
+  clock.advance(20_000);
+  await nextTurn();
+  expect(isOpen).toBe(true);
+  isTooSlow = true;
+  clock.advance(1_000);
+  expect([await outcome, isOpen]).toEqual(['too slow', false]);
 });
 
 test.each([

@@ -37,7 +37,7 @@ afterAll(() => {
   rmSync(folder, { recursive: true });
 });
 
-/** What a member makes of each caller, and whether Node converted its certificate. Later ones take up the session of the first. */
+/** What a member makes of each caller, and whether Node converted its certificate. Later ones offer the session of the first, in vain. */
 async function visit(callers: readonly ConnectionOptions[], settings: Partial<TlsConfig> = {}) {
   const membership = new TlsMembership(
     {
@@ -59,7 +59,7 @@ async function visit(callers: readonly ConnectionOptions[], settings: Partial<Tl
     const spies = [jest.spyOn(socket, 'getPeerCertificate'), jest.spyOn(socket, 'getPeerX509Certificate')];
     // So that a failure is one of this test, and not the end of all.
     if (!socket.authorized) jest.spyOn(socket, 'getPeerCertificate').mockReturnValue({ ca: false } as never);
-    expect(socket.isSessionReused()).toBe(session !== undefined);
+    expect(socket.isSessionReused()).toBe(false);
     const verdict = pages.whyNot(socket) ?? pages.callerOf(socket) ?? 'anybody';
     seen.push({ verdict, isConverted: spies.some(({ mock }) => mock.calls.length > 0) });
     [session] = await ticket;
@@ -72,20 +72,20 @@ async function visit(callers: readonly ConnectionOptions[], settings: Partial<Tl
 }
 
 test.each(['certificate', 'anybody'] as const)(
-  'with tls.clients %s, the certificate of a stranger is refused unread, also in a session that is taken up again',
+  'with tls.clients %s, the certificate of a stranger is refused unread',
   async (clients) => {
     const refused = { verdict: expect.stringMatching(/^its certificate is not valid here/), isConverted: false };
-    expect(await visit([makeCertificate(ODD_USAGE), {}], { 'tls.clients': clients })).toEqual([refused, refused]);
+    expect(await visit([makeCertificate(ODD_USAGE)], { 'tls.clients': clients })).toEqual([refused]);
   },
 );
 
-test('a certificate of the authority is read (control)', async () => {
+test('a certificate of the authority is read (control), and its session ticket does not stand in for it', async () => {
   const { certificate: cert, key } = await issue(authority, { cluster, name: 'client/app' });
   const known = { verdict: 'client app', isConverted: true };
-  expect(await visit([{ cert, key }, {}])).toEqual([known, known]);
+  expect(await visit([{ cert, key }, {}])).toMatchObject([known, { verdict: 'it showed no certificate' }]);
 });
 
-test('a caller without a certificate is known as such, also in a session that is taken up again', async () => {
+test('a caller without a certificate is known as such, also if it offers a session ticket', async () => {
   const none = { verdict: 'it showed no certificate' };
   expect(await visit([{}, {}])).toMatchObject([none, none]);
   const anybody = { verdict: 'anybody' };

@@ -4,7 +4,7 @@ metadata:
   name: synod-scaler
 automountServiceAccountToken: false
 ---
-# It reads the StatefulSet. The other two rules are for a node that is gone; a cluster has at most seven acceptors.
+# It reads the StatefulSet, and the pods that ask whether they may stop. The rest is for a node that is gone; a cluster has at most seven acceptors.
 apiVersion: rbac.authorization.k8s.io/v1
 kind: Role
 metadata:

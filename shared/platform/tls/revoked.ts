@@ -1,0 +1,49 @@
+/**
+ * Revoked certificates. They are listed in the file of their authority, in lines that other readers of PEM skip (RFC 7468, section 2). So the
+ * list reaches everybody who has that file, and has no date after which it stops a cluster (docs/decisions/0064-revoking.md).
+ */
+import { SynodError } from '../../base/errors.ts';
+import { namesIn } from './identity.ts';
+
+/** What a list can name, as `PeerCertificate` has it. */
+export interface Shown {
+  readonly subjectaltname?: string | undefined;
+  /** Hexadecimal. */
+  readonly serialNumber: string;
+}
+
+const LINE = /^Revoked: +(?:(?<id>spiffe:\/\/[a-z0-9._-]+(?:\/[\w.-]+)+)|serial +(?<serial>[\dA-Fa-f][\dA-Fa-f:]*))$/;
+/** Also what was only meant to be such a line. A line of a certificate has no colon or space. */
+const MEANT = /^revoke\w*[:\s]/i;
+
+/** The line that revokes all certificates with this SPIFFE id. */
+export function idLine(id: string): string {
+  return `Revoked: ${id}`;
+}
+
+/** The line that revokes the certificate with this serial number. */
+export function serialLine(serial: string): string {
+  return `Revoked: serial ${serial
+    .toUpperCase()
+    .replaceAll(':', '')
+    .replace(/^0+(?=.)/, '')}`;
+}
+
+/** The list in the text of a file, in the form of `idLine` and `serialLine`. Throws FAILED_PRECONDITION for a malformed line. */
+export function revokedIn(text: string, file: string): string[] {
+  return text.split('\n').flatMap((line, at) => {
+    if (!MEANT.test(line.trim())) return [];
+    const { id, serial } = LINE.exec(line.trim())?.groups ?? {};
+    if (id !== undefined) return [idLine(id)];
+    if (serial !== undefined) return [serialLine(serial)];
+    throw new SynodError(
+      'FAILED_PRECONDITION',
+      `line ${String(at + 1)} of ${file} is malformed: write "Revoked: spiffe://CLUSTER/ROLE/NAME" or "Revoked: serial HEX"`,
+    );
+  });
+}
+
+export function isRevoked(list: ReadonlySet<string>, { subjectaltname = '', serialNumber }: Shown): boolean {
+  if (list.has(serialLine(serialNumber))) return true;
+  return namesIn(subjectaltname).some(({ kind, value }) => kind === 'URI' && list.has(idLine(value)));
+}
