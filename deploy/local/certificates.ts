@@ -2,12 +2,13 @@
 import { createPrivateKey } from 'node:crypto';
 import { existsSync, readFileSync } from 'node:fs';
 import { join, resolve } from 'node:path';
-import { AUTHORITY, authorityIn, fileOf, replace, writeNew } from '../../services/cli/cert/folder.ts';
+import { AUTHORITY, authorityIn, fileOf, replace, revokedBy, writeNew } from '../../services/cli/cert/folder.ts';
 import { certificatesIn, factsOf } from '../../services/cli/cert/read.ts';
 import type { Pair } from '../../services/cli/cert/authority.ts';
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
 import type { TlsFiles } from '../../shared/client/index.ts';
 import { HOST } from '../../shared/client/local-ports.ts';
+import { serialLine } from '../../shared/platform/tls/revoked.ts';
 import { requireFile } from '../../shared/platform/whole-file.ts';
 import type { Member } from './layout.ts';
 
@@ -36,7 +37,8 @@ export async function certify(
   if (!existsSync(fileOf(dir, AUTHORITY, 'crt')))
     writeNew(dir, new Map([[AUTHORITY, await makeAuthority({ cluster })]]));
   const pairs = new Map<string, Pair>();
-  for (const name of names.filter((each) => !isGood(dir, each))) {
+  const revoked = revokedBy(dir);
+  for (const name of names.filter((each) => !isGood(dir, each, revoked))) {
     const hosts = (PEOPLE as readonly string[]).includes(name) ? [] : [HOST, 'localhost'];
     pairs.set(name, await issue(authorityFor(dir, name), { cluster, name, hosts }));
   }
@@ -44,7 +46,7 @@ export async function certify(
   replace(dir, pairs);
   if (renewed.length > 0)
     say(
-      `New certificates for ${renewed.join(', ')}: the old ones expire soon, or did not fit their keys or the authority.`,
+      `New certificates for ${renewed.join(', ')}: the old ones expire soon, are revoked, or did not fit their keys or the authority.`,
     );
 }
 
@@ -62,14 +64,15 @@ function authorityFor(dir: string, name: string): Pair {
   }
 }
 
-/** Whether a certificate can be read, fits its key and the authority, and lasts. */
-function isGood(dir: string, name: string): boolean {
+/** Whether a certificate can be read, fits its key and the authority, is not revoked by its number, and lasts. */
+function isGood(dir: string, name: string, revoked: ReadonlySet<string>): boolean {
   try {
     const chain = certificatesIn(fileOf(dir, name, 'crt'));
     const authorities = certificatesIn(fileOf(dir, AUTHORITY, 'crt'));
     return (
       chain[0].checkPrivateKey(createPrivateKey(readFileSync(fileOf(dir, name, 'key')))) &&
       chain.some((each) => authorities.some(({ publicKey }) => each.verify(publicKey))) &&
+      !revoked.has(serialLine(chain[0].serialNumber)) &&
       factsOf(chain[0]).until.getTime() - Date.now() > LEFT_MS_MIN
     );
   } catch {

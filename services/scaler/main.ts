@@ -89,7 +89,7 @@ async function answer(
 ): Promise<[status: number, body: string]> {
   if (url === '/livez') return [200, 'ok'];
   if (url === '/readyz') return scaler.trouble === undefined ? [200, 'ok'] : [503, scaler.trouble];
-  const [, id] = /^\/may-stop\/(\d{1,5})$/.exec(url) ?? [];
+  const [, id] = /^\/may-stop\/([1-9]\d{0,4})$/.exec(url) ?? [];
   if (method !== 'POST' || id === undefined) return [404, 'there are /livez, /readyz and POST /may-stop/ID'];
   const verdict = await scaler.mayStop(Number(id), left, socket.remoteAddress);
   return [STATUS[verdict.kind], verdict.kind === 'go' ? 'ok' : verdict.why];

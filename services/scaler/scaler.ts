@@ -1,5 +1,6 @@
 /** Looks at the StatefulSet and at the acceptors, again and again. A new start costs it only time. */
 import { messageOf, SynodError } from '../../shared/base/errors.ts';
+import { idsOf } from '../../shared/paxos/membership/configuration.ts';
 import { ACCEPTORS_MAX } from '../../shared/paxos/quorum/quorum.ts';
 import type { Clock } from '../../shared/ports/clock.ts';
 import type { Log } from '../../shared/ports/telemetry.ts';
@@ -89,7 +90,7 @@ export class Scaler {
         const { id, answer } = question;
         if (view === undefined) answer({ kind: 'go' });
         else if (believed.has(question)) answer(this.#judge(id, pods, view, adding));
-        else answer(mayStop(id, pods, view, { stopping: this.#stopping(), adding }));
+        else answer(this.#doubt(id, view));
       }
       if (view === undefined) {
         gone?.forget();
@@ -116,10 +117,10 @@ export class Scaler {
 
   /**
    * Anybody can ask, and an acceptor that was let go holds up other pods and changes. So a question counts only if the pod is being
-   * deleted, or asks itself. The others just get an answer. Without the right to read pods, every question counts.
+   * deleted, asks itself, or cannot be read. Only the first seven pods may be read.
    */
   async #believed(questions: readonly Question[], { name }: Pods): Promise<Set<Question>> {
-    const ids = new Set(questions.map(({ id }) => id).filter((id) => id >= 1 && id <= ACCEPTORS_MAX));
+    const ids = new Set(questions.map(({ id }) => id).filter((id) => id <= ACCEPTORS_MAX));
     const read = async (id: number): Promise<Question[]> => {
       const own = questions.filter((question) => question.id === id);
       try {
@@ -137,6 +138,15 @@ export class Scaler {
       }
     };
     return new Set((await Promise.all([...ids].map(read))).flat());
+  }
+
+  /** The hook of a pod that is not believed gives up after a while. */
+  #doubt(id: number, { present }: View): Verdict {
+    if (id > ACCEPTORS_MAX && !idsOf(present).includes(id)) return { kind: 'go' };
+    const why = 'its pod is not being deleted, and the question has not come from its address';
+    if (this.#isNew(`stop ${String(id)}`, why))
+      this.#ports.log.warn({ acceptor: id, why }, 'it is not believed that an acceptor stops');
+    return { kind: 'unknown', why };
   }
 
   #judge(id: number, pods: Pods, view: View, adding: readonly number[]): Verdict {

@@ -34,7 +34,13 @@ export function securedBy(files: TlsFiles | undefined, role?: MemberRole): Secur
 }
 
 function open(files: TlsFiles): Secure {
-  const certificates = new Certificates({ files, use: 'client' });
+  const certificates = new Certificates({
+    files,
+    use: 'client',
+    onTrouble: (why) => {
+      process.emitWarning(`new certificates cannot be used, and the old ones stay in use: ${why}`, 'SynodWarning');
+    },
+  });
   const known = new Map<string, ChannelCredentials>();
   return (role) => ({
     credentials: (host) => {

@@ -4,7 +4,7 @@
  * share up among all groups. Node has no setting for any of these.
  *
  * Node's TLS reads from the system by itself, and a stream in between makes every call a fifth more costly. So it is stopped for the
- * handshake, and gets that from here.
+ * handshake, and gets that from here, after `Flight` has looked at the certificates.
  *
  * It also bounds KeyUpdate messages, the part of the handshake that may come again at any time. They bring no data, so no other limit sees them.
  */
@@ -12,12 +12,25 @@ import { constants } from 'node:crypto';
 import { readSync } from 'node:fs';
 import { TLSSocket } from 'node:tls';
 import type { Server } from 'node:tls';
+import { CERTIFICATES_BYTES_MAX, Flight, TOO_MANY_CERTIFICATES } from './flight.ts';
 
 /** What a caller may send before the server's hello. A key share for ML-KEM needs 1.2 KiB, and a session ticket of another server may hold the caller's certificate. */
 export const HELLO_BYTES_MAX = 12 * 1024;
 
-/** What a caller may send between the server's hello and the end of the handshake. A chain of four RSA keys of 4,096 bits needs 7 KiB. */
-export const CERTIFICATES_BYTES_MAX = 10 * 1024;
+/** How much the other side may send before and after the key of the handshake is made, and what is said beyond that. */
+interface Bounds {
+  readonly before: { readonly bytes: number; readonly why: string };
+  readonly after: { readonly bytes: number; readonly why: string };
+  /** Undefined: nobody is charged. */
+  readonly waiting?: Waiting;
+}
+
+const HELLO = {
+  bytes: HELLO_BYTES_MAX,
+  why: `its hello takes more than ${HELLO_BYTES_MAX} bytes, which is a fixed limit`,
+};
+/** A server also names all authorities that it trusts, which may take 64 KiB. `Flight` limits its certificates. */
+const OF_SERVER = { bytes: 96 * 1024, why: 'its handshake takes more than 96 KiB, which is a fixed limit' };
 
 /**
  * Options for a server. A stranger can repeat a recorded hello, and is charged nothing for it here, so no hello may cost much more than
@@ -42,7 +55,9 @@ const PAUSE_PART = 1 / 4;
 const PAUSE_MS_MAX = 1_000;
 
 /** TLS 1.3 makes this key before the server's hello leaves. Only with that hello can the caller encrypt its certificates. */
-const HELLO_KEY = 'SERVER_HANDSHAKE_TRAFFIC_SECRET ';
+const HELLO_KEY = 'CLIENT_HANDSHAKE_TRAFFIC_SECRET ';
+/** A caller makes this one when it has read that hello. */
+const SERVER_KEY = 'SERVER_HANDSHAKE_TRAFFIC_SECRET ';
 
 /** OpenSSL makes this key for each KeyUpdate of the caller. */
 const UPDATED_KEY = 'CLIENT_TRAFFIC_SECRET_N ';
@@ -63,7 +78,7 @@ interface Handle {
   receive(bytes: Buffer): void;
 }
 
-const scratch = Buffer.allocUnsafeSlow(Math.max(HELLO_BYTES_MAX, CERTIFICATES_BYTES_MAX));
+const scratch = Buffer.allocUnsafeSlow(HELLO_BYTES_MAX);
 
 /** What each server does with a new socket. */
 let onSockets: WeakMap<object, (socket: TLSSocket) => void> | undefined;
@@ -100,15 +115,29 @@ export function boundHandshakes(server: Server, onCutOff?: (socket: TLSSocket, w
     );
     socket.destroy();
   };
-  const handshakes = new WeakMap<TLSSocket, Handshake>();
+  const handshakes = new WeakMap<TLSSocket, Handshake | undefined>();
   onNewSocket(server, (socket) => {
-    const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
-    if (handle !== null && handle.fd >= 0) handshakes.set(socket, new Handshake(socket, handle, waiting).begin());
+    const after = { bytes: CERTIFICATES_BYTES_MAX, why: TOO_MANY_CERTIFICATES };
+    handshakes.set(socket, begin(socket, { before: HELLO, after, waiting }));
   });
   server.on('keylog', (line: Buffer, socket: TLSSocket) => {
     if (line.toString('latin1', 0, UPDATED_KEY.length) === UPDATED_KEY) onUpdate(socket);
-    if (line.toString('latin1', 0, HELLO_KEY.length) === HELLO_KEY) handshakes.get(socket)?.greeted();
+    if (line.toString('latin1', 0, HELLO_KEY.length) === HELLO_KEY) handshakes.get(socket)?.greeted(line);
   });
+}
+
+/** The same for a caller, in the turn in which it has made the socket. A server that sends too much ends it with an error. */
+export function boundHandshakeWithServer(socket: TLSSocket): void {
+  const handshake = begin(socket, { before: HELLO, after: OF_SERVER });
+  const onKey = (line: Buffer): void => {
+    if (line.toString('latin1', 0, SERVER_KEY.length) === SERVER_KEY) handshake?.greeted(line);
+  };
+  socket.on('keylog', onKey).once('secure', () => socket.off('keylog', onKey));
+}
+
+function begin(socket: TLSSocket, bounds: Bounds): Handshake | undefined {
+  const { _handle: handle } = socket as unknown as { readonly _handle: Handle | null };
+  return handle !== null && handle.fd >= 0 ? new Handshake(socket, handle, bounds).begin() : undefined;
 }
 
 /** The addresses whose handshakes do not go on for now. */
@@ -140,18 +169,20 @@ class Waiting {
 class Handshake {
   readonly #socket: TLSSocket;
   readonly #handle: Handle;
-  readonly #waiting: Waiting;
+  readonly #bounds: Bounds;
   readonly #address: string;
   #began = performance.now();
-  #leftBytes = HELLO_BYTES_MAX;
-  #isGreeted = false;
+  #leftBytes: number;
+  readonly #flight = new Flight();
+  #secret: Buffer | undefined;
   /** In processor time. What is done for the caller from then on is no cost of its handshake. */
   #endedAt: number | undefined;
 
-  constructor(socket: TLSSocket, handle: Handle, waiting: Waiting) {
+  constructor(socket: TLSSocket, handle: Handle, bounds: Bounds) {
     this.#socket = socket;
     this.#handle = handle;
-    this.#waiting = waiting;
+    this.#bounds = bounds;
+    this.#leftBytes = bounds.before.bytes;
     this.#address = socket.remoteAddress ?? '';
   }
 
@@ -167,11 +198,15 @@ class Handshake {
     return this;
   }
 
-  /** The server's hello leaves. */
-  greeted(): void {
-    this.#isGreeted = true;
+  /** The key of the other side is made. `line`: as in a key log, with the secret last. */
+  greeted(line: Buffer): void {
+    this.#secret = Buffer.from(line.toString('latin1').trim().split(' ')[2] ?? '', 'hex');
     this.#began = performance.now();
-    this.#leftBytes = CERTIFICATES_BYTES_MAX;
+    this.#leftBytes = this.#bounds.after.bytes;
+  }
+
+  get #isGreeted(): boolean {
+    return this.#secret !== undefined;
   }
 
   get #isOver(): boolean {
@@ -188,23 +223,21 @@ class Handshake {
   readonly #look = (): void => {
     if (this.#isOver) return;
     if (this.#leftBytes === 0) {
-      const why = this.#isGreeted
-        ? `its certificates take more than ${CERTIFICATES_BYTES_MAX} bytes, which is a fixed limit: show a shorter chain`
-        : `its hello takes more than ${HELLO_BYTES_MAX} bytes, which is a fixed limit`;
+      const { why } = this.#isGreeted ? this.#bounds.after : this.#bounds.before;
       this.#socket.destroy(new Error(why));
       return;
     }
-    const bytes = this.#isGreeted && this.#waiting.has(this.#address) ? undefined : this.#read();
+    const bytes = this.#isGreeted && this.#bounds.waiting?.has(this.#address) === true ? undefined : this.#read();
     if (bytes === 0) this.#socket.destroy();
     else if (bytes !== undefined) this.#feed(bytes);
     this.#plan();
   };
 
-  /** How many bytes are now in `scratch`. Undefined: none have come. 0: the caller has left. */
+  /** How many bytes are now in `scratch`. Undefined: none have come. 0: the other side has left. */
   #read(): number | undefined {
     try {
       // The descriptor is asked for each time: after a close, its number may be that of another file.
-      return readSync(this.#handle.fd, scratch, 0, this.#leftBytes, null);
+      return readSync(this.#handle.fd, scratch, 0, Math.min(this.#leftBytes, scratch.length), null);
     } catch (error) {
       return (error as NodeJS.ErrnoException).code === 'EAGAIN' ? undefined : 0;
     }
@@ -214,12 +247,29 @@ class Handshake {
   #feed(bytes: number): void {
     this.#leftBytes -= bytes;
     // Not charged: with a large key of the server, every hello is costly.
-    if (!this.#isGreeted) return this.#handle.receive(scratch.subarray(0, bytes));
+    if (!this.#isGreeted) {
+      this.#pass(bytes);
+      // A server's certificates come together with its hello.
+      if (this.#secret !== undefined && !this.#isOver) this.#pass(0);
+      return;
+    }
     const before = processorMs();
-    this.#handle.receive(scratch.subarray(0, bytes));
+    this.#pass(bytes);
     const excessMs = (this.#endedAt ?? processorMs()) - before - USUAL_MS;
     if (excessMs <= 0 || this.#socket.authorized) return;
-    this.#waiting.charge(this.#address, excessMs);
+    this.#bounds.waiting?.charge(this.#address, excessMs);
+  }
+
+  #pass(bytes: number): void {
+    let passed: Buffer;
+    try {
+      const key = this.#secret && { secret: this.#secret, suite: this.#socket.getCipher().standardName };
+      passed = this.#flight.pass(scratch.subarray(0, bytes), key);
+    } catch (error) {
+      this.#socket.destroy(error as Error);
+      return;
+    }
+    if (passed.length > 0) this.#handle.receive(passed);
   }
 }
 

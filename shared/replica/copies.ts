@@ -147,7 +147,7 @@ export class CopyIn {
 
   /**
    * Writes rows. Resolves when there is room for more. Rejects with DATA_LOSS where a row is missing or belongs to no log. The code is
-   * FAILED_PRECONDITION instead if the other learner knows that its log is damaged.
+   * FAILED_PRECONDITION instead if the other learner knows that its log is damaged, and RESOURCE_EXHAUSTED if the rows do not fit on the disk.
    */
   async add(rows: readonly CopiedRow[]): Promise<void> {
     const changes: Change[] = [{ key: keys.leftover(this.#number), value: Uint8Array.of(1) }];
@@ -158,10 +158,17 @@ export class CopyIn {
       bytes += row.value.length;
       if (bytes < COMMIT_BYTES) continue;
       bytes = 0;
-      await this.#ports.rows.commit(changes.splice(0));
+      await this.#ports.rows.commit(changes.splice(0), this.#noSpace);
     }
-    await this.#ports.rows.commit(changes);
+    await this.#ports.rows.commit(changes, this.#noSpace);
   }
+
+  /** The giver chooses how large a row is. A copy that waited for space would hold up the saves of all logs, and its own removal. */
+  readonly #noSpace = (): SynodError =>
+    new SynodError(
+      'RESOURCE_EXHAUSTED',
+      `the next rows of the copy of log "${this.#header.log}" do not fit on this learner's disk: give the disk more space`,
+    );
 
   /** The whole rows that these pieces complete, mended where they are damaged. */
   *#checked(pieces: readonly CopiedRow[]): Generator<CopiedRow, void> {

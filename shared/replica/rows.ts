@@ -40,8 +40,11 @@ export interface Rows {
   pass(from: Uint8Array, below: Uint8Array, most: number): Passed;
   /** Rows with from ≤ key ≤ to, descending. */
   descending(from: Uint8Array, to: Uint8Array): Iterable<Row>;
-  /** Applies all changes or none, after those of earlier calls. Resolves when they can be read. The values must not change afterwards. */
-  commit(changes: readonly Change[]): Promise<void>;
+  /**
+   * Applies all changes or none, after those of earlier calls. Resolves when they can be read. The values must not change afterwards. On a
+   * full disk it waits, and all later calls with it; with `noSpace`, it rejects with that error instead.
+   */
+  commit(changes: readonly Change[], noSpace?: () => Error): Promise<void>;
   /** Resolves when everything committed before is on disk. */
   flush(): Promise<void>;
   /** The rows as they are now, whatever is committed later. It needs space on disk until it is closed. */

@@ -1,6 +1,6 @@
 /** Goal: users sign in with a token or a certificate, and get what is theirs. Method: a real browser, and real TLS, before consoles without a cluster. */
 import { once } from 'node:events';
-import { copyFileSync, readFileSync } from 'node:fs';
+import { copyFileSync, readFileSync, writeFileSync } from 'node:fs';
 import { createServer, request } from 'node:http';
 import { connect } from 'node:net';
 import type { AddressInfo } from 'node:net';
@@ -172,4 +172,17 @@ test('a change of the authority of users also closes connections that have not b
   });
   late.destroy();
   expect(hasHandshake).toBe(false);
+});
+
+test('a user whose certificate is revoked gets no connection', async () => {
+  const { ca, cert, key } = filesFor(ours, LEARNER);
+  const usersCa = `${ca}.revoked`;
+  writeFileSync(usersCa, `${readFileSync(ca, 'utf8')}Revoked: spiffe://prod/operator/admin\n`);
+  const { url } = await start({ https: { cert, key, users: { ca: usersCa, cluster: 'prod' } } });
+  const ask = (who: 'operator/admin' | 'reader/prometheus') => {
+    const user = filesFor(ours, who);
+    return send(url, 'readyz', { ca: readFileSync(ca), cert: readFileSync(user.cert), key: readFileSync(user.key) });
+  };
+  expect((await ask('reader/prometheus')).status).toBe(200);
+  await expect(ask('operator/admin')).rejects.toMatchObject({ code: expect.stringMatching(/^ECONNRESET$|^EPIPE$/) });
 });

@@ -130,7 +130,7 @@ describe('a round', () => {
     });
     const verdicts = Promise.all([scaler.mayStop(1, undefined, from), scaler.mayStop(2)]);
     await scaler.round();
-    expect((await verdicts).map(({ kind }) => kind)).toEqual(['go', second]);
+    expect((await verdicts).map(({ kind }) => kind)).toEqual([second === 'go' ? 'unknown' : 'go', second]);
   });
 
   async function ask(scaler: Scaler, ...ids: number[]): Promise<string[]> {

@@ -77,7 +77,18 @@ const TOKEN = 'of-the-scaler';
     const set = statefulSet(cluster.objects, 'acceptor');
     api = createServer({ cert, key }, ({ url, headers }, response) => {
       const path = '/apis/apps/v1/namespaces/synod/statefulsets/synod-acceptor';
-      if (url !== path || headers.authorization !== `Bearer ${TOKEN}`) response.writeHead(403).end('{}');
+      const pod = cluster.pods.findLast(({ name }) => url === `/api/v1/namespaces/synod/pods/${name}`);
+      if ((url !== path && pod === undefined) || headers.authorization !== `Bearer ${TOKEN}`)
+        response.writeHead(403).end('{}');
+      // Only pods that are being deleted ask here.
+      else if (pod !== undefined)
+        response.end(
+          JSON.stringify({
+            metadata: { uid: pod.name, deletionTimestamp: 'now' },
+            spec: {},
+            status: { podIPs: [{ ip: pod.ip }] },
+          }),
+        );
       else if (isOverloaded) response.writeHead(429).end('Too many requests\n');
       else response.end(JSON.stringify({ ...set, spec: { ...set.spec, replicas } }));
     });
@@ -116,6 +127,7 @@ const TOKEN = 'of-the-scaler';
     const hooks = Promise.all(going.map((pod) => pod.terminate()));
     scaler = await startScaler();
     expect(await hooks).toMatchObject([{ code: 0 }, { code: 0 }, { code: 0 }]);
+    expect(scaler.log).not.toContain('the pod of an acceptor cannot be read');
     for (const { log } of going)
       expect(log).toMatch(/"change":"remove 4, remove 5, remove 6","by":"operator.scaler"[^]*"msg":"stopping"/);
     expect(await ctl('propose', 'of three again')).toMatchObject({ code: 0 });

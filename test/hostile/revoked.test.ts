@@ -99,6 +99,17 @@ test.each([
   },
 );
 
+test('a revocation holds although the new files cannot be used', async () => {
+  const { membership } = await acceptor(1);
+  const { certificates } = membership;
+  rmSync(join(folder, '1.key'));
+  await certificates.reread();
+  expect(certificates.isOwnRevoked).toBe(false);
+  appendFileSync(join(folder, '1.ca'), `Revoked: nonsense\nRevoked: spiffe://${CLUSTER}/acceptor/1\n`);
+  await certificates.reread();
+  await until(() => certificates.isOwnRevoked);
+});
+
 test('a revoked client is told why, and does not count as one without a certificate', async () => {
   const { membership, revoke } = await acceptor(1);
   const { pages } = membership;

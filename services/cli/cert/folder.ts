@@ -27,8 +27,14 @@ export function authorityIn(dir: string): { readonly authority: Pair; readonly c
       'NOT_FOUND',
       `there is no ${certificate === undefined ? path : keyPath}: give the folder of the authority with --dir, or make one with synodctl cert init`,
     );
+  return { authority: { certificate, key }, cluster: clusterIn(dir) };
+}
+
+/** The cluster that the authority is for. Needs no key; errors as `authorityIn`. */
+export function clusterIn(dir: string): string {
+  const path = fileOf(dir, AUTHORITY, 'crt');
   const cluster = clusterOf(certificatesIn(path)[0]);
-  if (cluster !== undefined) return { authority: { certificate, key }, cluster };
+  if (cluster !== undefined) return cluster;
   throw new SynodError(
     'FAILED_PRECONDITION',
     `${path} names no cluster, as spiffe://CLUSTER: make an authority with synodctl cert init`,

@@ -3,7 +3,7 @@ import { createPrivateKey } from 'node:crypto';
 import type { X509Certificate } from 'node:crypto';
 import { basename, dirname, join } from 'node:path';
 import { messageOf } from '../../../shared/base/errors.ts';
-import { isRevoked } from '../../../shared/platform/tls/revoked.ts';
+import { isRevoked, shownOf } from '../../../shared/platform/tls/revoked.ts';
 import { revokedBy } from './folder.ts';
 import { certificatesIn, dayText, factsOf, subjectText, textIn } from './read.ts';
 import type { Facts } from './read.ts';
@@ -36,7 +36,6 @@ export function inspect(file: string, now = new Date()): Report[] {
     const key = at === 0 ? keyBeside(file, certificate) : undefined;
     const signer = [...all, ...authorities].find((each) => isSignedBy(certificate, each));
     const isStranger = signer === undefined && authorities.length > 0;
-    const shown = { subjectaltname: certificate.subjectAltName, serialNumber: certificate.serialNumber };
     return {
       file,
       ...facts,
@@ -48,7 +47,7 @@ export function inspect(file: string, now = new Date()): Report[] {
         ...timeWarnings(facts, now),
         ...(key?.fault === undefined ? [] : [key.fault]),
         ...(isStranger ? [`it is not signed by ${caFile}`] : []),
-        ...(isRevoked(revoked, shown) ? [`it is revoked in ${caFile}`] : []),
+        ...(isRevoked(revoked, shownOf(certificate)) ? [`it is revoked in ${caFile}`] : []),
       ],
     };
   });

@@ -8,6 +8,7 @@ import {
   addRevoked,
   AUTHORITY,
   authorityIn,
+  clusterIn,
   fileOf,
   hostsBefore,
   refuseExisting,
@@ -100,8 +101,12 @@ export function revokeCertificates(names: readonly string[], options: CertOption
   const dir = dirOf(options);
   if (names.length === 0 && file === undefined)
     throw new UsageError('name whose certificates are to be revoked, such as acceptor/3, or give one with --file');
-  for (const name of names) isMemberName(name);
-  const { cluster } = authorityIn(dir);
+  const role = names.find((name) => isMemberName(name) && !name.includes('/'));
+  if (role !== undefined)
+    throw new UsageError(
+      `all ${role}s share that name, so a renewed certificate would be refused, too: keep a copy of the old one, renew it everywhere, restart the ${role}s, and revoke the copy with --file`,
+    );
+  const cluster = clusterIn(dir);
   const lines = names.map((name) => idLine(`spiffe://${cluster}/${name}`));
   const caFile = fileOf(dir, AUTHORITY, 'crt');
   if (file !== undefined) lines.push(serialLine(serialOf(file, caFile)));
@@ -109,7 +114,11 @@ export function revokeCertificates(names: readonly string[], options: CertOption
   for (const line of lines) io.out(line);
   // A name that is mistyped would revoke nothing.
   for (const name of names.filter((each) => !existsSync(fileOf(dir, each, 'crt'))))
-    io.err(showLine(`synodctl: ${dir} has no certificate for ${name}: check the name`));
+    io.err(
+      showLine(
+        `synodctl: ${dir} has no certificate for ${name}: check the name. One for a whole role is not revoked by this`,
+      ),
+    );
   io.out(showLine(`Copy ${caFile} to all members, clients and operators. Each uses it within 5 seconds.`));
   return EXIT.ok;
 }

@@ -67,7 +67,9 @@ function secureServer({ cert, key, users }: Https, log: Log): Server {
   const server = createTlsServer({ ...BOUNDED, ...TIMEOUTS, handshakeTimeout: 10_000, ...tls() });
   boundHandshakes(server);
   server.prependListener('secureConnection', (socket) => {
-    if (socket.authorized && !certificates.admits(socket)) socket.destroy();
+    if (!socket.authorized || certificates.admits(socket)) return;
+    log.warn({ peer: socket.remoteAddress }, 'a connection is closed: its certificate is revoked');
+    socket.destroy();
   });
   server.on('connection', (socket) => accepted.add(socket.once('close', () => accepted.delete(socket))));
   return server.once('close', () => certificates.close());

@@ -9,11 +9,12 @@ import type { Log } from '../../ports/telemetry.ts';
 import type { Hash } from '../../replica/digest.ts';
 import { endedError } from '../../replica/damage.ts';
 import type { Mending } from '../../replica/mending.ts';
+import type { CopiedRow } from '../../replica/pieces.ts';
 import type { LearnerStore } from '../../replica/store.ts';
 import type { CatchUpHeader } from '../../wire/gen/synod/v1/learner.ts';
 import { NO_SPACE } from './applier.ts';
 import type { Applier } from './applier.ts';
-import { behindError, isLacking, noSpaceError } from './copy-errors.ts';
+import { behindError, isLacking, noSpaceError, tooLargeError } from './copy-errors.ts';
 import { Parts, readChosen } from './copy-parts.ts';
 import type { Copy, CopyQuestion } from './copy-parts.ts';
 import type { StoppedLogs } from './stopped.ts';
@@ -414,12 +415,9 @@ export class Copying {
     return first !== undefined && (first !== learner || others.every((each) => this.#lacking.get(log)?.has(each)));
   }
 
-  #tooLarge(log: string, learner: number): SynodError {
+  #tooLarge(log: string, learner: number, hadAll: boolean): SynodError {
     this.#large.set(log, learner);
-    return new SynodError(
-      'RESOURCE_EXHAUSTED',
-      `a copy of log "${log}" would leave this learner's disk nearly full. The next copy may use nearly all the space if it comes from another learner, or if the others lack the log. If one of them keeps failing, stop it, or give this disk more space`,
-    );
+    return tooLargeError(log, hadAll);
   }
 
   async #takeRows({ log, from, to, digest }: CatchUpHeader, parts: Parts, learner: number): Promise<void> {
@@ -436,8 +434,9 @@ export class Copying {
         // A copy is faster than the removal of an abandoned one, and a file that has filled the disk never shrinks.
         while (isShort() && store.sweep(SWEPT_ROWS)) await store.save();
         // On a full disk, the saves of all logs would wait behind the copy, and so would all that frees space.
-        if (++taken > SMALL_PARTS && (mayFill ? isFull() : isShort())) fits = false;
-        if (!fits && !isBesideOwn) throw this.#tooLarge(log, learner);
+        taken += weightOf(rows);
+        if (taken > SMALL_PARTS && (mayFill ? isFull() : isShort())) fits = false;
+        if (!fits && !isBesideOwn) throw this.#tooLarge(log, learner, mayFill);
         if (fits) await copy.add(rows);
         // A copy that is damaged, too, is read to its end: space is worth waiting for only if it can be mended from here.
         else if (digest.length === 0) copy.skip(rows);
@@ -458,4 +457,10 @@ export class Copying {
       copy.close();
     }
   }
+}
+
+/** How many parts of the usual size these rows count for: the giver chooses the size. */
+function weightOf(rows: readonly CopiedRow[]): number {
+  const bytes = rows.reduce((all, { key, value }) => all + key.length + value.length, 0);
+  return Math.max(1, Math.floor(bytes / COPY_LIMITS.partBytes));
 }

@@ -294,11 +294,11 @@ export class LmdbRows implements Rows {
     return isOfLmdb ? new StoreDamage(this.#options.folder, messageOf(error), error) : error;
   }
 
-  commit(changes: readonly Change[]): Promise<void> {
+  commit(changes: readonly Change[], noSpace?: () => Error): Promise<void> {
     // What an opening would tidy lies above the end of its log, where nothing is read.
     if (changes.length === 0 || this.#options.isReadOnly === true) return Promise.resolve();
     if (this.#waiting === undefined && this.#fits(changes)) return this.#writeBeside(changes);
-    const written = this.#written(this.#waiting, changes);
+    const written = this.#written(this.#waiting, changes, noSpace);
     const waiting: Promise<void> = written
       .catch(() => undefined)
       .then(() => {
@@ -340,14 +340,18 @@ export class LmdbRows implements Rows {
   }
 
   /** Writes a transaction alone, once there is space for it. */
-  async #written(before: Promise<void> | undefined, all: readonly Change[]): Promise<void> {
+  async #written(before: Promise<void> | undefined, all: readonly Change[], noSpace?: () => Error): Promise<void> {
     await Promise.all([before, ...this.#underWay.keys()]);
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
     // A closer look takes time, so only a transaction that seems too large gets it.
     const touched = this.#fits(changes) ? Infinity : await touchedBy(changes, (start) => this.#read({ start }));
     changes = this.#givenUp.without(all);
-    if (!this.#fits(changes, touched)) {
+    while (noSpace !== undefined && !this.#fits(changes, touched)) {
+      if (!(await this.#makeSpace())) throw noSpace();
+      changes = this.#givenUp.without(all);
+    }
+    if (noSpace === undefined && !this.#fits(changes, touched)) {
       if (onFull === undefined) throw new WriteFailure(fullText(folder));
       onFull(fullText(folder));
       do {

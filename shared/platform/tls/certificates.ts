@@ -6,13 +6,15 @@ import { X509Certificate, createPrivateKey } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate, SecureContextOptions, TLSSocket } from 'node:tls';
-import { ChannelCredentials } from '@grpc/grpc-js';
+import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { KEY_KINDS } from '../../grpc-server/keys.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
-import { canSignInTls13, countDamaged, hasHugeUsages, isValidNow, leadsToRoot } from './chain.ts';
+import { canSignInTls13, countDamaged, hasHugeUsages, hasUnusualKey, isValidNow, leadsToRoot } from './chain.ts';
 import { RenewedCredentials } from './credentials.ts';
-import { isRevoked, revokedIn } from './revoked.ts';
+import { shakeHands } from './handshake.ts';
+import { isRevoked, revokedIn, shownOf, soundLines } from './revoked.ts';
 import type { Shown } from './revoked.ts';
 import { faultInHandshake } from './trial.ts';
 import type { Use } from './trial.ts';
@@ -57,6 +59,8 @@ export class Certificates {
   /** Open connections, with the certificate of the other side. */
   readonly #admitted = new Map<TLSSocket, Shown>();
   #loaded: Loaded;
+  /** The list that holds now. It may have more than `#loaded`, from files that cannot be used otherwise. */
+  #revoked: ReadonlySet<string>;
   /** Why the files could not be used when they were last read, and what was said of it. */
   #trouble: string | undefined;
   #said: string | undefined;
@@ -71,6 +75,7 @@ export class Certificates {
     this.#options = options;
     // A shell may hand over a key in a pipe. Later, none is waited for.
     this.#loaded = this.#load(readFileSync);
+    this.#revoked = this.#loaded.revoked;
     this.#timer = setInterval(() => {
       void this.reread();
     }, READ_MS).unref();
@@ -95,18 +100,23 @@ export class Certificates {
 
   /** How many ids and serial numbers are revoked. */
   get revokedCount(): number {
-    return this.#loaded.revoked.size;
+    return this.#revoked.size;
+  }
+
+  get isOwnRevoked(): boolean {
+    return this.own !== undefined && isRevoked(this.#revoked, shownOf(this.own.x509));
   }
 
   /**
-   * False if the certificate of the other side is revoked. Otherwise, the connection is closed if that happens later. Call it only for
+   * False if the certificate of the other side is revoked, or it has left. Otherwise, the connection is closed if that happens later. Call it only for
    * a certificate that is valid.
    */
   admits(socket: TLSSocket): boolean {
+    if (socket.destroyed) return false;
     const { subjectaltname, serialNumber = '' } = socket.getPeerCertificate() as Partial<Shown>;
     const shown = { subjectaltname, serialNumber };
-    if (isRevoked(this.#loaded.revoked, shown)) return false;
-    if (socket.destroyed || this.#admitted.has(socket)) return true;
+    if (isRevoked(this.#revoked, shown)) return false;
+    if (this.#admitted.has(socket)) return true;
     this.#admitted.set(socket, shown);
     socket.once('close', () => this.#admitted.delete(socket));
     return true;
@@ -124,15 +134,16 @@ export class Certificates {
     const results = new Map<string, PromiseSettledResult<Buffer>>();
     for (const file of new Set([ca, clientsCa, cert, key]))
       if (file !== undefined) results.set(file, (await Promise.allSettled([readAside(file)]))[0]);
+    const before = this.#revoked;
     const isRenewed = await this.#renew((file) => {
       const result = results.get(file);
       if (result?.status === 'fulfilled') return result.value;
       throw result?.reason;
     });
     this.#isReading = false;
-    if (!isRenewed) return;
-    for (const [socket, shown] of this.#admitted) if (isRevoked(this.#loaded.revoked, shown)) socket.destroy();
-    this.#options.onRenewed?.();
+    if ([...this.#revoked].some((line) => !before.has(line)))
+      for (const [socket, shown] of this.#admitted) if (isRevoked(this.#revoked, shown)) socket.destroy();
+    if (isRenewed) this.#options.onRenewed?.();
   }
 
   /** Whether new files were taken. */
@@ -143,13 +154,26 @@ export class Certificates {
       if (isNew) await this.#requireUsable(loaded);
       this.#trouble = undefined;
       this.#said = undefined;
+      this.#revoked = loaded.revoked;
       if (!isNew || this.#isClosed) return false;
       this.#loaded = loaded;
       return true;
     } catch (error) {
       if (!this.#isClosed) this.#note(messageOf(error));
+      this.#addRevoked(readFile);
       return false;
     }
+  }
+
+  /** A fault in another file or line must not keep a stolen key valid. */
+  #addRevoked(readFile: (file: string) => Buffer): void {
+    const { ca, clientsCa } = this.#options.files;
+    for (const file of [ca, clientsCa].filter((each) => each !== undefined))
+      try {
+        this.#revoked = new Set([...this.#revoked, ...soundLines(readFile(file).toString('latin1'))]);
+      } catch {
+        // That it cannot be read is reported.
+      }
   }
 
   #note(trouble: string): void {
@@ -163,13 +187,16 @@ export class Certificates {
    * they are then.
    */
   credentials(check: (certificate: PeerCertificate) => Error | undefined): ChannelCredentials {
-    return new RenewedCredentials(
-      () =>
-        ChannelCredentials.createFromSecureContext(createSecureContext(tlsOf(this.#loaded)), {
-          checkServerIdentity: (_, certificate) => check(certificate),
-        }),
-      (socket) => this.admits(socket),
-    );
+    return new RenewedCredentials(async (socket, servername) => {
+      const secured = await shakeHands(socket, {
+        ...tlsOf(this.#loaded),
+        servername,
+        checkServerIdentity: (_, certificate) => check(certificate),
+      });
+      if (this.admits(secured)) return secured;
+      secured.destroy();
+      throw new Error('the certificate of the other side is revoked (see the file of tls.ca)');
+    });
   }
 
   close(): void {
@@ -188,6 +215,8 @@ export class Certificates {
       throw refusal(
         `${what} is valid from ${own.x509.validFrom} to ${own.x509.validTo}, and not now: issue another, or correct the clock`,
       );
+    if (!own.cert.equals(old.cert) && isRevoked(loaded.revoked, shownOf(own.x509)))
+      throw refusal(`${what} is revoked in ${files.ca ?? ''} (tls.ca): issue another`);
     const [hasAuthority, hadAuthority] = [leadsToRoot(own.cert, ca), leadsToRoot(old.cert, this.ca)];
     // Where the old one did not lead to these authorities either, the others may trust other ones.
     if (use === 'member' && hadAuthority && !hasAuthority)
@@ -282,6 +311,8 @@ function requireFitForTls(cert: Buffer, x509: X509Certificate, file: string): vo
     throw refusal(
       `TLS 1.3 cannot use the key of the certificate in ${file} (tls.cert): issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
     );
+  if (hasUnusualKey(cert))
+    throw refusal(`every certificate in ${file} (tls.cert) must have a key of ${KEY_KINDS}: issue another chain`);
   if (hasHugeUsages(cert))
     throw refusal(
       `a certificate in ${file} (tls.cert) has extended key usages of 512 bytes or more, which can end Node 20: issue one with only the usages that it needs`,

@@ -1,5 +1,6 @@
 /** What can be said of certificates without a handshake: at a start, or where their authority is not known. */
 import { X509Certificate } from 'node:crypto';
+import { hasUsualKey } from '../../grpc-server/keys.ts';
 
 const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
 const PEM = new RegExp(`${BEGIN.source}[^-]+-----END [A-Z0-9 ]+-----`, 'g');
@@ -32,6 +33,11 @@ export function canSignInTls13({ publicKey }: X509Certificate): boolean {
 /** Node 20 ends the process when it converts a usage with a very long id, also for `keyUsage`. So this looks at the bytes. */
 export function hasHugeUsages(file: Buffer): boolean {
   return certificatesInPem(file).some(({ raw }) => HUGE_USAGES.test(raw.toString('hex')));
+}
+
+/** Whether servers would refuse a caller with this chain for the kind of a key. */
+export function hasUnusualKey(file: Buffer): boolean {
+  return certificatesInPem(file).some(({ raw }) => !hasUsualKey(raw));
 }
 
 export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {

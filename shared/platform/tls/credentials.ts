@@ -1,17 +1,19 @@
-/** Credentials that are made anew for each connection. The certificate providers of grpc-js do that too, but take no version of TLS. */
-import { TLSSocket } from 'node:tls';
-import { CallCredentials, ChannelCredentials } from '@grpc/grpc-js';
-import type { experimental } from '@grpc/grpc-js';
+/**
+ * Credentials that make each connection with the certificates of now. The certificate providers of grpc-js do that too, but take no version
+ * of TLS, and give nobody the socket before the handshake has ended.
+ */
+import type { Socket } from 'node:net';
+import type { TLSSocket } from 'node:tls';
+import { CallCredentials, ChannelCredentials, experimental } from '@grpc/grpc-js';
+
+type Secure = (socket: Socket, servername: string) => Promise<TLSSocket>;
 
 export class RenewedCredentials extends ChannelCredentials {
-  readonly #make: () => ChannelCredentials;
-  readonly #admits: (socket: TLSSocket) => boolean;
+  readonly #secure: Secure;
 
-  /** `admits`: see `Certificates.admits`. */
-  constructor(make: () => ChannelCredentials, admits: (socket: TLSSocket) => boolean) {
+  constructor(secure: Secure) {
     super();
-    this.#make = make;
-    this.#admits = admits;
+    this.#secure = secure;
   }
 
   override _isSecure(): boolean {
@@ -27,15 +29,13 @@ export class RenewedCredentials extends ChannelCredentials {
       ChannelCredentials['_createSecureConnector']
     >
   ): experimental.SecureConnector {
+    // Through a proxy, `target` is the proxy.
+    const path = options['grpc.http_connect_target']?.replace(/^\w+:\/*/, '') ?? target.path;
+    const servername = options['grpc.ssl_target_name_override'] ?? experimental.splitHostPort(path)?.host ?? path;
     return {
       waitForReady: () => Promise.resolve(),
       getCallCredentials: () => ofCalls,
-      connect: async (socket) => {
-        const secured = await this.#make()._createSecureConnector(target, options).connect(socket);
-        if (secured.socket instanceof TLSSocket && this.#admits(secured.socket)) return secured;
-        secured.socket.destroy();
-        throw new Error('the certificate of the other side is revoked (see the file of tls.ca)');
-      },
+      connect: async (socket) => ({ socket: await this.#secure(socket, servername), secure: true }),
       destroy: () => undefined,
     };
   }

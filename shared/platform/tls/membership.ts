@@ -72,12 +72,22 @@ export class TlsMembership implements Membership {
       onRenewed: () => {
         const { expiresAt, revokedCount: revoked } = this.certificates;
         log.info({ expires: new Date(expiresAt), revoked }, 'new certificates are in use');
+        this.#sayIfRevoked(log);
         onRenewed();
       },
       onTrouble: (error) => {
         log.error({ error }, 'new certificates cannot be used, and the old ones stay in use');
       },
     });
+    this.#sayIfRevoked(log);
+  }
+
+  #sayIfRevoked(log: Log): void {
+    if (this.certificates.isOwnRevoked)
+      log.error(
+        {},
+        "this member's certificate is revoked in the file of tls.ca: the others refuse it until it has another one",
+      );
   }
 
   towards(role: MemberRole, id: number | undefined): Pick<ConnectOptions, 'secured'> {
@@ -203,7 +213,7 @@ export function knownAt(socket: TLSSocket, identities: Identities): Known {
   if (!hasCertificate(socket)) return { unknown: 'it showed no certificate' };
   if (!socket.authorized) return { unknown: `its certificate is not valid here: ${String(socket.authorizationError)}` };
   const certificate = socket.getPeerCertificate();
-  // A connection by HTTP may be older than that.
+  // An HTTP connection is checked at each request, and may outlive the certificate.
   if (Date.parse(certificate.valid_to) <= Date.now()) return { unknown: 'its certificate has expired' };
   const caller = identities.read(certificate.subjectaltname);
   return typeof caller === 'string' ? { unknown: `its certificate names nobody: ${caller}` } : { caller };

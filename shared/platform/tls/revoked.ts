@@ -2,6 +2,7 @@
  * Revoked certificates. They are listed in the file of their authority, in lines that other readers of PEM skip (RFC 7468, section 2). So the
  * list reaches everybody who has that file, and has no date after which it stops a cluster (docs/decisions/0064-revoking.md).
  */
+import type { X509Certificate } from 'node:crypto';
 import { SynodError } from '../../base/errors.ts';
 import { namesIn } from './identity.ts';
 
@@ -29,18 +30,27 @@ export function serialLine(serial: string): string {
     .replace(/^0+(?=.)/, '')}`;
 }
 
-/** The list in the text of a file, in the form of `idLine` and `serialLine`. Throws FAILED_PRECONDITION for a malformed line. */
-export function revokedIn(text: string, file: string): string[] {
-  return text.split('\n').flatMap((line, at) => {
-    if (!MEANT.test(line.trim())) return [];
+/** The list in the text of a file, in the form of `idLine` and `serialLine`. Malformed lines are skipped. */
+export function soundLines(text: string): string[] {
+  return text.split('\n').flatMap((line) => {
     const { id, serial } = LINE.exec(line.trim())?.groups ?? {};
     if (id !== undefined) return [idLine(id)];
-    if (serial !== undefined) return [serialLine(serial)];
-    throw new SynodError(
-      'FAILED_PRECONDITION',
-      `line ${String(at + 1)} of ${file} is malformed: write "Revoked: spiffe://CLUSTER/ROLE/NAME" or "Revoked: serial HEX"`,
-    );
+    return serial === undefined ? [] : [serialLine(serial)];
   });
+}
+
+/** The same, but it throws FAILED_PRECONDITION for a malformed line. */
+export function revokedIn(text: string, file: string): string[] {
+  const at = text.split('\n').findIndex((line) => MEANT.test(line.trim()) && !LINE.test(line.trim()));
+  if (at < 0) return soundLines(text);
+  throw new SynodError(
+    'FAILED_PRECONDITION',
+    `line ${String(at + 1)} of ${file} is malformed: write "Revoked: spiffe://CLUSTER/ROLE/NAME" or "Revoked: serial HEX", or begin a comment with #`,
+  );
+}
+
+export function shownOf({ subjectAltName, serialNumber }: X509Certificate): Shown {
+  return { subjectaltname: subjectAltName, serialNumber };
 }
 
 export function isRevoked(list: ReadonlySet<string>, { subjectaltname = '', serialNumber }: Shown): boolean {

@@ -356,10 +356,10 @@ describe('cert revoke', () => {
     expect(await warnings('client-app.crt')).toBe('');
   });
 
-  test('changes nothing without a name, with a malformed one, or for the authority', async () => {
+  test('changes nothing without a name, with a malformed one, for a whole role, or for the authority', async () => {
     await init();
     const before = contents();
-    for (const args of [[], ['acceptor/3', 'acceptor-2'], ['--file', join(dir, 'ca.crt')]])
+    for (const args of [[], ['acceptor'], ['acceptor/3', 'acceptor-2'], ['--file', join(dir, 'ca.crt')]])
       expect((await cert('revoke', ...args, '--dir', dir)).code).not.toBe(0);
     expect(contents()).toEqual(before);
   });

@@ -22,7 +22,15 @@ export const padding = (bytes: number): Buffer => der(LIST, der(ID, '\x2a\x03'),
 
 /** Key and certificate as PEM. */
 export function makeCertificate(...extensions: readonly Buffer[]): { readonly key: string; readonly cert: string } {
-  const { privateKey, publicKey } = generateKeyPairSync('ec', { namedCurve: 'P-256' });
+  return certificateWith({ namedCurve: 'P-256' }, extensions);
+}
+
+/** The same with a key on this curve. */
+export function certificateWith(
+  curve: { readonly namedCurve: string; readonly paramEncoding?: 'explicit' },
+  extensions: readonly Buffer[] = [],
+): { readonly key: string; readonly cert: string } {
+  const { privateKey, publicKey } = generateKeyPairSync('ec', curve);
   const ecdsaWithSha256 = der(LIST, der(ID, '\x2a\x86\x48\xce\x3d\x04\x03\x02'));
   const name = der(LIST, der(SET, der(LIST, der(ID, '\x55\x04\x03'), der(TEXT, 'localhost'))));
   const otherNames = der(LIST, der(ID, '\x55\x1d\x11'), der(BYTES, der(LIST, der(0x82, 'localhost'))));

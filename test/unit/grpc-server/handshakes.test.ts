@@ -7,18 +7,21 @@ import type { AddressInfo, Socket } from 'node:net';
 import { Duplex } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { setImmediate as nextTurn } from 'node:timers/promises';
-import { connect, createServer } from 'node:tls';
+import { connect, createServer, rootCertificates } from 'node:tls';
 import type { ConnectionOptions, Server, TLSSocket } from 'node:tls';
 import { afterEach, describe, expect, jest, test } from '@jest/globals';
+import { messageOf } from '../../../shared/base/errors.ts';
+import { CERTIFICATES_BYTES_MAX } from '../../../shared/grpc-server/flight.ts';
 import { FRAME, PREFACE } from '../../../shared/grpc-server/frames.ts';
-import { CERTIFICATES_BYTES_MAX, CHEAP_HELLOS, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
+import { CHEAP_HELLOS, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
 import { boundParsing, boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
+import { shakeHands } from '../../../shared/platform/tls/handshake.ts';
 import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { makeCertificate, padding } from './certificate.ts';
+import { certificateWith, makeCertificate, ODD_USAGE, padding } from './certificate.ts';
 import { call, frame, RawClient, request } from './raw-client.ts';
 import { ECHO } from './routes.ts';
 
@@ -81,6 +84,46 @@ test.each([
   expect(await isHeard(open(hello(fittingBytes + 2_500)))).toBe(false);
   expect(refusals).toEqual([expect.stringContaining('its hello takes more than 12288 bytes')]);
   expect(await isHeard(open(hello(fittingBytes)))).toBe(true);
+});
+
+/** A chain that ends in a certificate with this key. */
+const withKey = (pair: typeof own, curve: Parameters<typeof certificateWith>[0]): typeof own => ({
+  key: pair.key,
+  cert: pair.cert + certificateWith(curve).cert,
+});
+const ODD_CURVES = [{ namedCurve: 'P-256', paramEncoding: 'explicit' }, { namedCurve: 'P-224' }] as const;
+
+test.each(['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POLY1305_SHA256'])(
+  'with %s, a chain with a key on an odd curve never reaches OpenSSL',
+  async (ciphers) => {
+    const { open, refusals, greeted } = await serve();
+    for (const curve of ODD_CURVES) expect(await isHeard(open({ ...withKey(friend, curve), ciphers }))).toBe(false);
+    expect(greeted).toEqual([]);
+    expect(refusals).toEqual(ODD_CURVES.map(() => expect.stringContaining('must be in DER, with a key of')));
+    expect(await isHeard(open({ ...withKey(friend, { namedCurve: 'P-521' }), ciphers }))).toBe(true);
+  },
+);
+
+test.each([
+  ['a key on an odd curve is refused', withKey(own, ODD_CURVES[0]).cert, /with a key of/],
+  ['too long a chain is refused', own.cert + tooLarge.cert, /take more than 10240 bytes/],
+  ['an added certificate that would end Node 20 is not converted', own.cert + makeCertificate(ODD_USAGE).cert, /^$/],
+  ['a usual chain is taken (control)', withKey(own, { namedCurve: 'P-384' }).cert, /^$/],
+])('of a server, %s', async (_, cert, why) => {
+  // It names many authorities, so its part takes several reads.
+  const server = createServer({ ...tls, cert, ca: [...rootCertificates] }).listen(0, '127.0.0.1');
+  await once(server, 'listening');
+  const socket = connectPlain((server.address() as AddressInfo).port, '127.0.0.1');
+  cleanups.push(
+    () => socket.destroy(),
+    () => server.close(),
+  );
+  await once(socket, 'connect');
+  let hasIssuer: boolean | undefined;
+  const checkServerIdentity = (_host: string, shown: object): undefined =>
+    void (hasIssuer = 'issuerCertificate' in shown);
+  const error = await shakeHands(socket, { ca: own.cert, checkServerIdentity }).then(() => '', messageOf);
+  expect([error, hasIssuer]).toEqual([expect.stringMatching(why), error === '' ? false : undefined]);
 });
 
 test('the limit for certificates holds at the port for pages', async () => {

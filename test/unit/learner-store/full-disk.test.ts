@@ -27,6 +27,7 @@ import { LmdbRows } from '../../../shared/platform/lmdb/rows.ts';
 import { touchedBy } from '../../../shared/platform/lmdb/touched.ts';
 import { tryStore } from '../../../shared/platform/lmdb/trial.ts';
 import { inParts } from '../../../shared/replica/copies.ts';
+import { KINDS } from '../../../shared/replica/rows.ts';
 import type { Change } from '../../../shared/replica/rows.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
@@ -259,6 +260,31 @@ function fill(left = 256 * 1024): void {
     },
   );
 
+  test('refuses rows of a copy that do not fit, and goes on saving', async () => {
+    const told: (string | undefined)[] = [];
+    const options = { folder: join(folder, 'large-row'), identity: IDENTITY };
+    const store = await openLearnerStore({ ...options, onFull: (why) => told.push(why) });
+    const copy = store.copyIn({ log: 'x', next: 1, digest: new Uint8Array(32) });
+    const row = (bytes: number) => ({
+      kind: KINDS.machine,
+      key: Uint8Array.of(1),
+      value: Buffer.alloc(bytes, 1),
+      more: false,
+    });
+    await copy.add([row(100_000)]);
+    await expect(copy.add([{ ...row(9_000_000), key: Uint8Array.of(2) }])).rejects.toMatchObject({
+      code: 'RESOURCE_EXHAUSTED',
+    });
+    copy.close();
+    await applyAll(
+      store,
+      batchesOf('y', someLog(20), () => 20),
+    );
+    expect([told, store.progress('y')]).toMatchObject([[], { held: 20 }]);
+    await store.close();
+    rmSync(options.folder, { recursive: true });
+  });
+
   test.each([false, true])(
     'a check of the disk does not fill it, and still finds a damaged row (there is one: %s)',
     async (isDamaged) => {
@@ -293,16 +319,14 @@ function fill(left = 256 * 1024): void {
     const batch = Batch.of([encodeEntry({ kind: 'decree', client: clientOf(1), payload: new Uint8Array(100_000) })]);
     for (let first = 0; first < 90; first++) await applyAll(source, [{ log: 'x', first, batch, ballot: BALLOT }]);
     const { header, rows } = source.copyOut('x');
-    const told: unknown[] = [];
     const options = { folder: join(folder, 'unfit'), identity: IDENTITY };
-    const store = await openLearnerStore({ ...options, onFull: (why) => told.push(why) });
+    const store = await openLearnerStore({ ...options, onFull: () => undefined });
     const copy = store.copyIn(header);
-    const copying = (async () => {
-      for (const part of inParts(rows, 200_000)) if (told.length === 0) await copy.add(part);
-    })();
-    await until(() => told.length > 0);
+    const take = async (): Promise<void> => {
+      for (const part of inParts(rows, 200_000)) await copy.add(part);
+    };
+    await expect(take()).rejects.toMatchObject({ code: 'RESOURCE_EXHAUSTED' });
     store.end('x');
-    await copying;
     await applyAll(store, [{ log: 'other', first: 0, batch, ballot: BALLOT }]);
     expect([...store.logs()]).toMatchObject([{ log: 'other', held: 1 }]);
     copy.close();

@@ -238,14 +238,15 @@ describe('another member, as a role sees it', () => {
     peers.close();
   });
 
-  test('an acceptor that is given ever new addresses closes the connection that it has not used for longest', () => {
+  test('an acceptor that is given ever new addresses closes the idle connection that it used least recently', () => {
     const peers = newPeers();
     const use = (id: number) => peers.member(id, '127.0.0.1:9').connection;
     const all = Array.from({ length: PEERS_MAX }, (_, at) => use(at + 1));
     use(1);
     expect(all.some(({ isClosed }) => isClosed)).toBe(false);
+    jest.spyOn(all[1]!, 'unaryCalls', 'get').mockReturnValue(1);
     use(PEERS_MAX + 1);
-    expect(all.flatMap(({ isClosed }, at) => (isClosed ? [at + 1] : []))).toEqual([2]);
+    expect(all.flatMap(({ isClosed }, at) => (isClosed ? [at + 1] : []))).toEqual([3]);
     peers.close();
   });
 

@@ -68,6 +68,14 @@ function open(use: Use = 'member'): { readonly certificates: Certificates; reado
   return { certificates, said };
 }
 
+test('a new certificate that is revoked is not used', async () => {
+  const { certificates, said } = open();
+  write('ca', `${authority.certificate}Revoked: serial ${new X509Certificate(second!.certificate).serialNumber}\n`);
+  writePair(second!);
+  for (const _look of [1, 2]) await certificates.reread();
+  expect([said, certificates.isOwnRevoked]).toEqual([[expect.stringContaining('is revoked in')], false]);
+});
+
 test('a new pair is used once both of its files are there', async () => {
   const { certificates, said } = open();
   await certificates.reread();

@@ -1,11 +1,12 @@
 /** The certificates that members show in a TLS handshake. */
+import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
-import { isIP } from 'node:net';
-import { connect } from 'node:tls';
+import { connect, isIP } from 'node:net';
 import type { PeerCertificate } from 'node:tls';
 import { shortened } from '../../../../shared/base/errors.ts';
 import type { TlsFiles } from '../../../../shared/client/index.ts';
 import { parseHostPort } from '../../../../shared/platform/config/values.ts';
+import { shakeHands } from '../../../../shared/platform/tls/handshake.ts';
 import { namesIn } from '../../../../shared/platform/tls/identity.ts';
 import type { Reach } from '../../../../shared/view/reach.ts';
 import type { Certificate } from '../../api/members.ts';
@@ -59,21 +60,12 @@ async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Pro
   );
   const { host = '', port = 0 } = parseHostPort(address) ?? {};
   const servername = isIP(host) === 0 ? host : undefined;
-  const socket = connect({
-    host,
-    port,
-    servername,
-    ca,
-    cert,
-    key,
-    minVersion: 'TLSv1.3',
-    ALPNProtocols: ['h2'],
-    checkServerIdentity: () => undefined,
-  });
+  const socket = connect({ host, port });
   const timer = setTimeout(() => socket.destroy(new Error('the handshake does not end')), timeoutMs);
   try {
-    await new Promise((resolve, reject) => socket.once('secureConnect', resolve).on('error', reject));
-    return socket.getPeerCertificate();
+    await once(socket, 'connect');
+    const options = { servername, ca, cert, key, minVersion: 'TLSv1.3', checkServerIdentity: () => undefined } as const;
+    return (await shakeHands(socket, options)).getPeerCertificate();
   } finally {
     clearTimeout(timer);
     socket.destroy();

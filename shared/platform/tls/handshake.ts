@@ -1,0 +1,26 @@
+/** The handshake of a caller. Whoever listens at an address is a stranger until it has ended, and gets the limits of one. */
+import type { Socket } from 'node:net';
+import { connect, TLSSocket } from 'node:tls';
+import type { ConnectionOptions, DetailedPeerCertificate } from 'node:tls';
+import { boundHandshakeWithServer } from '../../grpc-server/handshakes.ts';
+
+/** TLS for HTTP/2 over a connection that stands. Rejects unless the server's certificate is valid. Destroy `socket` to give up. */
+export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<TLSSocket> {
+  return new Promise((resolve, reject) => {
+    // Node would hand these bytes to OpenSSL unseen.
+    if (socket.readableLength > 0) {
+      socket.destroy();
+      throw new Error('the other side does not speak TLS');
+    }
+    const secured = connect({ ...options, socket, ALPNProtocols: ['h2'], rejectUnauthorized: true });
+    // Node asks for the whole chain, to which anybody can add, and Node 20 ends the process on some certificates. Only the first is signed for.
+    secured.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(secured) as DetailedPeerCertificate;
+    boundHandshakeWithServer(secured);
+    secured.on('error', reject).once('secureConnect', () => {
+      resolve(secured);
+    });
+    secured.once('close', () => {
+      reject(new Error('the connection was closed during the TLS handshake'));
+    });
+  });
+}
