@@ -20,7 +20,7 @@ const UNUSED_MS = 120_000;
 const IN_VAIN_MS = 7_000;
 /** A failure is forgotten after so long without a call. Milliseconds. */
 const FAILED_MS = 2_000;
-/** Any acceptor can name ever new addresses (R14). Beyond so many, the idle connection that was used least recently is closed. */
+/** Any acceptor can name ever new addresses (R14). Beyond so many, the idle connection that was used least recently is closed; beyond twice as many, a busy one too. */
 export const PEERS_MAX = 256;
 
 export class Peers {
@@ -47,7 +47,7 @@ export class Peers {
     this.#members.set(key, known);
     for (const [oldest, { member }] of this.#members) {
       if (this.#members.size <= PEERS_MAX) break;
-      if (oldest === key || member.connection.unaryCalls > 0) continue;
+      if (oldest === key || (member.connection.unaryCalls > 0 && this.#members.size <= 2 * PEERS_MAX)) continue;
       member.close();
       this.#members.delete(oldest);
     }

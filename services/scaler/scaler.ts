@@ -89,8 +89,8 @@ export class Scaler {
       for (const question of questions.filter((each) => this.#questions.has(each))) {
         const { id, answer } = question;
         if (view === undefined) answer({ kind: 'go' });
-        else if (believed.has(question)) answer(this.#judge(id, pods, view, adding));
-        else answer(this.#doubt(id, view));
+        else if (believed.has(question) || isBeyondAndNamed(id, view)) answer(this.#judge(id, pods, view, adding));
+        else answer(this.#doubt(id));
       }
       if (view === undefined) {
         gone?.forget();
@@ -141,10 +141,10 @@ export class Scaler {
   }
 
   /** The hook of a pod that is not believed gives up after a while. */
-  #doubt(id: number, { present }: View): Verdict {
-    if (id > ACCEPTORS_MAX && !idsOf(present).includes(id)) return { kind: 'go' };
+  #doubt(id: number): Verdict {
+    if (id > ACCEPTORS_MAX) return { kind: 'go' };
     const why = 'its pod is not being deleted, and the question has not come from its address';
-    if (this.#isNew(`stop ${String(id)}`, why))
+    if (this.#isNew(`doubt ${String(id)}`, why))
       this.#ports.log.warn({ acceptor: id, why }, 'it is not believed that an acceptor stops');
     return { kind: 'unknown', why };
   }
@@ -156,6 +156,7 @@ export class Scaler {
     if (verdict.kind === 'go') {
       this.#letGo.set(id, clock.now());
       this.#logged.delete(matter);
+      this.#logged.delete(`doubt ${String(id)}`);
       log.info({ acceptor: id }, 'an acceptor may stop');
     } else if (this.#isNew(matter, verdict.why))
       log.info({ acceptor: id, why: verdict.why }, 'an acceptor has to wait before it stops');
@@ -194,4 +195,11 @@ export class Scaler {
     this.#logged.set(matter, text);
     return isNew;
   }
+}
+
+/** An operator can add an acceptor whose pod the scaler may not read. */
+function isBeyondAndNamed(id: number, { present, previous, proposed }: View): boolean {
+  return (
+    id > ACCEPTORS_MAX && [present, previous, proposed].some((each) => each !== undefined && idsOf(each).includes(id))
+  );
 }

@@ -10,6 +10,9 @@ import { hasUsualKey, KEY_KINDS } from './keys.ts';
 export const CERTIFICATES_BYTES_MAX = 10 * 1024;
 export const TOO_MANY_CERTIFICATES = `its certificates take more than ${CERTIFICATES_BYTES_MAX} bytes, which is a fixed limit: show a shorter chain`;
 
+/** SSL_OP_NO_RX_CERTIFICATE_COMPRESSION, which Node does not name. Some builds of OpenSSL 3.2 and later would ask for what cannot be read here. */
+export const NO_COMPRESSION = 2 ** 34;
+
 const RECORD = { changeCipherSpec: 20, alert: 21, handshake: 22, encrypted: 23 };
 const MESSAGE = { certificate: 11, finished: 20 };
 /** EncryptedExtensions, CertificateRequest and CertificateVerify. Compressed certificates are not among them. */

@@ -12,7 +12,7 @@ import { constants } from 'node:crypto';
 import { readSync } from 'node:fs';
 import { TLSSocket } from 'node:tls';
 import type { Server } from 'node:tls';
-import { CERTIFICATES_BYTES_MAX, Flight, TOO_MANY_CERTIFICATES } from './flight.ts';
+import { CERTIFICATES_BYTES_MAX, Flight, NO_COMPRESSION, TOO_MANY_CERTIFICATES } from './flight.ts';
 
 /** What a caller may send before the server's hello. A key share for ML-KEM needs 1.2 KiB, and a session ticket of another server may hold the caller's certificate. */
 export const HELLO_BYTES_MAX = 12 * 1024;
@@ -40,7 +40,9 @@ export const CHEAP_HELLOS = {
   /** P-521 costs six times as much as these. OpenSSL knows the hybrid with ML-KEM from version 3.5 on. */
   ecdhCurve: `${/^(?:[0-2]|3\.[0-4])\./.test(process.versions.openssl) ? '' : 'X25519MLKEM768:'}X25519:P-256`,
   /** No session is resumed. OpenSSL would decrypt every ticket that a hello offers, and parse the certificate in each. */
-  secureOptions: constants.SSL_OP_NO_TICKET,
+  secureOptions: constants.SSL_OP_NO_TICKET + constants.SSL_OP_CIPHER_SERVER_PREFERENCE + NO_COMPRESSION,
+  /** It is among the options above. Node would add it in a way that cuts them to 32 bits. */
+  honorCipherOrder: false,
 } as const;
 
 /** Every handshake may cost this much processor time. Milliseconds. */

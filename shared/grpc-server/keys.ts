@@ -1,6 +1,6 @@
 /**
  * The kinds of keys that the other side may show. OpenSSL decodes the key of every certificate before it checks any, and a curve of a stranger's
- * own making takes most of a second for 360 bytes. So this looks at the bytes, and takes only DER, which OpenSSL cannot read in another way.
+ * own making takes most of a second for 360 bytes. So this looks at the bytes, and takes only plain tags and definite lengths, which OpenSSL cannot read in another way.
  */
 
 /** In words, for messages. */

@@ -42,7 +42,8 @@ export interface Rows {
   descending(from: Uint8Array, to: Uint8Array): Iterable<Row>;
   /**
    * Applies all changes or none, after those of earlier calls. Resolves when they can be read. The values must not change afterwards. On a
-   * full disk it waits, and all later calls with it; with `noSpace`, it rejects with that error instead.
+   * full disk it waits, and all later calls with it; with `noSpace`, it then rejects with that error, and the changes are still applied later
+   * unless their log is given up.
    */
   commit(changes: readonly Change[], noSpace?: () => Error): Promise<void>;
   /** Resolves when everything committed before is on disk. */

@@ -18,6 +18,7 @@ import type { Covered } from './checksums.ts';
 import { fillLockFile, lockFileBytes } from './lock-file.ts';
 import { checkLmdbFiles } from './files.ts';
 import { GivenUp } from './given-up.ts';
+import { Impatient } from './impatient.ts';
 import { LMDB_KEY_BYTES_MAX, markMisplacedKey } from './misplaced.ts';
 import { areInOrder, beginsAt, endsAt, gapAt, isInGap, isInPlace } from './neighbours.ts';
 import type { Gap, KeyRange } from './neighbours.ts';
@@ -83,6 +84,7 @@ export class LmdbRows implements Rows {
   readonly #underWay = new Map<Promise<unknown>, number>();
   #hasWritten = false;
   #isClosed = false;
+  readonly #impatient = new Impatient();
   readonly #givenUp = new GivenUp();
   /** Rows were removed for want of space, and the disk has not had its reserve since. */
   #hasMadeSpace = false;
@@ -298,14 +300,14 @@ export class LmdbRows implements Rows {
     // What an opening would tidy lies above the end of its log, where nothing is read.
     if (changes.length === 0 || this.#options.isReadOnly === true) return Promise.resolve();
     if (this.#waiting === undefined && this.#fits(changes)) return this.#writeBeside(changes);
-    const written = this.#written(this.#waiting, changes, noSpace);
+    const written = this.#written(this.#waiting, changes);
     const waiting: Promise<void> = written
       .catch(() => undefined)
       .then(() => {
         if (this.#waiting === waiting) this.#waiting = undefined;
       });
     this.#waiting = waiting;
-    return written;
+    return noSpace === undefined ? written : this.#impatient.wait(written, noSpace);
   }
 
   async flush(): Promise<void> {
@@ -340,22 +342,18 @@ export class LmdbRows implements Rows {
   }
 
   /** Writes a transaction alone, once there is space for it. */
-  async #written(before: Promise<void> | undefined, all: readonly Change[], noSpace?: () => Error): Promise<void> {
+  async #written(before: Promise<void> | undefined, all: readonly Change[]): Promise<void> {
     await Promise.all([before, ...this.#underWay.keys()]);
     const { folder, onFull } = this.#options;
     let changes = this.#givenUp.without(all);
     // A closer look takes time, so only a transaction that seems too large gets it.
     const touched = this.#fits(changes) ? Infinity : await touchedBy(changes, (start) => this.#read({ start }));
     changes = this.#givenUp.without(all);
-    while (noSpace !== undefined && !this.#fits(changes, touched)) {
-      if (!(await this.#makeSpace())) throw noSpace();
-      changes = this.#givenUp.without(all);
-    }
-    if (noSpace === undefined && !this.#fits(changes, touched)) {
+    if (!this.#fits(changes, touched)) {
       if (onFull === undefined) throw new WriteFailure(fullText(folder));
       onFull(fullText(folder));
       do {
-        if (!(await this.#makeSpace())) await new Promise((resolve) => setTimeout(resolve, AGAIN_MS));
+        if (!(await this.#makeSpace())) await this.#impatient.dismiss(AGAIN_MS);
         changes = this.#givenUp.without(all);
       } while (!this.#fits(changes, touched));
       onFull(undefined);

@@ -108,11 +108,11 @@ export class Certificates {
   }
 
   /**
-   * False if the certificate of the other side is revoked, or it has left. Otherwise, the connection is closed if that happens later. Call it only for
+   * False if the certificate of the other side is revoked. Otherwise, the connection is closed if that happens later. Call it only for
    * a certificate that is valid.
    */
   admits(socket: TLSSocket): boolean {
-    if (socket.destroyed) return false;
+    if (socket.destroyed) return true;
     const { subjectaltname, serialNumber = '' } = socket.getPeerCertificate() as Partial<Shown>;
     const shown = { subjectaltname, serialNumber };
     if (isRevoked(this.#revoked, shown)) return false;
@@ -159,8 +159,10 @@ export class Certificates {
       this.#loaded = loaded;
       return true;
     } catch (error) {
-      if (!this.#isClosed) this.#note(messageOf(error));
       this.#addRevoked(readFile);
+      const added = this.#revoked.size - this.#loaded.revoked.size;
+      const rest = added === 0 ? '' : `. New revocations hold all the same: ${String(added)}`;
+      if (!this.#isClosed) this.#note(messageOf(error) + rest);
       return false;
     }
   }
@@ -168,12 +170,15 @@ export class Certificates {
   /** A fault in another file or line must not keep a stolen key valid. */
   #addRevoked(readFile: (file: string) => Buffer): void {
     const { ca, clientsCa } = this.#options.files;
+    const revoked = new Set(this.#loaded.revoked);
     for (const file of [ca, clientsCa].filter((each) => each !== undefined))
       try {
-        this.#revoked = new Set([...this.#revoked, ...soundLines(readFile(file).toString('latin1'))]);
+        for (const line of soundLines(readFile(file).toString('latin1'))) revoked.add(line);
       } catch {
-        // That it cannot be read is reported.
+        // That it cannot be read is reported. What it has revoked stays so.
+        for (const line of this.#revoked) revoked.add(line);
       }
+    this.#revoked = revoked;
   }
 
   #note(trouble: string): void {
@@ -259,6 +264,10 @@ export class Certificates {
     if (wrong !== undefined)
       throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
     requireFitForTls(cert, x509, files.cert);
+    if (this.#options.use !== 'server' && hasUnusualKey(cert, Buffer.concat([ca, Buffer.from('\n'), clientsCa])))
+      throw refusal(
+        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have a key of ${KEY_KINDS}: issue another chain`,
+      );
     if (this.#options.use === 'member') requireMemberUsages(x509, files.cert);
     if (/BEGIN ENCRYPTED |Proc-Type: 4,ENCRYPTED/.test(key.toString('latin1')))
       throw refusal(
@@ -311,8 +320,6 @@ function requireFitForTls(cert: Buffer, x509: X509Certificate, file: string): vo
     throw refusal(
       `TLS 1.3 cannot use the key of the certificate in ${file} (tls.cert): issue one with RSA, Ed25519, Ed448, or ECDSA on P-256, P-384 or P-521`,
     );
-  if (hasUnusualKey(cert))
-    throw refusal(`every certificate in ${file} (tls.cert) must have a key of ${KEY_KINDS}: issue another chain`);
   if (hasHugeUsages(cert))
     throw refusal(
       `a certificate in ${file} (tls.cert) has extended key usages of 512 bytes or more, which can end Node 20: issue one with only the usages that it needs`,

@@ -35,9 +35,12 @@ export function hasHugeUsages(file: Buffer): boolean {
   return certificatesInPem(file).some(({ raw }) => HUGE_USAGES.test(raw.toString('hex')));
 }
 
-/** Whether servers would refuse a caller with this chain for the kind of a key. */
-export function hasUnusualKey(file: Buffer): boolean {
-  return certificatesInPem(file).some(({ raw }) => !hasUsualKey(raw));
+/** Whether servers would refuse a caller with this chain for the kind of a key. OpenSSL completes a chain from `ca`, with the root. */
+export function hasUnusualKey(cert: Buffer, ca: Buffer): boolean {
+  const [chain, known] = [new Set(certificatesInPem(cert)), certificatesInPem(ca)];
+  // The loop also reaches what it adds.
+  for (const { issuer } of chain) for (const each of known) if (each.subject === issuer) chain.add(each);
+  return [...chain].some(({ raw }) => !hasUsualKey(raw));
 }
 
 export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {

@@ -2,9 +2,10 @@
 import type { Socket } from 'node:net';
 import { connect, TLSSocket } from 'node:tls';
 import type { ConnectionOptions, DetailedPeerCertificate } from 'node:tls';
+import { NO_COMPRESSION } from '../../grpc-server/flight.ts';
 import { boundHandshakeWithServer } from '../../grpc-server/handshakes.ts';
 
-/** TLS for HTTP/2 over a connection that stands. Rejects unless the server's certificate is valid. Destroy `socket` to give up. */
+/** TLS 1.3 for HTTP/2 over a connection that stands. Rejects unless the server's certificate is valid. Destroy `socket` to give up. */
 export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<TLSSocket> {
   return new Promise((resolve, reject) => {
     // Node would hand these bytes to OpenSSL unseen.
@@ -12,7 +13,14 @@ export function shakeHands(socket: Socket, options: ConnectionOptions): Promise<
       socket.destroy();
       throw new Error('the other side does not speak TLS');
     }
-    const secured = connect({ ...options, socket, ALPNProtocols: ['h2'], rejectUnauthorized: true });
+    const secured = connect({
+      ...options,
+      socket,
+      ALPNProtocols: ['h2'],
+      minVersion: 'TLSv1.3',
+      secureOptions: NO_COMPRESSION,
+      rejectUnauthorized: true,
+    });
     // Node asks for the whole chain, to which anybody can add, and Node 20 ends the process on some certificates. Only the first is signed for.
     secured.getPeerCertificate = () => TLSSocket.prototype.getPeerCertificate.call(secured) as DetailedPeerCertificate;
     boundHandshakeWithServer(secured);

@@ -280,7 +280,7 @@ function fill(left = 256 * 1024): void {
       store,
       batchesOf('y', someLog(20), () => 20),
     );
-    expect([told, store.progress('y')]).toMatchObject([[], { held: 20 }]);
+    expect([told.at(-1), store.progress('y')]).toMatchObject([undefined, { held: 20 }]);
     await store.close();
     rmSync(options.folder, { recursive: true });
   });

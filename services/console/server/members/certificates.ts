@@ -64,7 +64,7 @@ async function shownAt(address: string, files: TlsFiles, timeoutMs: number): Pro
   const timer = setTimeout(() => socket.destroy(new Error('the handshake does not end')), timeoutMs);
   try {
     await once(socket, 'connect');
-    const options = { servername, ca, cert, key, minVersion: 'TLSv1.3', checkServerIdentity: () => undefined } as const;
+    const options = { servername, ca, cert, key, checkServerIdentity: () => undefined } as const;
     return (await shakeHands(socket, options)).getPeerCertificate();
   } finally {
     clearTimeout(timer);
