@@ -1,10 +1,10 @@
 /**
- * Looks at the certificates of the other side before OpenSSL gets them (see `keys.ts`). They are encrypted, so this decrypts a copy with the key
+ * Looks at the certificates of the other side before OpenSSL gets them (see `usual.ts`). They are encrypted, so this decrypts a copy with the key
  * that OpenSSL has made (RFC 8446, sections 5.2 and 7.3). It can only refuse: OpenSSL gets the same bytes, and checks everything itself.
  */
 import { createDecipheriv, createHmac } from 'node:crypto';
 import type { CipherGCMTypes } from 'node:crypto';
-import { hasUsualKey, KEY_KINDS } from './keys.ts';
+import { isUsual, USUAL } from './usual.ts';
 
 /** What a caller may send between the server's hello and the end of the handshake, and a server as its chain. A chain of four RSA keys of 4,096 bits needs 7 KiB. */
 export const CERTIFICATES_BYTES_MAX = 10 * 1024;
@@ -70,7 +70,7 @@ export class Flight {
     let rest = Buffer.concat([this.#message, plain.subarray(0, end)]);
     while (rest.length >= 4 && rest.length >= 4 + rest.readUIntBE(1, 3) && !this.#isOver) {
       const [type, body] = [rest.readUInt8(0), rest.subarray(4, 4 + rest.readUIntBE(1, 3))];
-      if (type === MESSAGE.certificate) requireUsualKeys(body);
+      if (type === MESSAGE.certificate) requireUsual(body);
       else if (type === MESSAGE.finished) this.#isOver = true;
       else if (!HARMLESS.has(type)) throw malformed();
       rest = rest.subarray(4 + body.length);
@@ -80,13 +80,12 @@ export class Flight {
 }
 
 /** The message has a context and a list, and each certificate in the list has extensions (RFC 8446, section 4.4.2). */
-function requireUsualKeys(message: Buffer): void {
+function requireUsual(message: Buffer): void {
   if (message.length > CERTIFICATES_BYTES_MAX) throw new Error(TOO_MANY_CERTIFICATES);
   let [list] = vector(vector(message, 1)[1], 3);
   while (list.length > 0) {
     const [certificate, rest] = vector(list, 3);
-    if (!hasUsualKey(certificate))
-      throw new Error(`each of its certificates must be in DER, with a key of ${KEY_KINDS}`);
+    if (!isUsual(certificate)) throw new Error(`each of its certificates must be in DER, with ${USUAL}`);
     [, list] = vector(rest, 2);
   }
 }

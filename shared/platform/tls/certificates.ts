@@ -8,10 +8,10 @@ import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate, SecureContextOptions, TLSSocket } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
-import { KEY_KINDS } from '../../grpc-server/keys.ts';
+import { USUAL } from '../../grpc-server/usual.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
-import { canSignInTls13, countDamaged, hasHugeUsages, hasUnusualKey, isValidNow, leadsToRoot } from './chain.ts';
+import { canSignInTls13, countDamaged, hasHugeUsages, hasUnusual, isValidNow, leadsToRoot } from './chain.ts';
 import { RenewedCredentials } from './credentials.ts';
 import { shakeHands } from './handshake.ts';
 import { isRevoked, revokedIn, shownOf, soundLines } from './revoked.ts';
@@ -264,9 +264,9 @@ export class Certificates {
     if (wrong !== undefined)
       throw refusal(`the certificate in ${files.cert} (tls.cert) is not for this process: ${wrong}`);
     requireFitForTls(cert, x509, files.cert);
-    if (this.#options.use !== 'server' && hasUnusualKey(cert, Buffer.concat([ca, Buffer.from('\n'), clientsCa])))
+    if (this.#options.use !== 'server' && hasUnusual(cert, Buffer.concat([ca, Buffer.from('\n'), clientsCa])))
       throw refusal(
-        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have a key of ${KEY_KINDS}: issue another chain`,
+        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have ${USUAL}: issue another chain`,
       );
     if (this.#options.use === 'member') requireMemberUsages(x509, files.cert);
     if (/BEGIN ENCRYPTED |Proc-Type: 4,ENCRYPTED/.test(key.toString('latin1')))

@@ -17,6 +17,12 @@ export const ODD_USAGE = der(
   der(BYTES, der(LIST, der(ID, Buffer.alloc(700, 0xff), '\x01'))),
 );
 
+/** A CRL distribution point whose name is an address, or is relative to the issuer. */
+export function distributionPoint(name: 'full' | 'relative'): Buffer {
+  const given = name === 'full' ? der(0xa0, der(0x86, 'http://localhost/crl')) : der(0xa1);
+  return der(LIST, der(ID, '\x55\x1d\x1f'), der(BYTES, der(LIST, der(LIST, der(0xa0, given)))));
+}
+
 /** An extension that only takes room. */
 export const padding = (bytes: number): Buffer => der(LIST, der(ID, '\x2a\x03'), der(BYTES, Buffer.alloc(bytes)));
 

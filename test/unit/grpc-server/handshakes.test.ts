@@ -1,5 +1,5 @@
 /** Goal: the certificates and records of a stranger cost little, and the handshakes of others are as ever. Method: real handshakes on loopback. */
-import { createCipheriv, createHmac } from 'node:crypto';
+import { createCipheriv, createHmac, X509Certificate } from 'node:crypto';
 import { once } from 'node:events';
 import { createServer as createHttpsServer, get } from 'node:https';
 import { connect as connectPlain } from 'node:net';
@@ -16,12 +16,13 @@ import { FRAME, PREFACE } from '../../../shared/grpc-server/frames.ts';
 import { CHEAP_HELLOS, KEY_UPDATES_MAX } from '../../../shared/grpc-server/handshakes.ts';
 import { boundParsing, boundRecords } from '../../../shared/grpc-server/pieces.ts';
 import { GrpcServer } from '../../../shared/grpc-server/server.ts';
+import { isUsual } from '../../../shared/grpc-server/usual.ts';
 import { serveAdmin } from '../../../shared/platform/admin/http.ts';
 import { shakeHands } from '../../../shared/platform/tls/handshake.ts';
 import { Metrics } from '../../../shared/platform/telemetry/metrics.ts';
 import { silentLog } from '../../support/silent-log.ts';
 import { until } from '../../support/until.ts';
-import { certificateWith, makeCertificate, ODD_USAGE, padding } from './certificate.ts';
+import { certificateWith, distributionPoint, makeCertificate, ODD_USAGE, padding } from './certificate.ts';
 import { call, frame, RawClient, request } from './raw-client.ts';
 import { ECHO } from './routes.ts';
 
@@ -103,6 +104,17 @@ test.each(['TLS_AES_128_GCM_SHA256', 'TLS_AES_256_GCM_SHA384', 'TLS_CHACHA20_POL
     expect(await isHeard(open({ ...withKey(friend, { namedCurve: 'P-521' }), ciphers }))).toBe(true);
   },
 );
+
+test('a distribution point that is relative to the issuer never reaches OpenSSL, and one with a full name does', async () => {
+  const { open, refusals } = await serve();
+  expect(await isHeard(open(makeCertificate(distributionPoint('relative'))))).toBe(false);
+  expect(refusals).toEqual([expect.stringContaining('full names in its CRL distribution points')]);
+  expect(await isHeard(open(makeCertificate(distributionPoint('full'))))).toBe(true);
+});
+
+test('the public authorities that Node knows count as usual', () => {
+  expect(rootCertificates.filter((pem) => !isUsual(new X509Certificate(pem).raw))).toEqual([]);
+});
 
 test.each([
   ['a key on an odd curve is refused', withKey(own, ODD_CURVES[0]).cert, /with a key of/],
