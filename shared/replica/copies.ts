@@ -2,6 +2,7 @@
  * Copies of whole logs between stores: the rows of a log as they are on disk at one moment. The taking store keeps them under a number of
  * their own, where nobody reads them, until all are there and their digest is right. Then they become the log at once.
  */
+import { compareBytes } from '../base/batch.ts';
 import { bytesEqual } from '../base/batch.ts';
 import { partOf } from '../base/bytes.ts';
 import { messageOf, SynodError } from '../base/errors.ts';
@@ -126,6 +127,8 @@ export class CopyIn {
   #entry: LogEntry | undefined;
   readonly #contents = new Contents();
   readonly #pieces: Pieces;
+  /** By kind. */
+  readonly #lastKeys = new Map<number, Uint8Array>();
 
   /** `number`: the number that the log gets in this store. */
   constructor(header: CopyHeader, number: number, ports: CopyInPorts) {
@@ -240,6 +243,11 @@ export class CopyIn {
     }
     const missing = this.#contents.add(kind, row);
     if (missing !== undefined) throw this.#fault(missing);
+    // Rows that fall between earlier ones would make the disk write far more pages than it counts on.
+    const last = this.#lastKeys.get(kind);
+    if (last !== undefined && compareBytes(last, row.key) >= 0)
+      throw this.#fault(`has rows (${nameOfKind(kind)}) twice, or out of order`);
+    this.#lastKeys.set(kind, row.key);
   }
 
   #fault(what: string): SynodError {

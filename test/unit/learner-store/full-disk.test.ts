@@ -260,6 +260,15 @@ function fill(left = 256 * 1024): void {
     },
   );
 
+  test.each([KINDS.machine, KINDS.session])('writes no row of kind %i between earlier ones of a copy', async (kind) => {
+    const store = await openMemoryStore(new MemoryDisk(), { identity: IDENTITY });
+    const copy = store.copyIn({ log: 'x', next: 1, digest: new Uint8Array(32) });
+    const row = (key: number) => ({ kind, key: Uint8Array.of(key), value: Uint8Array.of(1), more: false });
+    await copy.add([row(1), row(3)]);
+    await expect(copy.add([row(2)])).rejects.toThrow('out of order');
+    copy.close();
+  });
+
   test('refuses rows of a copy that do not fit, and goes on saving', async () => {
     const told: (string | undefined)[] = [];
     const options = { folder: join(folder, 'large-row'), identity: IDENTITY };

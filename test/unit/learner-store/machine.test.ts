@@ -242,8 +242,9 @@ describe('a log with a state machine', () => {
     }
     // The sum of these rows is right. So is that of a learner whose damaged tree has stored a key twice.
     const unordered = other.copyIn(source.header);
-    await unordered.add([...rows.slice(0, -2), ...rows.slice(-2).reverse()]);
-    await expect(unordered.finish()).rejects.toThrow('twice, or out of order');
+    await expect(unordered.add([...rows.slice(0, -2), ...rows.slice(-2).reverse()])).rejects.toThrow(
+      'twice, or out of order',
+    );
     unordered.close();
     const copy = other.copyIn(source.header);
     await copy.add(rows);

@@ -254,7 +254,7 @@ describe('the rows of a copy', () => {
       rows: { commit: ({ length }: unknown[]) => counts.push(length) },
     };
     const copy = new CopyIn({ log: 'plain', next: 1, digest: new Uint8Array(0) }, 1, ports as never);
-    await copy.add(Array.from({ length: 5 }, () => ({ ...piece(0), more: false })));
+    await copy.add(Array.from({ length: 5 }, (_, at) => ({ ...piece(0), key: Uint8Array.of(at), more: false })));
     expect(counts).toEqual([3, 2, 1]);
   });
 
