@@ -10,6 +10,9 @@ import { isUsual, USUAL } from './usual.ts';
 export const CERTIFICATES_BYTES_MAX = 10 * 1024;
 export const TOO_MANY_CERTIFICATES = `its certificates take more than ${CERTIFICATES_BYTES_MAX} bytes, which is a fixed limit: show a shorter chain`;
 
+/** Each takes half a millisecond to read, however small it is, and whether or not it belongs to the chain. */
+export const CHAIN_MAX = 10;
+
 /** SSL_OP_NO_RX_CERTIFICATE_COMPRESSION, which Node does not name. Some builds of OpenSSL 3.2 and later would ask for what cannot be read here. */
 export const NO_COMPRESSION = 2 ** 34;
 
@@ -83,7 +86,8 @@ export class Flight {
 function requireUsual(message: Buffer): void {
   if (message.length > CERTIFICATES_BYTES_MAX) throw new Error(TOO_MANY_CERTIFICATES);
   let [list] = vector(vector(message, 1)[1], 3);
-  while (list.length > 0) {
+  for (let count = 1; list.length > 0; count++) {
+    if (count > CHAIN_MAX) throw new Error(`it shows more than ${CHAIN_MAX} certificates, which is a fixed limit`);
     const [certificate, rest] = vector(list, 3);
     if (!isUsual(certificate)) throw new Error(`each of its certificates must be in DER, with ${USUAL}`);
     [, list] = vector(rest, 2);

@@ -8,6 +8,7 @@ import { createSecureContext, rootCertificates } from 'node:tls';
 import type { PeerCertificate, SecureContextOptions, TLSSocket } from 'node:tls';
 import type { ChannelCredentials } from '@grpc/grpc-js';
 import { SynodError, messageOf } from '../../base/errors.ts';
+import { CHAIN_MAX } from '../../grpc-server/flight.ts';
 import { USUAL } from '../../grpc-server/usual.ts';
 import { isShortage } from '../../ports/disk.ts';
 import { hangingFile, readAside } from '../read-aside.ts';
@@ -266,7 +267,7 @@ export class Certificates {
     requireFitForTls(cert, x509, files.cert);
     if (this.#options.use !== 'server' && hasUnusual(cert, Buffer.concat([ca, Buffer.from('\n'), clientsCa])))
       throw refusal(
-        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have ${USUAL}: issue another chain`,
+        `every certificate in ${files.cert} (tls.cert), and each of its authorities in tls.ca, must have ${USUAL}, and they may be up to ${CHAIN_MAX}: issue another chain`,
       );
     if (this.#options.use === 'member') requireMemberUsages(x509, files.cert);
     if (/BEGIN ENCRYPTED |Proc-Type: 4,ENCRYPTED/.test(key.toString('latin1')))

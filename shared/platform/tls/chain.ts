@@ -1,5 +1,6 @@
 /** What can be said of certificates without a handshake: at a start, or where their authority is not known. */
 import { X509Certificate } from 'node:crypto';
+import { CHAIN_MAX } from '../../grpc-server/flight.ts';
 import { isUsual } from '../../grpc-server/usual.ts';
 
 const BEGIN = /-----BEGIN (?:TRUSTED |X509 )?CERTIFICATE-----/g;
@@ -35,12 +36,12 @@ export function hasHugeUsages(file: Buffer): boolean {
   return certificatesInPem(file).some(({ raw }) => HUGE_USAGES.test(raw.toString('hex')));
 }
 
-/** Whether servers would refuse a caller with this chain (`isUsual`). OpenSSL completes a chain from `ca`, with the root. */
+/** Whether servers would refuse a caller with this chain (`isUsual`, `CHAIN_MAX`). OpenSSL completes a chain from `ca`, with the root. */
 export function hasUnusual(cert: Buffer, ca: Buffer): boolean {
   const [chain, known] = [new Set(certificatesInPem(cert)), certificatesInPem(ca)];
   // The loop also reaches what it adds.
   for (const { issuer } of chain) for (const each of known) if (each.subject === issuer) chain.add(each);
-  return [...chain].some(({ raw }) => !isUsual(raw));
+  return chain.size > CHAIN_MAX || [...chain].some(({ raw }) => !isUsual(raw));
 }
 
 export function isValidNow({ validFrom, validTo }: X509Certificate): boolean {

@@ -112,6 +112,13 @@ test('a distribution point that is relative to the issuer never reaches OpenSSL,
   expect(await isHeard(open(makeCertificate(distributionPoint('full'))))).toBe(true);
 });
 
+test('more than ten certificates are refused, also behind a valid one', async () => {
+  const { open, refusals } = await serve();
+  const chainOf = (count: number): typeof own => ({ key: friend.key, cert: friend.cert + own.cert.repeat(count - 1) });
+  expect([await isHeard(open(chainOf(11))), await isHeard(open(chainOf(10)))]).toEqual([false, true]);
+  expect(refusals).toEqual([expect.stringContaining('more than 10 certificates')]);
+});
+
 test('the public authorities that Node knows count as usual', () => {
   expect(rootCertificates.filter((pem) => !isUsual(new X509Certificate(pem).raw))).toEqual([]);
 });
